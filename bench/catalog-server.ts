@@ -9,12 +9,12 @@ import { mkdtempSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type AgentPort, DnsServer, httpApi, WorkerPool } from '#api'
+import { type AgentPort, createHttpApi, DnsServer, WorkerPool } from '#api'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { DirEntry, HealthCheck, KVSRequest, NodeService, RegisterRequest } from '#codec'
 import { catalog, Endpoints, kvs, NO_ACLS, type Router } from '#endpoints'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 
 export const NODES = 1000
 export const INSTANCES = 5500
@@ -59,7 +59,7 @@ function tell(report: Report): void {
 
 /** Starts two servers on the same state, one without ACLs and one with ACLs. */
 async function startEndpoints(): Promise<{ readonly open: Endpoints; readonly guarded: Endpoints }> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })
   const router: Router = {
@@ -231,13 +231,19 @@ async function main(): Promise<void> {
   const base = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), endpoints }
   // The load generator opens all connections before it sends any request.
   const limits = { pendingConnections: 10_000, headersTimeoutMs: 300_000 }
-  const api = httpApi({ ...base, agent: noAgent(), maxConnectionsPerClient: 0, limits })
-  const guardedApi = httpApi({ ...base, endpoints: guarded, agent: noAgent(), maxConnectionsPerClient: 0, limits })
+  const api = createHttpApi({ ...base, agent: noAgent(), maxConnectionsPerClient: 0, limits })
+  const guardedApi = createHttpApi({
+    ...base,
+    endpoints: guarded,
+    agent: noAgent(),
+    maxConnectionsPerClient: 0,
+    limits,
+  })
   const dns = new DnsServer(base)
   const local = { host: '127.0.0.1', port: 0 }
   const share = async (count: number): Promise<Report> => {
     const shared = { ...base, isShared: true }
-    const http = httpApi({ ...shared, agent: noAgent(), maxConnectionsPerClient: 0, limits })
+    const http = createHttpApi({ ...shared, agent: noAgent(), maxConnectionsPerClient: 0, limits })
     const names = new DnsServer(shared)
     const ports = { api: (await http.listen(local)).port, dns: (await names.listen(local)).port }
     const readers = new WorkerPool({

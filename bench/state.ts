@@ -9,7 +9,7 @@
 import { Metrics, silentLogger, systemClock } from '#base'
 import { encode, HealthCheck, Node, NodeService } from '#codec'
 import { State, type WriteTx } from '#state'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { type BenchResult, benchResult } from './result.ts'
 
 const NODES = 1_000
@@ -166,7 +166,7 @@ function openState(engine: Engine): Promise<State> {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await openState(engine)
   try {
     await fill(state)

@@ -13,7 +13,7 @@ const TYPE = /\s*\(type: (\w+)\)/
  * In values.yaml, this text ends the comment of the value that enables an unsupported feature. The chart then accepts
  * any other keys in that value's section.
  */
-const FURTHER = '(further values)'
+const UNSUPPORTED_SECTION_MARKER = '(further values)'
 
 interface Value {
   readonly path: string
@@ -62,13 +62,13 @@ function keysOf({ properties, additionalProperties, 'x-takes': takes }: Schema):
 
 /** Builds the JSON schema of a map, and appends its documented values to `values`. */
 function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
-  const takesFurther = map.items.some((pair) => commentOf(pair, map).endsWith(FURTHER))
+  const acceptsUnknownKeys = map.items.some((pair) => commentOf(pair, map).endsWith(UNSUPPORTED_SECTION_MARKER))
   const properties = Object.fromEntries(
     map.items.map((pair) => {
       const name = isScalar(pair.key) ? String(pair.key.value) : ''
       const path = prefix === '' ? name : `${prefix}.${name}`
       const comment = commentOf(pair, map).replace(
-        FURTHER,
+        UNSUPPORTED_SECTION_MARKER,
         'Not supported yet: the other values in this section are ignored.',
       )
       if (isMap(pair.value) && pair.value.items.length > 0 && !/^server\.extra|resources$/.test(path)) {
@@ -87,7 +87,7 @@ function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
   )
   // The schema does not check value types or unknown keys. templates/validate.yaml checks them, because it coerces "3"
   // to 3, and reports all errors at once.
-  return { type: 'object', properties, ...(takesFurther ? { additionalProperties: true } : {}) }
+  return { type: 'object', properties, ...(acceptsUnknownKeys ? { additionalProperties: true } : {}) }
 }
 
 /** Returns the comment above a key. The YAML parser attaches the comment of a map's first key to the map itself. */

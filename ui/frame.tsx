@@ -3,7 +3,7 @@
  */
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { AccessPage, AccessRecordPage, accessKind } from './access/access-page.tsx'
+import { AccessPage, AccessRecordPage, parseAclKind } from './access/access-page.tsx'
 import { AuthMethodPage, AuthMethodsPage } from './access/auth-methods.tsx'
 import { ComponentsPage } from './components-page.tsx'
 import { ConfigEntryPage, CreateConfigEntry } from './config/config-entry-page.tsx'
@@ -20,7 +20,7 @@ import { PageIcon } from './page-icon.tsx'
 import { Account, Login } from './parts/login.tsx'
 import { Notice, Page } from './parts/parts.tsx'
 import { currentRoute, PAGES, type PageName, pathTo, type UiRoute } from './parts/router.ts'
-import { facts } from './server/facts.ts'
+import { serverInfo } from './server/facts.ts'
 import { InstancePage } from './services/instance-page.tsx'
 import { ServicePage } from './services/service-page.tsx'
 import { ServicesPage } from './services/services-page.tsx'
@@ -50,7 +50,7 @@ export function Frame() {
         <DatacenterMenu />
         <nav class="pages" aria-label="Pages">
           <ul>
-            {PAGES.filter((name) => name !== 'acls' || facts.accessControl).map((name) => (
+            {PAGES.filter((name) => name !== 'acls' || serverInfo.accessControl).map((name) => (
               <li key={name}>
                 <a href={pathTo(datacenter, name)} aria-current={name === page ? 'page' : undefined}>
                   <PageIcon page={name} />
@@ -68,7 +68,7 @@ export function Frame() {
               <circle cx="9" cy="9" r="3" />
               <circle cx="23" cy="23" r="3" />
             </svg>
-            Hanse {facts.version}
+            Hanse {serverInfo.version}
           </p>
         </div>
       </header>
@@ -122,7 +122,7 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
         if (second === '') return <AuthMethodsPage datacenter={datacenter} />
         return <AuthMethodPage datacenter={datacenter} name={second} like={query.get('like') ?? ''} />
       }
-      const kind = accessKind(first)
+      const kind = parseAclKind(first)
       if (second === '') return <AccessPage datacenter={datacenter} kind={kind} />
       return <AccessRecordPage datacenter={datacenter} kind={kind} id={second} like={query.get('like') ?? ''} />
     }

@@ -154,7 +154,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
 }
 
 /** Annotations and labels that users set on objects other than pods. */
-export const ON_OTHER_OBJECTS: PlacedAnnotations = {
+export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   'connect-inject': [
     'Namespace (label)',
     'Whether pods in the namespace get a sidecar by default (`true` or `false`). Requires `global.enableConsulNamespaces` or `connectInject.namespaceLabel`.',
@@ -178,7 +178,7 @@ export const ON_OTHER_OBJECTS: PlacedAnnotations = {
 }
 
 /** Annotations and labels that the webhook, the controller, the chart or a command writes. */
-export const WRITTEN: PlacedAnnotations = {
+export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
   'connect-inject-status': [
     'Pod (label and annotation)',
     '`injected` if the pod has a sidecar. Use the label to select mesh pods.',
@@ -222,4 +222,4 @@ export const WRITTEN: PlacedAnnotations = {
 }
 
 /** Annotations that fail admission. */
-export const REJECTED: readonly string[] = ['connect-service-protocol', 'connect-sync-period']
+export const REJECTED_ANNOTATIONS: readonly string[] = ['connect-service-protocol', 'connect-sync-period']

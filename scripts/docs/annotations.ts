@@ -3,8 +3,13 @@
  * annotation-table.ts.
  */
 import { ignoredAnnotationWarnings, KNOWN_POD_ANNOTATIONS } from '../../src/kubernetes/injection/annotation-warnings.ts'
-import { ON_OTHER_OBJECTS, POD_SECTIONS, REJECTED, WRITTEN } from './annotation-table.ts'
-import { code, differences, page, type Reference, sources, table } from './reference.ts'
+import {
+  ANNOTATIONS_SET_BY_HANSE,
+  NON_POD_ANNOTATIONS,
+  POD_SECTIONS,
+  REJECTED_ANNOTATIONS,
+} from './annotation-table.ts'
+import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, table } from './reference.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
 /** Matches a call such as `annotations.bool('name', false)`. Captures the first argument. */
@@ -50,7 +55,7 @@ export function annotationsIn(source: string): readonly string[] {
  * Returns a table row for each annotation that has no effect. The explanations come from the warnings that the webhook
  * returns for a pod that sets every annotation.
  */
-function ignored(): readonly (readonly string[])[] {
+function ignoredAnnotationRows(): readonly (readonly string[])[] {
   const warnings = ignoredAnnotationWarnings(new Proxy({}, { get: () => 'true' }))
   return warnings.map((warning) => {
     const [, key = '', reason = ''] = /"([^"]+)"[^:]*: (.*)/.exec(warning) ?? []
@@ -62,9 +67,15 @@ function ignored(): readonly (readonly string[])[] {
 const rows = (described: Readonly<Record<string, readonly string[]>>) =>
   Object.entries(described).map(([name, cells]) => [code(name), ...cells])
 
-export function annotationReference(): Reference {
-  const files = [...sources('src/kubernetes'), ...sources('src/acl'), ...sources('charts/hanse/templates', '.yaml')]
-  const documented = [...Object.values(POD_SECTIONS), ON_OTHER_OBJECTS, WRITTEN].flatMap(Object.keys)
+export function annotationReference(): ReferencePage {
+  const files = [
+    ...readSourceFiles('src/kubernetes'),
+    ...readSourceFiles('src/acl'),
+    ...readSourceFiles('charts/hanse/templates', '.yaml'),
+  ]
+  const documented = [...Object.values(POD_SECTIONS), NON_POD_ANNOTATIONS, ANNOTATIONS_SET_BY_HANSE].flatMap(
+    Object.keys,
+  )
   const text = page('Annotations and labels', 'annotation-table.ts', [
     `Names without a slash on this page have the prefix \`${PREFIX}\`, and are compatible with
 [Consul's annotations](https://developer.hashicorp.com/consul/docs/reference/k8s/annotation-label). Set them on the pod template unless noted
@@ -76,21 +87,21 @@ otherwise. The webhook rejects a pod with an invalid value, and warns about an u
       table(['Annotation', 'Value', 'Default', 'Effect'], rows(annotations)),
     ]),
     '## On other objects',
-    table(['Name', 'Set on', 'Effect'], rows(ON_OTHER_OBJECTS)),
+    table(['Name', 'Set on', 'Effect'], rows(NON_POD_ANNOTATIONS)),
     '## Set by Hanse',
     `Do not set or change the annotations and labels in this section. With \`enable-metrics\`, the webhook also adds \`prometheus.io/scrape\`, \`prometheus.io/port\` and
 \`prometheus.io/path\` to the pod.`,
-    table(['Name', 'Set on', 'Meaning'], rows(WRITTEN)),
+    table(['Name', 'Set on', 'Meaning'], rows(ANNOTATIONS_SET_BY_HANSE)),
     '## Unsupported annotations',
-    `The webhook rejects ${REJECTED.map(code).join(' and ')}. Set the protocol in a
+    `The webhook rejects ${REJECTED_ANNOTATIONS.map(code).join(' and ')}. Set the protocol in a
 [ServiceDefaults](custom-resources.md#servicedefaults) resource.`,
     'The following annotations are accepted with a warning, and have no effect.',
-    table(['Annotation', 'Reason or alternative'], ignored()),
+    table(['Annotation', 'Reason or alternative'], ignoredAnnotationRows()),
   ])
   const inCode = files.flatMap(([, source]) => annotationsIn(source))
   // The webhook warns about every pod annotation that is missing from KNOWN_POD_ANNOTATIONS, so that list must match
   // the documented annotations.
   const onPods = Object.values(POD_SECTIONS).flatMap(Object.keys)
-  const unlisted = differences([...KNOWN_POD_ANNOTATIONS, 'service-meta-KEY'], onPods)
-  return { text, problems: [...differences(inCode, [...documented, ...REJECTED]), ...unlisted] }
+  const unlisted = findDocMismatches([...KNOWN_POD_ANNOTATIONS, 'service-meta-KEY'], onPods)
+  return { text, problems: [...findDocMismatches(inCode, [...documented, ...REJECTED_ANNOTATIONS]), ...unlisted] }
 }

@@ -3,16 +3,16 @@
  */
 
 /** Field descriptions, keyed by field path. A tuple marks a field whose type is documented in `SHARED_TYPES`. */
-export type Fields = Readonly<Record<string, string | readonly [sharedType: string, description: string]>>
+export type FieldDescriptions = Readonly<Record<string, string | readonly [sharedType: string, description: string]>>
 
-export interface Resource {
+export interface ResourceDescription {
   readonly purpose: string
   /** The meaning of `metadata.name`. */
   readonly named: string
   /** The example's name and spec. */
   readonly name: string
   readonly spec: Readonly<Record<string, unknown>>
-  readonly fields: Fields
+  readonly fields: FieldDescriptions
 }
 
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
@@ -21,11 +21,11 @@ const PEER_TARGET = 'Cluster peering is not supported: a target that sets `peer`
 const TIMEOUT = 'Default 15 s. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
-const under = (prefix: string, fields: Fields): Fields =>
+const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>
   Object.fromEntries(Object.entries(fields).map(([path, description]) => [`${prefix}.${path}`, description]))
 
 /** Fields that mean the same wherever they appear, by name. */
-export const COMMON_FIELDS: Fields = {
+export const COMMON_FIELDS: FieldDescriptions = {
   namespace:
     "The service's [namespace](../kubernetes/namespaces.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
   partition: 'Only `default` is supported.',
@@ -48,7 +48,7 @@ export const COMMON_FIELDS: Fields = {
 const GATEWAY_MODE =
   "The path to other datacenters: through the `local` mesh gateway, straight to the `remote` datacenter's gateway, or directly to the instances (`none`)."
 
-const PROXY_SETTINGS: Fields = {
+const PROXY_SETTINGS: FieldDescriptions = {
   mode: 'Whether traffic is redirected to the sidecar (`transparent`), or the application uses explicit upstreams (`direct`).',
   'transparentProxy.outboundListenerPort': 'The port that outbound traffic is redirected to. Default 15001.',
   'transparentProxy.dialedDirectly':
@@ -60,7 +60,7 @@ const PROXY_SETTINGS: Fields = {
   envoyExtensions: ['EnvoyExtension', 'Extensions to apply to Envoy.'],
 }
 
-const HEADER_MATCH: Fields = {
+const HEADER_MATCH: FieldDescriptions = {
   name: 'The header name. Also set exactly one match condition, such as `exact` or `present`.',
   present: 'Matches if the header is present.',
   exact: 'Matches this exact value.',
@@ -70,18 +70,18 @@ const HEADER_MATCH: Fields = {
   invert: 'Inverts the match.',
 }
 
-const TARGET: Fields = {
+const TARGET: FieldDescriptions = {
   service: 'The target service. Default: this service.',
   serviceSubset: 'A subset of the target service.',
 }
 
-const RATE_LIMIT: Fields = {
+const RATE_LIMIT: FieldDescriptions = {
   requestsPerSecond: 'The average request rate that each instance accepts.',
   requestsMaxBurst: 'The largest burst. Default and minimum: `requestsPerSecond`.',
 }
 
 /** Resources by kind, in the order of the page. */
-export const RESOURCES: Readonly<Record<string, Resource>> = {
+export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   ServiceDefaults: {
     purpose: "Sets one service's protocol, limits and proxy settings. It overrides [ProxyDefaults](#proxydefaults).",
     named: 'the service',
@@ -342,7 +342,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
 }
 
 /** Types that several fields use, by the name that the page gives them. */
-export const SHARED_TYPES: Readonly<Record<string, Fields>> = {
+export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   UpstreamConfig: {
     name: 'The upstream service. Required in `overrides`, and not allowed in `defaults`.',
     peer: 'Leave empty: cluster peering is not supported.',

@@ -6,9 +6,15 @@ import { stringify } from 'yaml'
 import { messageOf } from '#base'
 import { CUSTOM_RESOURCES, crdManifest } from '#kubernetes'
 import { entryKind } from '#mesh'
-import { type CustomResourceKind, entryOf } from '../../src/kubernetes/definitions/custom-resources.ts'
-import { COMMON_FIELDS, type Fields, RESOURCES, type Resource, SHARED_TYPES } from './custom-resource-table.ts'
-import { code, differences, page, type Reference, table } from './reference.ts'
+import { type CustomResourceKind, resourceToConfigEntry } from '../../src/kubernetes/definitions/custom-resources.ts'
+import {
+  COMMON_FIELDS,
+  type FieldDescriptions,
+  RESOURCES,
+  type ResourceDescription,
+  SHARED_TYPES,
+} from './custom-resource-table.ts'
+import { code, findDocMismatches, page, type ReferencePage, table } from './reference.ts'
 
 /** The subset of OpenAPI that the CRDs use. */
 interface Schema {
@@ -48,7 +54,7 @@ class FieldTables {
   readonly #rows = new Map<string, Map<string, readonly string[]>>()
   readonly #undescribed: string[] = []
 
-  add(owner: string, fields: Fields, schema: Schema, prefix = ''): void {
+  add(owner: string, fields: FieldDescriptions, schema: Schema, prefix = ''): void {
     const rows = this.#rows.get(owner) ?? new Map<string, readonly string[]>()
     this.#rows.set(owner, rows)
     for (const [name, field] of Object.entries(schema.properties ?? {})) {
@@ -72,15 +78,15 @@ class FieldTables {
     return table(['Field', 'Type', 'Description'], [...(this.#rows.get(owner)?.values() ?? [])])
   }
 
-  problems(tables: readonly (readonly [string, Fields])[]): readonly string[] {
+  problems(tables: readonly (readonly [string, FieldDescriptions])[]): readonly string[] {
     const unused = tables.flatMap(([owner, fields]) =>
       Object.keys(fields).flatMap((path) => (this.#rows.get(owner)?.has(path) ? [] : [`${owner}.${path}`])),
     )
-    return differences(this.#undescribed, unused)
+    return findDocMismatches(this.#undescribed, unused)
   }
 }
 
-const exampleOf = ({ group, version, kind }: CustomResourceKind, { name, spec }: Resource) => ({
+const exampleOf = ({ group, version, kind }: CustomResourceKind, { name, spec }: ResourceDescription) => ({
   apiVersion: `${group}/${version}`,
   kind,
   metadata: { name },
@@ -88,22 +94,22 @@ const exampleOf = ({ group, version, kind }: CustomResourceKind, { name, spec }:
 })
 
 /** Validates an example with the conversion that the webhook uses. */
-function exampleProblems(kind: CustomResourceKind, resource: Resource): readonly string[] {
+function exampleProblems(kind: CustomResourceKind, resource: ResourceDescription): readonly string[] {
   try {
-    entryOf(kind, exampleOf(kind, resource), 'dc1')
+    resourceToConfigEntry(kind, exampleOf(kind, resource), 'dc1')
     return []
   } catch (error) {
     return [`the example of ${kind.kind} is invalid: ${messageOf(error)}`]
   }
 }
 
-function overviewRow(kind: CustomResourceKind, { named }: Resource): readonly string[] {
+function overviewRow(kind: CustomResourceKind, { named }: ResourceDescription): readonly string[] {
   const { read, write } = entryKind(kind.entryKind)
   const toRead = read === 'anyone' ? 'none' : code(`${read}:read`)
   return [link(kind.kind), code(kind.entryKind), named, toRead, code(`${write}:write`)]
 }
 
-export function customResourceReference(resources = RESOURCES): Reference {
+export function customResourceReference(resources = RESOURCES): ReferencePage {
   const kinds = Object.entries(resources).flatMap(([name, resource]) =>
     CUSTOM_RESOURCES.filter(({ kind }) => kind === name).map((kind) => ({ kind, resource })),
   )
@@ -134,7 +140,7 @@ export function customResourceReference(resources = RESOURCES): Reference {
   ])
   const described = kinds.map(({ kind, resource }) => [kind.kind, resource.fields] as const)
   const problems = [
-    ...differences(
+    ...findDocMismatches(
       CUSTOM_RESOURCES.map(({ kind }) => kind),
       Object.keys(resources),
     ),

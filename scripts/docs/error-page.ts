@@ -3,12 +3,12 @@
  * columns and the prose are edited in the page itself.
  */
 import { readFileSync } from 'node:fs'
-import { differences, type Reference, ROOT, sources } from './reference.ts'
+import { findDocMismatches, type ReferencePage, ROOT, readSourceFiles } from './reference.ts'
 
 export const ERRORS_PAGE = 'docs/errors.md'
 
 /** An error as a client sees it: its status, and its message with `…` in place of the variable parts. */
-export interface Shown {
+export interface RenderedError {
   readonly status: number
   readonly message: string
 }
@@ -17,7 +17,7 @@ export interface Shown {
  * Returns the top-level folder in src/ that contains an error table file (`errors.ts` or `<topic>-errors.ts`), or
  * undefined for any other file.
  */
-export function tableFolder(path: string): string | undefined {
+export function errorTableFolder(path: string): string | undefined {
   return /^src\/([^/]+)\/(?:[^/]+\/)*(?:[\w-]+-)?errors\.ts$/.exec(path)?.[1]
 }
 
@@ -33,17 +33,17 @@ const ANY_FACT: unknown = new Proxy(() => undefined, {
 })
 
 /** Renders the errors of every table that a module exports. A table is a function with a `codes` list. */
-export function shownErrors(exports: Readonly<Record<string, unknown>>): ReadonlyMap<string, Shown> {
+export function renderErrors(exports: Readonly<Record<string, unknown>>): ReadonlyMap<string, RenderedError> {
   return new Map(
     Object.values(exports).flatMap((table) => {
       if (typeof table !== 'function' || !('codes' in table) || !Array.isArray(table.codes)) return []
-      return table.codes.map((code): [string, Shown] => [String(code), table(code, ANY_FACT)])
+      return table.codes.map((code): [string, RenderedError] => [String(code), table(code, ANY_FACT)])
     }),
   )
 }
 
 /** Renders the generated cells of a row: code, status and message. */
-export function generatedCells(code: string, { status, message }: Shown): string {
+export function generatedCells(code: string, { status, message }: RenderedError): string {
   const text = message.replaceAll(/\s+/g, ' ').replaceAll('`', "'").replaceAll('|', '\\|').trim()
   return `| \`${code}\` | ${status} | ${text === '…' ? text : `\`${text}\``} |`
 }
@@ -55,18 +55,18 @@ const GENERATED_CELLS = /^\| `([A-Z0-9_]+)` \| \d+ \|(?:\\\||[^|\n])*\|/gm
  * Replaces the generated cells of every row. Missing and obsolete rows are only reported, because their other cells
  * cannot be generated.
  */
-export function updateErrorRows(errors: ReadonlyMap<string, Shown>, page: string): Reference {
+export function updateErrorRows(errors: ReadonlyMap<string, RenderedError>, page: string): ReferencePage {
   const documented = [...page.matchAll(GENERATED_CELLS)].map(([, code = '']) => code)
   const text = page.replaceAll(GENERATED_CELLS, (cells, code: string) => {
     const error = errors.get(code)
     return error === undefined ? cells : generatedCells(code, error)
   })
-  return { text, problems: differences(errors.keys(), documented) }
+  return { text, problems: findDocMismatches(errors.keys(), documented) }
 }
 
-export async function errorReference(): Promise<Reference> {
-  const paths = [...sources('src').keys()].filter((path) => tableFolder(path) !== undefined)
+export async function errorReference(): Promise<ReferencePage> {
+  const paths = [...readSourceFiles('src').keys()].filter((path) => errorTableFolder(path) !== undefined)
   const modules = await Promise.all(paths.map((path) => import(new URL(path, ROOT).href)))
-  const errors = new Map(modules.flatMap((exports) => [...shownErrors(exports)]))
+  const errors = new Map(modules.flatMap((exports) => [...renderErrors(exports)]))
   return updateErrorRows(errors, readFileSync(new URL(ERRORS_PAGE, ROOT), 'utf8'))
 }

@@ -3,20 +3,20 @@
  * http-route-table.ts.
  */
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { httpApi } from '../../src/api/http-api.ts'
+import { createHttpApi } from '../../src/api/http-api.ts'
 import { emptyAgent, twoDatacenters } from '../../src/api/testing/fixture.ts'
 import { ROUTE_SECTIONS } from './http-route-table.ts'
-import { code, differences, page, type Reference, table } from './reference.ts'
+import { code, findDocMismatches, page, type ReferencePage, table } from './reference.ts'
 
 /** Converts a documented route to the prefix that the server registers: `GET /v1/kv/:key` becomes `GET /v1/kv/`. */
-export const servedAs = (route: string): string => route.replace(/(?<=\/):.*|\?.*/, '')
+export const toServerRoute = (route: string): string => route.replace(/(?<=\/):.*|\?.*/, '')
 
 /** Builds the HTTP API, without opening a port, and lists its routes. */
 async function servedRoutes(): Promise<readonly string[]> {
   const datacenters = await twoDatacenters()
   try {
     const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints: datacenters.dc1.endpoints, agent: emptyAgent(), ui: true })
+    const server = createHttpApi({ ...base, endpoints: datacenters.dc1.endpoints, agent: emptyAgent(), ui: true })
     await server.close()
     return server.routes
   } finally {
@@ -24,7 +24,7 @@ async function servedRoutes(): Promise<readonly string[]> {
   }
 }
 
-export async function routeReference(): Promise<Reference> {
+export async function routeReference(): Promise<ReferencePage> {
   const text = page('HTTP API routes', 'http-route-table.ts', [
     `Hanse serves [Consul's HTTP API](https://developer.hashicorp.com/consul/api-docs), which documents the parameters and bodies of these routes. Routes
 under \`/v1/internal\` exist for the CLI, the web UI and the built-in proxies. Failures are listed in [Errors](../errors.md).`,
@@ -50,6 +50,6 @@ A blocking query returns when the result changes, or after \`?wait=\` (by defaul
       ),
     ]),
   ])
-  const documented = Object.values(ROUTE_SECTIONS).flatMap(Object.keys).map(servedAs)
-  return { text, problems: differences(await servedRoutes(), documented) }
+  const documented = Object.values(ROUTE_SECTIONS).flatMap(Object.keys).map(toServerRoute)
+  return { text, problems: findDocMismatches(await servedRoutes(), documented) }
 }

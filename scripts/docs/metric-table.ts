@@ -239,7 +239,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
 }
 
 /** Metrics that the built-in proxies record in their own processes. */
-export const UNEXPORTED: MetricTable = {
+export const BUILT_IN_PROXY_METRICS: MetricTable = {
   'hanse.sidecar.inbound': counter('Inbound connections that the sidecar allowed.'),
   'hanse.sidecar.outbound': counter('Connections from the application to an upstream.', 'upstream'),
   'hanse.sidecar.refused': counter('Connections that the sidecar refused.', 'why'),

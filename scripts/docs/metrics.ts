@@ -4,8 +4,8 @@
 import { Metrics } from '#base'
 import { TRAFFIC_METRICS } from '#traffic'
 import { prometheusText } from '../../src/api/routes/metrics.ts'
-import { METRIC_SECTIONS, type Metric, type MetricType, UNEXPORTED } from './metric-table.ts'
-import { code, differences, page, type Reference, sources, table } from './reference.ts'
+import { BUILT_IN_PROXY_METRICS, METRIC_SECTIONS, type Metric, type MetricType } from './metric-table.ts'
+import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, table } from './reference.ts'
 
 /**
  * Matches a string literal that is a metric name. If the literal is an argument of a call such as `count()` or
@@ -49,11 +49,13 @@ export function metricProblems(uses: readonly MetricUse[], described: Readonly<R
     if (metric === undefined) return []
     return [
       ...(type === undefined || type === metric[0] ? [] : [`${name} is a ${type}, not a ${metric[0]}`]),
-      ...(labels === undefined ? [] : differences(labels, metric[1]).map((problem) => `${name}: label ${problem}`)),
+      ...(labels === undefined
+        ? []
+        : findDocMismatches(labels, metric[1]).map((problem) => `${name}: label ${problem}`)),
     ]
   })
   const names = uses.map(({ name }) => name)
-  return [...differences(names, Object.keys(described)), ...mismatches]
+  return [...findDocMismatches(names, Object.keys(described)), ...mismatches]
 }
 
 /** Returns a metric's Prometheus name. Uses the server's formatter, so that the page matches the real output. */
@@ -63,7 +65,7 @@ function prometheusName(name: string): string {
   return /^# TYPE (\S+)/m.exec(prometheusText(metrics))?.[1] ?? ''
 }
 
-export function metricReference(): Reference {
+export function metricReference(): ReferencePage {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
   const text = page('Metrics', 'metric-table.ts', [
     `Each server serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
@@ -90,9 +92,12 @@ export function metricReference(): Reference {
     'The built-in sidecar and mesh gateway count the following events, but have no metrics endpoint. Run Envoy if you need metrics for each proxy.',
     table(
       ['Metric', 'Type', 'Labels', 'Meaning'],
-      Object.entries(UNEXPORTED).map(([name, metric]) => [code(name), ...cells(metric)]),
+      Object.entries(BUILT_IN_PROXY_METRICS).map(([name, metric]) => [code(name), ...cells(metric)]),
     ),
   ])
-  const uses = [...sources('src').values()].flatMap(metricsIn)
-  return { text, problems: metricProblems(uses, Object.assign({}, ...Object.values(METRIC_SECTIONS), UNEXPORTED)) }
+  const uses = [...readSourceFiles('src').values()].flatMap(metricsIn)
+  return {
+    text,
+    problems: metricProblems(uses, Object.assign({}, ...Object.values(METRIC_SECTIONS), BUILT_IN_PROXY_METRICS)),
+  }
 }

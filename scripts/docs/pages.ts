@@ -6,9 +6,9 @@ import { customResourceReference } from './custom-resources.ts'
 import { ERRORS_PAGE, errorReference } from './error-page.ts'
 import { routeReference } from './http-routes.ts'
 import { metricReference } from './metrics.ts'
-import type { Reference } from './reference.ts'
+import type { ReferencePage } from './reference.ts'
 
-export const REFERENCES: Readonly<Record<string, () => Reference | Promise<Reference>>> = {
+export const REFERENCES: Readonly<Record<string, () => ReferencePage | Promise<ReferencePage>>> = {
   [ERRORS_PAGE]: errorReference,
   'docs/reference/annotations.md': annotationReference,
   'docs/reference/custom-resources.md': customResourceReference,

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 export const ROOT = new URL('../../', import.meta.url)
 
 /** A generated page, with the differences between the code and the page's table of descriptions. */
-export interface Reference {
+export interface ReferencePage {
   readonly text: string
   readonly problems: readonly string[]
 }
@@ -23,7 +23,7 @@ export function table(columns: readonly string[], rows: readonly (readonly strin
 }
 
 /** Lists the names that only the code has, and the names that only the reference has. */
-export function differences(inCode: Iterable<string>, documented: Iterable<string>): string[] {
+export function findDocMismatches(inCode: Iterable<string>, documented: Iterable<string>): string[] {
   const [actual, described] = [new Set(inCode), new Set(documented)]
   return [
     ...[...actual].filter((name) => !described.has(name)).map((name) => `${name} is in the code but not documented`),
@@ -34,7 +34,7 @@ export function differences(inCode: Iterable<string>, documented: Iterable<strin
 const TEST_CODE = /\.test\.ts$|fixture|(?:^|\/)testing\//
 
 /** Reads the files under a directory of the checkout, except test code. Keys are paths from the checkout's root. */
-export function sources(directory: string, extension = '.ts'): ReadonlyMap<string, string> {
+export function readSourceFiles(directory: string, extension = '.ts'): ReadonlyMap<string, string> {
   const paths = readdirSync(new URL(directory, ROOT), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith(extension) && !TEST_CODE.test(path))
     .map((path) => `${directory}/${path}`)

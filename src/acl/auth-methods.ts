@@ -8,10 +8,10 @@ import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
-import { jwtConfig, jwtIdentitySchema } from './jwt-config.ts'
+import { jwtIdentitySchema, parseJwtConfig } from './jwt-config.ts'
 import { KeySource } from './jwt-keys.ts'
 import { jwtLogin } from './jwt-login.ts'
-import { KUBERNETES_IDENTITY_SCHEMA, kubernetesConfig, kubernetesLogin } from './kubernetes-login.ts'
+import { KUBERNETES_IDENTITY_SCHEMA, kubernetesLogin, parseKubernetesAuthConfig } from './kubernetes-login.ts'
 import { authMethodNameProblem } from './names.ts'
 import type { ExpirationBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
@@ -40,7 +40,7 @@ const TYPES = ['jwt', 'kubernetes'] as const
 type AuthMethodType = (typeof TYPES)[number]
 
 /** Prepares a stored auth method for logins. @throws HanseError AUTH_METHOD_INVALID */
-export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDependencies): AuthMethod {
+export function createAuthMethod(stored: ACLAuthMethod, dependencies: AuthMethodDependencies): AuthMethod {
   const { schema, login } = FACTORIES[typeOf(stored)](stored, dependencies)
   return {
     name: stored.Name,
@@ -59,7 +59,7 @@ export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDepend
 
 /** Returns the fields and variables that the method's binding rules may use in selectors and bind names. */
 export function identitySchemaOf(stored: ACLAuthMethod): IdentitySchema {
-  return typeOf(stored) === 'kubernetes' ? KUBERNETES_IDENTITY_SCHEMA : jwtIdentitySchema(jwtConfig(stored.Config))
+  return typeOf(stored) === 'kubernetes' ? KUBERNETES_IDENTITY_SCHEMA : jwtIdentitySchema(parseJwtConfig(stored.Config))
 }
 
 type AuthMethodFactory = (
@@ -69,14 +69,14 @@ type AuthMethodFactory = (
 
 const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
   kubernetes: (stored, { transport }) => {
-    const config = kubernetesConfig(stored.Config)
+    const config = parseKubernetesAuthConfig(stored.Config)
     return {
       schema: KUBERNETES_IDENTITY_SCHEMA,
       login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, transport, signal),
     }
   },
   jwt: (stored, dependencies) => {
-    const config = jwtConfig(stored.Config)
+    const config = parseJwtConfig(stored.Config)
     const keys = new KeySource(config.keys, dependencies)
     return {
       schema: jwtIdentitySchema(config),
@@ -101,7 +101,7 @@ export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
 }
 
 /** The context for validating a new or updated auth method. */
-export interface AuthMethodRules {
+export interface AuthMethodValidationContext {
   /** The stored auth method with the same name, or undefined if the auth method is being created. */
   readonly before: ACLAuthMethod | undefined
   /** Whether this is the primary datacenter. */
@@ -114,7 +114,7 @@ export interface AuthMethodRules {
  *
  * @throws HanseError AUTH_METHOD_INVALID
  */
-export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodRules): ACLAuthMethod {
+export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidationContext): ACLAuthMethod {
   const nameProblem = authMethodNameProblem(given.Name)
   if (nameProblem !== undefined) throw invalid(nameProblem)
   const Type = given.Type === '' ? (rules.before?.Type ?? '') : given.Type
@@ -126,7 +126,7 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodRules):
   const locality = localityProblem(method.TokenLocality, rules.primary) ?? ttlProblem(method.MaxTokenTTL, rules.bounds)
   if (locality !== undefined) throw invalid(locality)
   identitySchemaOf(method)
-  if (Type === 'kubernetes') kubernetesConfig(method.Config)
+  if (Type === 'kubernetes') parseKubernetesAuthConfig(method.Config)
   return method
 }
 

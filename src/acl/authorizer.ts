@@ -12,7 +12,7 @@
  *
  * Source: the public ACL rules reference; test/vectors/http-acl.json.
  */
-import { coversName, DEFAULT_NAMESPACE, foldCase, isNamespaceWildcard, wildcardNamespace } from '#base'
+import { DEFAULT_NAMESPACE, foldCase, isNamespaceWildcard, parseNamespaceWildcard, patternCoversName } from '#base'
 import { aclError } from './errors.ts'
 import type { RuleTable } from './rule-table.ts'
 import {
@@ -41,7 +41,7 @@ export interface NamedRules {
 }
 
 /** The exact and prefix rules of each resource type, plus the rules for service intentions. */
-export type NamedTables = Readonly<Record<NamedResource | 'intention', NamedRules>>
+export type RulesByResource = Readonly<Record<NamedResource | 'intention', NamedRules>>
 
 const grantsRead = (level: AccessLevel) => level !== 'deny'
 const grantsList = (level: AccessLevel) => level === 'list' || level === 'write'
@@ -58,7 +58,7 @@ export const WILDCARD = '*'
 /** Decides what a set of policies permits. See the file header for rule precedence. */
 export class Authorizer {
   readonly #scalars: ReadonlyMap<ScalarResource, AccessLevel>
-  readonly #tables: NamedTables
+  readonly #tables: RulesByResource
   readonly #byDefault: boolean
   readonly #aclByDefault: boolean
 
@@ -68,7 +68,7 @@ export class Authorizer {
    */
   constructor(
     scalars: ReadonlyMap<ScalarResource, AccessLevel>,
-    tables: NamedTables,
+    tables: RulesByResource,
     byDefault: boolean,
     manages: boolean,
   ) {
@@ -195,7 +195,7 @@ export class Authorizer {
    * Whether the token has a legitimate reason to send large requests. True if the token has any write permission. Also
    * true if the token has `key:read`, because one transaction can read many keys.
    */
-  sendsLargeRequests(): boolean {
+  maySendLargeRequests(): boolean {
     if (this.#byDefault || this.#tables.key.written.some(grantsRead) || [...this.#scalars.values()].some(grantsWrite))
       return true
     return Object.values(this.#tables).some(({ written }) => written.some(grantsWrite))
@@ -259,7 +259,7 @@ export class Authorizer {
   intentionRead(name: string): boolean {
     if (isNamespaceWildcard(name)) {
       const samples = [name, ...this.#tables.intention.written.sampleNames()]
-      return samples.some((each) => coversName(name, each) && this.#named('intention', each, grantsRead))
+      return samples.some((each) => patternCoversName(name, each) && this.#named('intention', each, grantsRead))
     }
     return name === WILDCARD
       ? this.#byDefault || this.#tables.intention.written.some(grantsRead)
@@ -272,7 +272,7 @@ export class Authorizer {
    * so the wildcard for that namespace requires the same access as `*`.
    */
   intentionWrite(name: string): boolean {
-    const namespace = wildcardNamespace(name)
+    const namespace = parseNamespaceWildcard(name)
     if (name === WILDCARD || namespace === DEFAULT_NAMESPACE) return this.#all('intention', '', grantsWrite)
     if (namespace === undefined) return this.#named('intention', name, grantsWrite)
     return this.#all('intention', name.slice(0, -WILDCARD.length), grantsWrite)
@@ -330,7 +330,7 @@ export class Authorizer {
   }
 
   /** Checks access to a named resource. Both the rules as written and the case-folded rules must grant access. */
-  #named(resource: keyof NamedTables, name: string, grants: (level: AccessLevel) => boolean): boolean {
+  #named(resource: keyof RulesByResource, name: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     if (!this.#grants(written.level(name), grants)) return false
     if (folded === undefined) return true
@@ -339,7 +339,7 @@ export class Authorizer {
   }
 
   /** Whether access is granted to every name that begins with `prefix`. */
-  #all(resource: keyof NamedTables, prefix: string, grants: (level: AccessLevel) => boolean): boolean {
+  #all(resource: keyof RulesByResource, prefix: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     const below = (table: RuleTable, from: string) =>
       this.#grants(table.prefixLevel(from), grants) && table.everyBelow(from, grants)

@@ -9,7 +9,13 @@ import { seededRandom } from '#base'
 import { ACLAuthMethod, ACLBindingRule, decode } from '#codec'
 import { identitySchemaOf } from './auth-methods.ts'
 import { BindTemplateError, fillTemplate, MAX_TEMPLATE_CHARACTERS } from './bind-template.ts'
-import { bindIdentity, type IdentitySchema, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
+import {
+  applyBindingRules,
+  type IdentitySchema,
+  type LoginIdentity,
+  matchingRules,
+  prepareBindingRule,
+} from './bindings.ts'
 import { jwtIdentitySchema } from './jwt-config.ts'
 import { KUBERNETES_IDENTITY_SCHEMA } from './kubernetes-login.ts'
 import { buildLoginToken, loginDescription } from './login-token.ts'
@@ -38,7 +44,7 @@ function account(name: string, namespace = 'default'): LoginIdentity {
 
 function bound(identity: LoginIdentity, ...rules: Partial<ACLBindingRule>[]) {
   const all = rules.map((rule) => ACLBindingRule.of(rule))
-  return bindIdentity(matchingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
+  return applyBindingRules(matchingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
 }
 
 test('prepareBindingRule() rejects an unknown variable with the recorded message', () => {
@@ -88,7 +94,7 @@ test('prepareBindingRule() does not let an update change the auth method', () =>
   assert.throws(() => change('other'), { code: 'BINDING_RULE_INVALID' })
 })
 
-test('bindIdentity() creates links of every bind type for the rules whose selector matches', () => {
+test('applyBindingRules() creates links of every bind type for the rules whose selector matches', () => {
   const links = bound(
     account('web'),
     { BindType: 'service', BindName: 'k8s-${serviceaccount.name}', Selector: 'serviceaccount.name != default' },
@@ -116,7 +122,7 @@ test('bindIdentity() creates links of every bind type for the rules whose select
   })
 })
 
-test('bindIdentity() returns undefined if no rule matches or the matching rules bind unknown roles', () => {
+test('applyBindingRules() returns undefined if no rule matches or the matching rules bind unknown roles', () => {
   assert.equal(bound(account('web')), undefined)
   assert.equal(
     bound(account('default'), { BindType: 'service', BindName: 'x', Selector: 'serviceaccount.name!=default' }),
@@ -125,7 +131,7 @@ test('bindIdentity() returns undefined if no rule matches or the matching rules 
   assert.equal(bound(account('web'), { BindType: 'role', BindName: 'unknown' }), undefined)
 })
 
-test('bindIdentity() rejects an invalid bind name and a variable without a value', () => {
+test('applyBindingRules() rejects an invalid bind name and a variable without a value', () => {
   assert.throws(() => bound(account('Not A Name'), { BindType: 'service', BindName: '${serviceaccount.name}' }), {
     message: 'computed "service" bind name for bind target is invalid: "not a name"',
   })
@@ -143,7 +149,7 @@ test('jwtIdentitySchema() exposes the mapped claims to selectors and bind names'
   }
   const rule = (Selector: string) => prepared({ Selector, BindType: 'service', BindName: 'svc-${value.user}' }, shape)
   const worth = (Selector: string) =>
-    bindIdentity(matchingRules([rule(Selector)], identity, shape), identity, stored, 'dc1')?.ServiceIdentities
+    applyBindingRules(matchingRules([rule(Selector)], identity, shape), identity, stored, 'dc1')?.ServiceIdentities
   assert.deepEqual(worth('value.user == alice and "b" in list.teams'), [
     { ServiceName: 'svc-alice', Datacenters: null },
   ])
@@ -164,7 +170,7 @@ test("JWT selectors can test for the presence of a claim, as Nomad's binding rul
   const login = (claims: Record<string, string>) => {
     const variables = new Map(Object.entries(claims).map(([name, value]) => [`value.${name}`, value]))
     const identity = { selectable: { value: claims, list: {} }, variables }
-    const links = bindIdentity(matchingRules(rules, identity, shape), identity, stored, 'dc1')
+    const links = applyBindingRules(matchingRules(rules, identity, shape), identity, stored, 'dc1')
     return [links?.ServiceIdentities?.[0]?.ServiceName, links?.Roles?.[0]?.Name]
   }
   assert.deepEqual(login({ nomad_namespace: 'default', nomad_service: 'api' }), ['api', undefined])

@@ -18,9 +18,9 @@ import {
 import { BindTemplateError, fillTemplate } from './bind-template.ts'
 import { aclError } from './errors.ts'
 import { isIdentityName } from './names.ts'
-import { isPodRule } from './pod-binding.ts'
+import { isPodBindingRule } from './pod-binding.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
-import type { StoredObjects } from './stored-objects.ts'
+import type { AclObjectLookup } from './stored-objects.ts'
 import { checkTemplatedPolicy } from './templated-policies.ts'
 
 export const BIND_TYPES = ['service', 'node', 'role', 'policy', 'templated-policy'] as const
@@ -44,7 +44,7 @@ export interface LoginIdentity {
 }
 
 /** The policies, roles and identities to attach to the token that a login creates. */
-export type LoginLinks = Pick<
+export type LoginGrants = Pick<
   ACLToken,
   'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'
 > & { readonly KubernetesPod?: ACLKubernetesPod }
@@ -58,7 +58,7 @@ export type LoginLinks = Pick<
 export function prepareBindingRule(
   given: ACLBindingRule,
   schemaOf: (authMethod: string) => IdentitySchema | undefined,
-  stored: Pick<StoredObjects, 'bindingRuleById'>,
+  stored: Pick<AclObjectLookup, 'bindingRuleById'>,
   random: Random,
 ): ACLBindingRule {
   const before = given.ID === '' ? undefined : stored.bindingRuleById(given.ID)
@@ -126,17 +126,17 @@ export function matchingRules(
  * @returns undefined if no rule grants anything, in which case the login is denied
  * @throws HanseError BIND_NAME_INVALID if a matching rule produces an invalid name
  */
-export function bindIdentity(
+export function applyBindingRules(
   matching: readonly ACLBindingRule[],
   identity: LoginIdentity,
-  stored: Pick<StoredObjects, 'roleByName' | 'policyByName'>,
+  stored: Pick<AclObjectLookup, 'roleByName' | 'policyByName'>,
   datacenter: string,
-): LoginLinks | undefined {
-  const targets = matching.filter((rule) => !isPodRule(rule)).map((rule) => loginTarget(rule, identity))
+): LoginGrants | undefined {
+  const targets = matching.filter((rule) => !isPodBindingRule(rule)).map((rule) => loginTarget(rule, identity))
   const named = (type: BindType) => [
     ...new Set(targets.filter((target) => target.type === type).map(({ name }) => name)),
   ]
-  const links: LoginLinks = {
+  const links: LoginGrants = {
     Policies: nonEmpty(
       named('policy')
         .flatMap((name) => stored.policyByName(name) ?? [])
@@ -151,7 +151,7 @@ export function bindIdentity(
     NodeIdentities: nonEmpty(named('node').map((name) => ({ NodeName: name, Datacenter: datacenter }))),
     TemplatedPolicies: nonEmpty(targets.flatMap(({ templated }) => templated ?? [])),
   }
-  if (identity.pod !== undefined && matching.some(isPodRule)) return { ...links, KubernetesPod: identity.pod }
+  if (identity.pod !== undefined && matching.some(isPodBindingRule)) return { ...links, KubernetesPod: identity.pod }
   return Object.values(links).every((list) => list === null) ? undefined : links
 }
 

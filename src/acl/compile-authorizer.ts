@@ -6,7 +6,7 @@
  * the service's access level.
  */
 import { foldCase } from '#base'
-import { Authorizer, type DefaultPolicy, type NamedRules, type NamedTables } from './authorizer.ts'
+import { Authorizer, type DefaultPolicy, type NamedRules, type RulesByResource } from './authorizer.ts'
 import { higherPrecedenceLevel, RuleTable, type TableEntry } from './rule-table.ts'
 import {
   type AccessLevel,
@@ -59,7 +59,7 @@ function intentionLevels(merges: readonly Merged[]): readonly TableEntry[] {
   return merges.map(({ entry, intentions }) => ({ ...entry, level: intentions }))
 }
 
-function tablesOf(policies: readonly PolicyRules[]): NamedTables {
+function tablesOf(policies: readonly PolicyRules[]): RulesByResource {
   const written = (resource: NamedResource, entries = levels) => new RuleTable(entries(merged(policies, resource)))
   const allFolded = policies.every(({ named }) => named.every(({ name }) => name === foldCase(name)))
   const cased = (resource: NamedResource): NamedRules => ({ written: written(resource), folded: undefined })

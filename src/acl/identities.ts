@@ -23,7 +23,7 @@ export function nodeIdentityPolicy(identity: ACLNodeIdentity): ACLPolicy {
   return syntheticPolicy(NODE_TEMPLATE, identity.NodeName, [identity.Datacenter])
 }
 
-export function templatedPolicyPolicy(templated: ACLTemplatedPolicy): ACLPolicy {
+export function renderTemplatedPolicy(templated: ACLTemplatedPolicy): ACLPolicy {
   return syntheticPolicy(templated.TemplateName, templated.TemplateVariables?.Name ?? '', templated.Datacenters)
 }
 
@@ -63,7 +63,7 @@ export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
   return [
     ...services.map(serviceIdentityPolicy),
     ...distinct(nodes, (node) => `${node.NodeName} ${node.Datacenter}`).map(nodeIdentityPolicy),
-    ...templated.map(templatedPolicyPolicy),
+    ...templated.map(renderTemplatedPolicy),
   ]
 }
 

@@ -3,14 +3,14 @@
  */
 export {
   type AuthMethod,
-  authMethod,
+  createAuthMethod,
   identitySchemaOf,
   prepareAuthMethod,
   withoutMethodSecrets,
 } from './auth-methods.ts'
 export type { Access, Authorizer, DefaultPolicy, ReadCoverage } from './authorizer.ts'
 export { AuthorizerCache } from './authorizer-cache.ts'
-export { type BindType, bindIdentity, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
+export { applyBindingRules, type BindType, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 export {
   anonymousToken,
   BOOTSTRAP_DESCRIPTION,
@@ -29,36 +29,36 @@ export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
-export { gatewayKeysName } from './names.ts'
+export { gatewayKeysAclResource } from './names.ts'
 export {
-  ACCOUNT_BIND_NAME,
-  isAccountRule,
-  isPodRule,
+  isPodBindingRule,
+  isServiceAccountBindingRule,
   POD_POLICY_NAME,
   podPolicies,
+  SERVICE_ACCOUNT_BIND_NAME,
 } from './pod-binding.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
   checkBootstrapSecret,
   checkTokenDelete,
   EXPIRATION_BOUNDS,
+  formatGoTimestamp,
   prepareChangedToken,
-  prepareClone,
   prepareNewToken,
-  timeText,
+  prepareTokenClone,
 } from './prepare-token.ts'
 export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
-export { RENEWAL_LOGIN_META, renewalMeta, renewedToken } from './renewed-token.ts'
+export { chooseRenewalToken, RENEWAL_LOGIN_META, renewalLoginMeta } from './renewed-token.ts'
 export {
   expandToken,
   HIDDEN_SECRET,
   isExpired,
-  type LinkedObjects,
   linksWithCurrentNames,
+  type PolicyAndRoleLookup,
   policiesForDatacenter,
 } from './resolve.ts'
 export { type PolicyRules, parseRules } from './rules.ts'
-export { checkLookupId, type StoredObjects } from './stored-objects.ts'
+export { type AclObjectLookup, checkLookupId } from './stored-objects.ts'
 export { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
-export { assertionExpiry, assertToken, isAssertionOf, parseAssertion } from './token-assertion.ts'
-export { hashedToken, isGuessable, publicKeyOf, signWithToken, verifyTokenSignature } from './token-keys.ts'
+export { assertionExpiry, createTokenAssertion, isValidTokenAssertion, parseAssertion } from './token-assertion.ts'
+export { hashedToken, isGuessableSecret, signWithToken, tokenPublicKey, verifyTokenSignature } from './token-keys.ts'

@@ -14,7 +14,7 @@ export function jsonObject(text: string): JsonObject | undefined {
 }
 
 /** Returns the value at a path of keys, or undefined if there is none. */
-export function valueAt(value: JsonValue, path: readonly string[]): JsonValue | undefined {
+export function valueAtPath(value: JsonValue, path: readonly string[]): JsonValue | undefined {
   let at: JsonValue | undefined = value
   for (const key of path) {
     if (Array.isArray(at)) at = /^\d{1,6}$/.test(key) ? at[Number(key)] : undefined
@@ -24,8 +24,8 @@ export function valueAt(value: JsonValue, path: readonly string[]): JsonValue | 
 }
 
 /** Returns the string at a path, or an empty string if there is none. */
-export function textAt(value: JsonValue, path: readonly string[]): string {
-  const found = valueAt(value, path)
+export function stringAtPath(value: JsonValue, path: readonly string[]): string {
+  const found = valueAtPath(value, path)
   return typeof found === 'string' ? found : ''
 }
 

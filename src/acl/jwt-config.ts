@@ -6,8 +6,8 @@
 import { isLoopback } from '#base'
 import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema } from './bindings.ts'
-import { ConfigReader, configInvalid } from './config-reader.ts'
-import { type JwtKeyLocation, publicKeyOf } from './jwt-keys.ts'
+import { ConfigReader, invalidConfigError } from './config-reader.ts'
+import { type JwtKeyLocation, parsePublicKeyPem } from './jwt-keys.ts'
 
 /** Only public-key signature algorithms are supported, never `none` or a shared-secret algorithm. */
 export const SIGNATURE_ALGORITHMS = [
@@ -24,7 +24,7 @@ export const SIGNATURE_ALGORITHMS = [
 ] as const
 
 /** Maximum number of `JWTValidationPubKeys`. */
-export const MAX_CONFIG_KEYS = 64
+export const MAX_CONFIGURED_PUBLIC_KEYS = 64
 
 export interface JwtConfig {
   readonly keys: JwtKeyLocation
@@ -77,7 +77,7 @@ const CONFIG_KEYS = [
 ]
 
 /** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
-export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
+export function parseJwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
   const reader = new ConfigReader(config, CONFIG_KEYS)
   const keys = keyLocation(reader)
   return {
@@ -108,7 +108,7 @@ function keyLocation(reader: ConfigReader): JwtKeyLocation {
   const discovery = reader.text('OIDCDiscoveryURL')
   const given = [pems.length > 0, jwks !== '', discovery !== ''].filter(Boolean).length
   if (given !== 1) {
-    throw configInvalid("exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set")
+    throw invalidConfigError("exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set")
   }
   if (jwks !== '') {
     const url = isLocalHttp(jwks) ? jwks : secureUrl('JWKSURL', jwks)
@@ -118,13 +118,13 @@ function keyLocation(reader: ConfigReader): JwtKeyLocation {
     const url = secureUrl('OIDCDiscoveryURL', discovery)
     return { type: 'discovery', url, caPem: reader.certificates('OIDCDiscoveryCACert') }
   }
-  if (pems.length > MAX_CONFIG_KEYS) {
-    throw configInvalid(`${pems.length} JWTValidationPubKeys, the limit is ${MAX_CONFIG_KEYS}`)
+  if (pems.length > MAX_CONFIGURED_PUBLIC_KEYS) {
+    throw invalidConfigError(`${pems.length} JWTValidationPubKeys, the limit is ${MAX_CONFIGURED_PUBLIC_KEYS}`)
   }
   const keys = pems.map((pem, index) => {
-    const key = publicKeyOf(pem)
+    const key = parsePublicKeyPem(pem)
     if (key !== undefined) return { kid: undefined, algorithm: undefined, key }
-    throw configInvalid(
+    throw invalidConfigError(
       `error parsing public key JWTValidationPubKeys[${index}]: data does not contain any valid RSA, ECDSA, or ED25519 public keys`,
     )
   })
@@ -143,7 +143,7 @@ function isLocalHttp(url: string): boolean {
 
 function secureUrl(key: string, url: string): string {
   if (URL.canParse(url) && new URL(url).protocol === 'https:') return url
-  throw configInvalid(`Config.${key} should be a URL that begins with https://`)
+  throw invalidConfigError(`Config.${key} should be a URL that begins with https://`)
 }
 
 /**
@@ -155,7 +155,7 @@ function algorithms(reader: ConfigReader, keys: JwtKeyLocation): readonly string
   const wanted = reader.texts('JWTSupportedAlgs')
   const known: readonly string[] = SIGNATURE_ALGORITHMS
   const unknown = wanted.find((name) => !known.includes(name))
-  if (unknown !== undefined) throw configInvalid(`Invalid supported algorithm "${unknown}"`)
+  if (unknown !== undefined) throw invalidConfigError(`Invalid supported algorithm "${unknown}"`)
   if (wanted.length > 0) return wanted
   return keys.type === 'keys' ? known : ['RS256']
 }
@@ -166,9 +166,9 @@ function mappings(reader: ConfigReader, key: string): ReadonlyMap<string, string
   const mapping = reader.mapping(key)
   const names = [...mapping.values()]
   const bad = names.find((name) => !VARIABLE_NAME.test(name))
-  if (bad !== undefined) throw configInvalid(`Config.${key} has an invalid variable name: "${bad}"`)
+  if (bad !== undefined) throw invalidConfigError(`Config.${key} has an invalid variable name: "${bad}"`)
   const twice = names.find((name, index) => names.indexOf(name) !== index)
-  if (twice !== undefined) throw configInvalid(`Config.${key} contains multiple mappings for key "${twice}"`)
+  if (twice !== undefined) throw invalidConfigError(`Config.${key} contains multiple mappings for key "${twice}"`)
   return mapping
 }
 

@@ -11,7 +11,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type BackoffLimits, type Clock, HANSE_VERSION } from '#base'
 import type { JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
-import { jsonObject, textAt, valueAt } from './json-path.ts'
+import { jsonObject, stringAtPath, valueAtPath } from './json-path.ts'
 
 /** A public key with its JWK metadata. */
 export interface VerificationKey {
@@ -34,7 +34,7 @@ export const KEYS_CACHE_TTL_MS = 5 * 60_000
  */
 export const KEYS_STALE_MS = 60 * 60_000
 /** Backoff after failed fetches. */
-export const KEYS_RETRY: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
+export const KEY_FETCH_BACKOFF: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
 /** Minimum time between a successful fetch and the next one. */
 export const KEYS_REFETCH_MS = 10_000
 /** Maximum number of keys read from a JWK set. */
@@ -46,7 +46,7 @@ const KEY_TYPES: readonly (string | undefined)[] = ['rsa', 'rsa-pss', 'ec', 'ed2
  * Parses a PEM public key or certificate. Returns undefined for invalid input, an unsupported key type, or a private
  * key.
  */
-export function publicKeyOf(pem: string): KeyObject | undefined {
+export function parsePublicKeyPem(pem: string): KeyObject | undefined {
   if (pem.includes('PRIVATE KEY')) return undefined
   try {
     const key = createPublicKey(pem)
@@ -59,7 +59,7 @@ export function publicKeyOf(pem: string): KeyObject | undefined {
 /** Returns the verification keys of a JWK set. Encryption keys, shared secrets and unknown types are skipped. */
 export function parseJwksKeys(text: string): VerificationKey[] | undefined {
   const set = jsonObject(text)
-  const list = set === undefined ? undefined : valueAt(set, ['keys'])
+  const list = set === undefined ? undefined : valueAtPath(set, ['keys'])
   if (!Array.isArray(list)) return undefined
   return list.slice(0, MAX_JWKS_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
 }
@@ -68,12 +68,12 @@ export function parseJwksKeys(text: string): VerificationKey[] | undefined {
 const PUBLIC_MEMBERS = ['kty', 'crv', 'x', 'y', 'n', 'e'] as const
 
 function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
-  if (textAt(jwk, ['use']) === 'enc' || textAt(jwk, ['kty']) === 'oct') return undefined
-  const members = PUBLIC_MEMBERS.map((name) => [name, textAt(jwk, [name])]).filter(([, value]) => value !== '')
+  if (stringAtPath(jwk, ['use']) === 'enc' || stringAtPath(jwk, ['kty']) === 'oct') return undefined
+  const members = PUBLIC_MEMBERS.map((name) => [name, stringAtPath(jwk, [name])]).filter(([, value]) => value !== '')
   try {
     const key = createPublicKey({ key: Object.fromEntries(members), format: 'jwk' })
     if (!KEY_TYPES.includes(key.asymmetricKeyType)) return undefined
-    return { kid: textAt(jwk, ['kid']) || undefined, algorithm: textAt(jwk, ['alg']) || undefined, key }
+    return { kid: stringAtPath(jwk, ['kid']) || undefined, algorithm: stringAtPath(jwk, ['alg']) || undefined, key }
   } catch {
     return undefined
   }
@@ -162,7 +162,10 @@ export class KeySource {
       this.#failure = undefined
       return this.#cached.set
     } catch (error) {
-      const pauseMs = Math.min(KEYS_RETRY.maxMs, this.#failure ? 2 * this.#failure.pauseMs : KEYS_RETRY.minMs)
+      const pauseMs = Math.min(
+        KEY_FETCH_BACKOFF.maxMs,
+        this.#failure ? 2 * this.#failure.pauseMs : KEY_FETCH_BACKOFF.minMs,
+      )
       this.#failure = { error, pauseMs, retryAtMs: this.#clock.nowMs() + pauseMs }
       throw error
     }
@@ -172,9 +175,9 @@ export class KeySource {
     const base = url.replace(/\/+$/, '')
     const document = jsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
     if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
-    const issuer = textAt(document, ['issuer'])
+    const issuer = stringAtPath(document, ['issuer'])
     if (issuer.replace(/\/+$/, '') !== base) throw new Error(`"${url}" specifies a different issuer: "${issuer}"`)
-    const jwksUrl = textAt(document, ['jwks_uri'])
+    const jwksUrl = stringAtPath(document, ['jwks_uri'])
     if (!jwksUrl.startsWith('https://'))
       throw new Error(`"${url}" does not specify a jwks_uri that begins with https://`)
     return { jwksUrl, issuer }

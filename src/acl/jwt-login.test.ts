@@ -8,17 +8,17 @@ import { type TestContext, test } from 'node:test'
 import { CompactSign } from 'jose'
 import { HanseError, ManualClock, seededRandom } from '#base'
 import { ACLAuthMethod, ACLLoginRequest, decode } from '#codec'
-import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.ts'
+import { type AuthMethod, createAuthMethod, prepareAuthMethod } from './auth-methods.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
 import {
+  KEY_FETCH_BACKOFF,
   KEYS_CACHE_TTL_MS,
   KEYS_REFETCH_MS,
-  KEYS_RETRY,
   KEYS_STALE_MS,
   parseJwksKeys,
-  publicKeyOf,
+  parsePublicKeyPem,
 } from './jwt-keys.ts'
-import { identityOf } from './jwt-login.ts'
+import { identityFromClaims } from './jwt-login.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 import { vector } from './testing/fixture.ts'
 import { httpsServer } from './testing/https-fixture.ts'
@@ -38,7 +38,7 @@ function methodOf(
   dependencies = { transport: noNetwork, clock: new ManualClock(0, WALL_MS) },
 ): AuthMethod {
   const given = ACLAuthMethod.of({ Name: 'jwt', Type: 'jwt', Config: config })
-  return authMethod(
+  return createAuthMethod(
     prepareAuthMethod(given, { before: undefined, primary: true, bounds: EXPIRATION_BOUNDS }),
     dependencies,
   )
@@ -93,7 +93,7 @@ test('the recorded login succeeds until its JWT expires', async () => {
   }
   const stored = decode(ACLAuthMethod, body('ACL.AuthMethodSet', 'response_body_hex'))
   const bearer = decode(ACLLoginRequest, body('ACL.Login', 'request_body_hex')).Auth?.BearerToken ?? ''
-  const at = (wallMs: number) => authMethod(stored, { transport: noNetwork, clock: new ManualClock(0, wallMs) })
+  const at = (wallMs: number) => createAuthMethod(stored, { transport: noNetwork, clock: new ManualClock(0, wallMs) })
   const { variables } = await at(1_795_423_900_000).login(bearer)
   assert.deepEqual([...variables], [['value.user', 'alice']])
   await assert.rejects(at(1_795_510_311_000 + 61_000).login(bearer), /it is expired/)
@@ -260,7 +260,7 @@ test('failed fetches back off, and cached keys stay valid for a limited time', a
   await isUnavailable(withNew)
   assert.equal(server.received.length, 2)
   for (const fetches of [3, 3, 4]) {
-    clock.advance(KEYS_RETRY.minMs)
+    clock.advance(KEY_FETCH_BACKOFF.minMs)
     await isUnavailable(withNew)
     assert.equal(server.received.length, fetches)
   }
@@ -270,7 +270,7 @@ test('failed fetches back off, and cached keys stay valid for a limited time', a
   assert.equal(server.received.length, 5)
   provider.status = 200
   addKey()
-  clock.advance(KEYS_RETRY.maxMs)
+  clock.advance(KEY_FETCH_BACKOFF.maxMs)
   await method.login(withNew)
 })
 
@@ -319,7 +319,7 @@ test('OIDC discovery fetches the keys, and rejects a document with a different i
   await server.close()
 })
 
-test('parseJwksKeys() returns only verification keys, and publicKeyOf() rejects private keys', () => {
+test('parseJwksKeys() returns only verification keys, and parsePublicKeyPem() rejects private keys', () => {
   const set = (...keys: unknown[]) => parseJwksKeys(JSON.stringify({ keys }))?.length
   const jwk = ec.publicKey.export({ format: 'jwk' })
   assert.equal(set(jwk, { ...jwk, use: 'enc' }, { kty: 'oct', k: 'AAAA' }, { kty: 'zzz' }, null, 5, [], {}), 1)
@@ -330,12 +330,12 @@ test('parseJwksKeys() returns only verification keys, and publicKeyOf() rejects 
   )
   assert.equal(parseJwksKeys('{}'), undefined)
   assert.equal(parseJwksKeys('['), undefined)
-  assert.equal(publicKeyOf(ec.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()), undefined)
-  assert.equal(publicKeyOf(pem(generateKeyPairSync('x25519').publicKey)), undefined)
-  assert.equal(publicKeyOf(pem(ec.publicKey))?.type, 'public')
+  assert.equal(parsePublicKeyPem(ec.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()), undefined)
+  assert.equal(parsePublicKeyPem(pem(generateKeyPairSync('x25519').publicKey)), undefined)
+  assert.equal(parsePublicKeyPem(pem(ec.publicKey))?.type, 'public')
 })
 
-test('identityOf() reads no inherited claim', () => {
+test('identityFromClaims() reads no inherited claim', () => {
   const config = {
     claims: new Map([
       ['constructor', 'a'],
@@ -344,7 +344,7 @@ test('identityOf() reads no inherited claim', () => {
     ]),
     listClaims: new Map(),
   }
-  assert.deepEqual(identityOf({ 'a/b': ['v'] }, config).selectable, { value: { c: 'v' }, list: {} })
+  assert.deepEqual(identityFromClaims({ 'a/b': ['v'] }, config).selectable, { value: { c: 'v' }, list: {} })
 })
 
 test('invalid JWT auth method configs are rejected', () => {

@@ -11,7 +11,7 @@ import { type HanseError, messageOf } from '#base'
 import type { JsonObject, JsonValue } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
-import { jsonObject, valueAt } from './json-path.ts'
+import { jsonObject, valueAtPath } from './json-path.ts'
 import type { JwtConfig, Leeways } from './jwt-config.ts'
 import type { KeySource, VerificationKey } from './jwt-keys.ts'
 
@@ -35,7 +35,7 @@ export async function jwtLogin(
   }
   const problem = claimsProblem(claims, config, wallMs)
   if (problem !== undefined) throw refused(method, problem)
-  return identityOf(claims, config)
+  return identityFromClaims(claims, config)
 }
 
 async function verifiedClaims(
@@ -143,7 +143,10 @@ function timesProblem(claims: JsonObject, leeways: Leeways, wallMs: number): str
 }
 
 /** Maps claims to variables and lists as configured. A missing or non-scalar claim produces no variable. */
-export function identityOf(claims: JsonObject, config: Pick<JwtConfig, 'claims' | 'listClaims'>): LoginIdentity {
+export function identityFromClaims(
+  claims: JsonObject,
+  config: Pick<JwtConfig, 'claims' | 'listClaims'>,
+): LoginIdentity {
   const value: Record<string, string> = {}
   const variables = new Map<string, string>()
   for (const [claim, name] of config.claims) {
@@ -161,7 +164,7 @@ export function identityOf(claims: JsonObject, config: Pick<JwtConfig, 'claims' 
 function claimAt(claims: JsonObject, claim: string): JsonValue | undefined {
   if (!claim.startsWith('/')) return Object.hasOwn(claims, claim) ? claims[claim] : undefined
   const path = claim.slice(1).split('/')
-  return valueAt(
+  return valueAtPath(
     claims,
     path.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~')),
   )

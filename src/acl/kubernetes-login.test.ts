@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom, systemClock } from '#base'
 import { ACLAuthMethod, createCertificateAuthority } from '#codec'
-import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.ts'
+import { type AuthMethod, createAuthMethod, prepareAuthMethod } from './auth-methods.ts'
 import { type HttpTransport, httpsTransport, MAX_PROVIDER_RESPONSE_BYTES } from './http-transport.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 import { recordedExchanges } from './testing/fixture.ts'
@@ -26,7 +26,10 @@ const ACCOUNT = { kind: 'ServiceAccount', metadata: { name: 'web', namespace: 'd
 
 function methodOf(server: Pick<TestServer, 'url' | 'caPem'>, transport: HttpTransport = httpsTransport): AuthMethod {
   const Config = { Host: `${server.url}/`, CACert: server.caPem, ServiceAccountJWT: SERVICE_ACCOUNT_JWT }
-  return authMethod(ACLAuthMethod.of({ Name: 'k8s', Type: 'kubernetes', Config }), { transport, clock: systemClock })
+  return createAuthMethod(ACLAuthMethod.of({ Name: 'k8s', Type: 'kubernetes', Config }), {
+    transport,
+    clock: systemClock,
+  })
 }
 
 async function withServer(

@@ -9,10 +9,10 @@
 import { HANSE_VERSION, type HanseError, messageOf } from '#base'
 import type { ACLAuthMethod, ACLKubernetesPod, JsonObject } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
-import { ConfigReader, configInvalid } from './config-reader.ts'
+import { ConfigReader, invalidConfigError } from './config-reader.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport, ProviderRequest, ProviderResponse } from './http-transport.ts'
-import { jsonObject, textAt, valueAt } from './json-path.ts'
+import { jsonObject, stringAtPath, valueAtPath } from './json-path.ts'
 
 export interface KubernetesConfig {
   /** The API server's address, as `https://host:port` without a trailing slash. */
@@ -41,18 +41,18 @@ export const KUBERNETES_IDENTITY_SCHEMA: IdentitySchema = {
 }
 
 /** Parses and validates the config of a kubernetes auth method. @throws HanseError AUTH_METHOD_INVALID */
-export function kubernetesConfig(config: ACLAuthMethod['Config']): KubernetesConfig {
+export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): KubernetesConfig {
   const reader = new ConfigReader(config, CONFIG_KEYS)
   const host = reader.text('Host')
-  if (host === '') throw configInvalid('Config.Host is required')
+  if (host === '') throw invalidConfigError('Config.Host is required')
   if (!URL.canParse(host) || new URL(host).protocol !== 'https:') {
-    throw configInvalid('Config.Host should be a URL that begins with https://')
+    throw invalidConfigError('Config.Host should be a URL that begins with https://')
   }
   const caPem = reader.certificates('CACert')
-  if (caPem === undefined) throw configInvalid('Config.CACert is required')
+  if (caPem === undefined) throw invalidConfigError('Config.CACert is required')
   const serviceAccountJwt = reader.text('ServiceAccountJWT').trim()
-  if (serviceAccountJwt === '') throw configInvalid('Config.ServiceAccountJWT is required')
-  if (!COMPACT_JWT.test(serviceAccountJwt)) throw configInvalid('Config.ServiceAccountJWT is not a valid JWT')
+  if (serviceAccountJwt === '') throw invalidConfigError('Config.ServiceAccountJWT is required')
+  if (!COMPACT_JWT.test(serviceAccountJwt)) throw invalidConfigError('Config.ServiceAccountJWT is not a valid JWT')
   return { host: host.replace(/\/+$/, ''), caPem, serviceAccountJwt }
 }
 
@@ -90,7 +90,7 @@ export async function kubernetesLogin(
   const account = await call({ method: 'GET', path: `/api/v1/namespaces/${namespace}/serviceaccounts/${name}` })
   if (account.status === 404) throw refused(method, `service account "${namespace}/${name}" does not exist`)
   if (account.status !== 200) throw statusError(method, 'ServiceAccount', account)
-  const annotation = textAt(parseBody(method, 'ServiceAccount', account), [
+  const annotation = stringAtPath(parseBody(method, 'ServiceAccount', account), [
     'metadata',
     'annotations',
     SERVICE_NAME_ANNOTATION,
@@ -111,8 +111,8 @@ const MAX_NAME_CHARACTERS = 253
 function reviewedPod(review: JsonObject, bearerToken: string, Namespace: string): ACLKubernetesPod | undefined {
   const claims = jsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
   const field = (object: string, key: string) =>
-    textAt(review, ['status', 'user', 'extra', `authentication.kubernetes.io/${object}-${key}`, '0']) ||
-    textAt(claims, ['kubernetes.io', object, key])
+    stringAtPath(review, ['status', 'user', 'extra', `authentication.kubernetes.io/${object}-${key}`, '0']) ||
+    stringAtPath(claims, ['kubernetes.io', object, key])
   const pod = { Namespace, Name: field('pod', 'name'), UID: field('pod', 'uid'), Node: field('node', 'name') }
   const isBounded = Object.values(pod).every(({ length }) => length <= MAX_NAME_CHARACTERS)
   return pod.Name !== '' && pod.UID !== '' && isBounded ? pod : undefined
@@ -163,14 +163,14 @@ function reviewedAccount(
   review: JsonObject,
   bearerToken: string,
 ): { namespace: string; name: string; uid: string } {
-  if (valueAt(review, ['status', 'authenticated']) !== true) {
-    const why = sanitize(textAt(review, ['status', 'error']).replaceAll(bearerToken, '…'))
+  if (valueAtPath(review, ['status', 'authenticated']) !== true) {
+    const why = sanitize(stringAtPath(review, ['status', 'error']).replaceAll(bearerToken, '…'))
     throw refused(method, `Kubernetes did not authenticate this service account token${why === '' ? '' : `: ${why}`}`)
   }
-  const match = USERNAME.exec(textAt(review, ['status', 'user', 'username']))
+  const match = USERNAME.exec(stringAtPath(review, ['status', 'user', 'username']))
   const [, namespace, name] = match ?? []
   if (namespace === undefined || name === undefined) throw refused(method, 'it is not a service account token')
-  return { namespace, name, uid: textAt(review, ['status', 'user', 'uid']) }
+  return { namespace, name, uid: stringAtPath(review, ['status', 'user', 'uid']) }
 }
 
 /** Sanitizes and truncates a Kubernetes message to fit on one line. */

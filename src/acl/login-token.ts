@@ -4,13 +4,13 @@
  * Source: docs/protocol/rpc.md §10 "Login"; test/vectors/rpc-cross-dc.json.
  */
 import type { Random } from '#base'
-import { type ACLAuthMethod, ACLToken, goJson } from '#codec'
-import type { LoginLinks } from './bindings.ts'
+import { type ACLAuthMethod, ACLToken, encodeGoJson } from '#codec'
+import type { LoginGrants } from './bindings.ts'
 import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
-import { timeText } from './prepare-token.ts'
-import type { StoredObjects } from './stored-objects.ts'
+import { formatGoTimestamp } from './prepare-token.ts'
+import type { AclObjectLookup } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
 /** Maximum number of entries in a login's meta, and maximum length of a key or value in characters. */
@@ -19,7 +19,7 @@ export const MAX_LOGIN_META_CHARACTERS = 512
 
 /** Dependencies for creating a token: a source of unused IDs, and the time in Unix milliseconds. */
 export interface LoginTokenDependencies {
-  readonly stored: Pick<StoredObjects, 'tokenByAccessor' | 'tokenBySecret'>
+  readonly stored: Pick<AclObjectLookup, 'tokenByAccessor' | 'tokenBySecret'>
   readonly random: Random
   readonly wallMs: number
 }
@@ -35,7 +35,7 @@ export interface LoginTokenDependencies {
  */
 export function buildLoginToken(
   method: ACLAuthMethod,
-  links: LoginLinks,
+  links: LoginGrants,
   meta: Readonly<Record<string, string>> | null,
   { stored, random, wallMs }: LoginTokenDependencies,
 ): ACLToken {
@@ -47,8 +47,8 @@ export function buildLoginToken(
     Description: loginDescription(meta),
     Local: method.TokenLocality !== 'global' || links.KubernetesPod !== undefined,
     AuthMethod: method.Name,
-    CreateTime: timeText(wallMs),
-    ExpirationTime: method.MaxTokenTTL === 0 ? null : timeText(wallMs + method.MaxTokenTTL / NS_PER_MS),
+    CreateTime: formatGoTimestamp(wallMs),
+    ExpirationTime: method.MaxTokenTTL === 0 ? null : formatGoTimestamp(wallMs + method.MaxTokenTTL / NS_PER_MS),
   })
   return { ...token, Hash: tokenHash(token) }
 }
@@ -56,7 +56,7 @@ export function buildLoginToken(
 /** Returns the description of a login's token, such as `token created via login: {"pod":"default/x"}`. */
 export function loginDescription(meta: Readonly<Record<string, string>> | null): string {
   const entries = Object.entries(meta ?? {})
-  return entries.length === 0 ? 'token created via login' : `token created via login: ${goJson(new Map(entries))}`
+  return entries.length === 0 ? 'token created via login' : `token created via login: ${encodeGoJson(new Map(entries))}`
 }
 
 /**

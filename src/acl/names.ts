@@ -52,4 +52,4 @@ function lengthProblem(name: string, limit: number): string | undefined {
  * needs `service:write` on this name to get the keys. No service identity can grant that permission, because identity
  * names cannot contain a slash.
  */
-export const gatewayKeysName = (gateway: string): string => `${gateway}/private-keys`
+export const gatewayKeysAclResource = (gateway: string): string => `${gateway}/private-keys`

@@ -16,17 +16,17 @@ import { isIdentityName } from './names.ts'
 export const POD_POLICY_NAME = 'builtin/kubernetes-pod'
 
 /** The bind name of the rule that lets a ServiceAccount act as the service of the same name. */
-export const ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
+export const SERVICE_ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
 
 type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>
 
 /** Whether a binding rule binds tokens to their pods. */
-export const isPodRule = ({ BindType, BindName }: Binding): boolean =>
+export const isPodBindingRule = ({ BindType, BindName }: Binding): boolean =>
   BindType === 'policy' && BindName === POD_POLICY_NAME
 
 /** Whether a binding rule grants the service identity with the same name as the ServiceAccount. */
-export const isAccountRule = ({ BindType, BindName }: Binding): boolean =>
-  BindType === 'service' && BindName === ACCOUNT_BIND_NAME
+export const isServiceAccountBindingRule = ({ BindType, BindName }: Binding): boolean =>
+  BindType === 'service' && BindName === SERVICE_ACCOUNT_BIND_NAME
 
 /**
  * Grants read access to all services and nodes, as every service identity does. A pod that is not registered yet needs

@@ -11,7 +11,7 @@ import { aclError } from './errors.ts'
 import { policyHash, roleHash } from './hashes.ts'
 import { policyNameProblem, roleNameProblem } from './names.ts'
 import { parseRules } from './rules.ts'
-import { resolveLinks, type StoredObjects } from './stored-objects.ts'
+import { type AclObjectLookup, resolveLinks } from './stored-objects.ts'
 
 /**
  * Validates a submitted policy and returns the record to store.
@@ -19,7 +19,7 @@ import { resolveLinks, type StoredObjects } from './stored-objects.ts'
  * @param given - creates a policy if its ID is empty, and otherwise updates that policy
  * @throws HanseError ACL_UPDATE_NOT_FOUND, POLICY_INVALID, BUILTIN_IMMUTABLE, RULES_SYNTAX, RULES_INVALID
  */
-export function preparePolicy(given: ACLPolicy, stored: StoredObjects, random: Random): ACLPolicy {
+export function preparePolicy(given: ACLPolicy, stored: AclObjectLookup, random: Random): ACLPolicy {
   const before = given.ID === '' ? undefined : stored.policyById(given.ID)
   if (given.ID !== '' && before === undefined) throw aclError('ACL_UPDATE_NOT_FOUND', { kind: 'policy', id: given.ID })
   const problem = policyNameProblem(given.Name) ?? nameTaken(given, stored.policyByName(given.Name), 'Policy')
@@ -67,7 +67,7 @@ function checkBuiltin(given: ACLPolicy, before: ACLPolicy): void {
  * @param given - creates a role if its ID is empty, and otherwise updates that role
  * @throws HanseError ACL_UPDATE_NOT_FOUND, ROLE_INVALID, LINK_UNKNOWN, IDENTITY_INVALID
  */
-export function prepareRole(given: ACLRole, stored: StoredObjects, random: Random): ACLRole {
+export function prepareRole(given: ACLRole, stored: AclObjectLookup, random: Random): ACLRole {
   const before = given.ID === '' ? undefined : stored.roleById(given.ID)
   if (given.ID !== '' && before === undefined) throw aclError('ACL_UPDATE_NOT_FOUND', { kind: 'role', id: given.ID })
   const problem = roleNameProblem(given.Name) ?? nameTaken(given, stored.roleByName(given.Name), 'Role')

@@ -11,7 +11,7 @@ import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
 import { HIDDEN_SECRET, isExpired } from './resolve.ts'
-import { resolveLinks, type StoredObjects } from './stored-objects.ts'
+import { type AclObjectLookup, resolveLinks } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
 
@@ -25,7 +25,7 @@ export const EXPIRATION_BOUNDS: ExpirationBounds = { minTtlNs: 60e9, maxTtlNs: 2
 
 /** The context for validating and completing a submitted token. */
 export interface TokenDependencies {
-  readonly stored: StoredObjects
+  readonly stored: AclObjectLookup
   readonly random: Random
   /** Milliseconds since 1970. */
   readonly wallMs: number
@@ -44,7 +44,7 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
   checkRequestedId('AccessorID', given.AccessorID, given.AccessorID !== '' && stored.tokenByAccessor(given.AccessorID))
   checkRequestedId('SecretID', given.SecretID, given.SecretID !== '' && stored.tokenBySecret(given.SecretID))
   if (given.Local && !dependencies.localTokens) throw aclError('LOCAL_TOKENS_DISABLED', {})
-  const createTime = timeText(wallMs)
+  const createTime = formatGoTimestamp(wallMs)
   return finalize(
     {
       ...given,
@@ -86,7 +86,7 @@ export function prepareChangedToken(
  *
  * @throws HanseError TOKEN_CHANGE_REFUSED for a token created by a login, because its clones would outlive a logout
  */
-export function prepareClone(source: ACLToken, description: string, dependencies: TokenDependencies): ACLToken {
+export function prepareTokenClone(source: ACLToken, description: string, dependencies: TokenDependencies): ACLToken {
   if (source.AuthMethod !== '') {
     throw aclError('TOKEN_CHANGE_REFUSED', { text: 'Cannot clone a token created from an auth method' })
   }
@@ -100,7 +100,7 @@ export function prepareClone(source: ACLToken, description: string, dependencies
     SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
     Verifier: null,
     Description: description === '' ? source.Description : description,
-    CreateTime: timeText(wallMs),
+    CreateTime: formatGoTimestamp(wallMs),
     CreateIndex: 0,
     ModifyIndex: 0,
   }
@@ -138,11 +138,11 @@ export function checkBootstrapSecret(secret: string): void {
 }
 
 /** Formats a time as RFC 3339 in UTC. Like Go, it omits trailing zeros in the fraction. */
-export function timeText(wallMs: number): string {
+export function formatGoTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString().replace(/\.?0+Z$/, 'Z')
 }
 
-function finalize(token: ACLToken, stored: StoredObjects): ACLToken {
+function finalize(token: ACLToken, stored: AclObjectLookup): ACLToken {
   const linked = {
     ...token,
     ...checkIdentities(token, { kind: 'token', local: token.Local }),
@@ -190,7 +190,7 @@ function expirationTime(given: ACLToken, wallMs: number, bounds: ExpirationBound
   const ttlNs = ExpirationTime === null ? ExpirationTTL : (endMs - wallMs) * NS_PER_MS
   if (ttlNs < bounds.minTtlNs) throw expirationOutside('less', bounds.minTtlNs, ttlNs)
   if (ttlNs > bounds.maxTtlNs || endMs > LAST_WALL_MS) throw expirationOutside('more', bounds.maxTtlNs, ttlNs)
-  return ExpirationTime ?? timeText(endMs)
+  return ExpirationTime ?? formatGoTimestamp(endMs)
 }
 
 /** The latest allowed expiration time, because RFC 3339 years have at most four digits. */

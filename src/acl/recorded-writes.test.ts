@@ -12,8 +12,8 @@ import {
   checkTokenDelete,
   EXPIRATION_BOUNDS,
   prepareChangedToken,
-  prepareClone,
   prepareNewToken,
+  prepareTokenClone,
 } from './prepare-token.ts'
 import { checkLookupId } from './stored-objects.ts'
 import { type Exchange, MemoryObjects, recordedExchanges } from './testing/fixture.ts'
@@ -48,7 +48,7 @@ const replayed: Record<string, (exchange: Exchange, id: string) => unknown> = {
     const source = stored.tokens.get(id)
     const made =
       clone && source !== undefined
-        ? prepareClone(source, given.Description, dependencies)
+        ? prepareTokenClone(source, given.Description, dependencies)
         : id === ''
           ? prepareNewToken(given, dependencies)
           : prepareChangedToken({ ...given, AccessorID: id }, dependencies)

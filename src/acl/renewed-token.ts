@@ -9,7 +9,7 @@ import type { ACLToken } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import { isExpired } from './resolve.ts'
-import type { StoredObjects } from './stored-objects.ts'
+import type { AclObjectLookup } from './stored-objects.ts'
 
 /** Login meta key that marks a renewal. */
 export const RENEWAL_LOGIN_META = 'hanse-renewal'
@@ -20,7 +20,7 @@ type Meta = Readonly<Record<string, string>> | null
  * Adds the verified pod's name and UID to the meta of a renewal login, so that the controller deletes the token when
  * the pod is deleted.
  */
-export const renewalMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
+export const renewalLoginMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
   pod === undefined ? meta : { ...meta, pod: `${pod.Namespace}/${pod.Name}`, uid: pod.UID }
 
 /**
@@ -30,10 +30,10 @@ export const renewalMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
  *
  * @throws HanseError LOGIN_INVALID unless the identity is a Kubernetes ServiceAccount
  */
-export function renewedToken(
+export function chooseRenewalToken(
   fresh: ACLToken,
   { variables, pod }: LoginIdentity,
-  { stored, wallMs }: { readonly stored: Pick<StoredObjects, 'tokenByAccessor'>; readonly wallMs: number },
+  { stored, wallMs }: { readonly stored: Pick<AclObjectLookup, 'tokenByAccessor'>; readonly wallMs: number },
 ): ACLToken {
   if (!variables.has('serviceaccount.uid')) {
     throw aclError('LOGIN_INVALID', { problem: 'only a login with a kubernetes auth method can be renewed' })

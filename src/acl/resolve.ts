@@ -8,7 +8,7 @@ import type { ACLLink, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import { identityPolicies } from './identities.ts'
 
 /** Looks up stored policies and roles by ID. */
-export interface LinkedObjects {
+export interface PolicyAndRoleLookup {
   policy(id: string): ACLPolicy | undefined
   role(id: string): ACLRole | undefined
 }
@@ -23,7 +23,7 @@ export interface ExpandedToken {
 }
 
 /** Resolves the links of a token and its roles, and generates the policies of their identities. */
-export function expandToken(token: ACLToken, stored: LinkedObjects): ExpandedToken {
+export function expandToken(token: ACLToken, stored: PolicyAndRoleLookup): ExpandedToken {
   const roles = linked(token.Roles, (id) => stored.role(id))
   const policyLinks = [token, ...roles].flatMap((holder) => holder.Policies ?? [])
   const policies = linked(policyLinks, (id) => stored.policy(id))

@@ -8,7 +8,7 @@ import type { ACLAuthMethod, ACLBindingRule, ACLLink, ACLPolicy, ACLRole, ACLTok
 import { aclError } from './errors.ts'
 
 /** Looks up existing ACL objects by ID, name or secret. */
-export interface StoredObjects {
+export interface AclObjectLookup {
   policyById(id: string): ACLPolicy | undefined
   policyByName(name: string): ACLPolicy | undefined
   roleById(id: string): ACLRole | undefined

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, uuid } from '#base'
 import { ACLToken } from '#codec'
-import { assertToken, isAssertionOf, parseAssertion } from './token-assertion.ts'
-import { hashedToken, isGuessable, signWithToken, verifyTokenSignature } from './token-keys.ts'
+import { createTokenAssertion, isValidTokenAssertion, parseAssertion } from './token-assertion.ts'
+import { hashedToken, isGuessableSecret, signWithToken, verifyTokenSignature } from './token-keys.ts'
 
 const SECRET = '6f0c1b52-7a0e-4c55-9d0a-3f1f6a8c2b11'
 const NOW_MS = Date.UTC(2026, 0, 1, 0, 1)
@@ -16,7 +16,7 @@ const hashed = hashedToken(full)
 
 function verifies(text: string, wallMs = NOW_MS): boolean {
   const assertion = parseAssertion(text)
-  return assertion !== undefined && isAssertionOf(hashed, assertion, wallMs)
+  return assertion !== undefined && isValidTokenAssertion(hashed, assertion, wallMs)
 }
 
 test('the verifier of a secret never changes, because replicas store it', () => {
@@ -46,22 +46,26 @@ test('neither the anonymous token nor a token without a verifier verifies anythi
 })
 
 test('an assertion names its datacenter, lasts a good hour, and is the same for a while', () => {
-  const assertion = assertToken(SECRET, 'DC3', NOW_MS)
+  const assertion = createTokenAssertion(SECRET, 'DC3', NOW_MS)
   assert.equal(parseAssertion(assertion)?.datacenter, 'dc3')
-  assert.equal(assertToken(SECRET, 'dc3', NOW_MS + 60_000), assertion)
+  assert.equal(createTokenAssertion(SECRET, 'dc3', NOW_MS + 60_000), assertion)
   assert.ok(verifies(assertion, NOW_MS + HOUR_MS))
   assert.ok(!verifies(assertion, NOW_MS + 1.2 * HOUR_MS))
-  assert.ok(assertToken(SECRET, 'd'.repeat(64), NOW_MS).length <= 256, 'it fits the limit on the length of tokens')
+  assert.ok(
+    createTokenAssertion(SECRET, 'd'.repeat(64), NOW_MS).length <= 256,
+    'it fits the limit on the length of tokens',
+  )
 })
 
 test('what a replica stores cannot make an assertion', () => {
-  for (const stored of Object.values(hashed.Verifier ?? {})) assert.ok(!verifies(assertToken(stored, 'dc3', NOW_MS)))
+  for (const stored of Object.values(hashed.Verifier ?? {}))
+    assert.ok(!verifies(createTokenAssertion(stored, 'dc3', NOW_MS)))
 })
 
 test('a changed or shortened assertion is never valid', () => {
   const random = seededRandom(37)
   const below = (limit: number) => Buffer.from(random.bytes(4)).readUInt32BE() % limit
-  const assertion = assertToken(SECRET, 'dc3', NOW_MS)
+  const assertion = createTokenAssertion(SECRET, 'dc3', NOW_MS)
   for (let round = 0; round < 400; round++) {
     // The signature's last character has unused bits.
     const at = below(assertion.length - 1)
@@ -73,5 +77,5 @@ test('a changed or shortened assertion is never valid', () => {
 })
 
 test('only a short configured secret counts as guessable', () => {
-  assert.deepEqual(['root', SECRET, 'anonymous', ''].map(isGuessable), [true, false, false, false])
+  assert.deepEqual(['root', SECRET, 'anonymous', ''].map(isGuessableSecret), [true, false, false, false])
 })

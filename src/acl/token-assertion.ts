@@ -41,7 +41,7 @@ export function assertionExpiry(wallMs: number): number {
  * Creates a signed assertion that stands in for the token's secret in one datacenter. The same arguments give the same
  * assertion.
  */
-export function assertToken(secret: string, datacenter: string, wallMs: number): string {
+export function createTokenAssertion(secret: string, datacenter: string, wallMs: number): string {
   const lookupHash = tokenLookupHash(secret)
   const claims = claimsOf({ lookupHash, datacenter: foldCase(datacenter), expiresWallMs: assertionExpiry(wallMs) })
   return `${PREFIX}${claims}.${signWithToken(secret, 'assertion', Buffer.from(claims))}`
@@ -59,7 +59,7 @@ export function parseAssertion(token: string): TokenAssertion | undefined {
  * Whether the assertion is signed with the key of `token` and has not expired. The caller must check the assertion's
  * datacenter.
  */
-export function isAssertionOf(token: VerifiableToken, assertion: TokenAssertion, wallMs: number): boolean {
+export function isValidTokenAssertion(token: VerifiableToken, assertion: TokenAssertion, wallMs: number): boolean {
   if (wallMs >= assertion.expiresWallMs) return false
   return verifyTokenSignature(token, 'assertion', Buffer.from(claimsOf(assertion)), assertion.signature)
 }

@@ -4,7 +4,7 @@
  * An Ed25519 key pair is derived from the token's secret. A hashed replica of the token stores a verifier in place of
  * the secret. The verifier consists of a hash of the secret, used for lookups, and the public key. Neither value can be
  * presented as a token, but both allow an offline brute-force attack on the secret. A random UUID withstands that
- * attack, whereas a word chosen by an operator may not: see isGuessable().
+ * attack, whereas a word chosen by an operator may not: see isGuessableSecret().
  */
 import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto'
 import { tokenLookupHash } from '#base'
@@ -31,7 +31,7 @@ function signedBytes(purpose: SignaturePurpose, message: Uint8Array): Buffer {
 }
 
 /** Returns a token's public key in base64url, or '' for the anonymous token, whose secret everybody knows. */
-export function publicKeyOf({ SecretID, Verifier }: VerifiableToken): string {
+export function tokenPublicKey({ SecretID, Verifier }: VerifiableToken): string {
   if (SecretID === '') return Verifier?.PublicKey ?? ''
   if (SecretID === ANONYMOUS_SECRET) return ''
   return createPublicKey(privateKeyOf(SecretID)).export({ format: 'jwk' }).x ?? ''
@@ -50,7 +50,7 @@ export function verifyTokenSignature(
   signature: string,
 ): boolean {
   try {
-    const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x: publicKeyOf(token) }, format: 'jwk' })
+    const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x: tokenPublicKey(token) }, format: 'jwk' })
     return verify(null, signedBytes(purpose, message), key, Buffer.from(signature, 'base64url'))
   } catch {
     return false
@@ -64,13 +64,17 @@ export function verifyTokenSignature(
 export function hashedToken(token: ACLToken): ACLToken {
   const { SecretID } = token
   if (SecretID === '' || SecretID === ANONYMOUS_SECRET) return token
-  return { ...token, SecretID: '', Verifier: { LookupHash: tokenLookupHash(SecretID), PublicKey: publicKeyOf(token) } }
+  return {
+    ...token,
+    SecretID: '',
+    Verifier: { LookupHash: tokenLookupHash(SecretID), PublicKey: tokenPublicKey(token) },
+  }
 }
 
 /**
  * Whether a secret is too short to withstand offline guessing. Only a token set in the configuration can have such a
  * secret.
  */
-export function isGuessable(secret: string): boolean {
+export function isGuessableSecret(secret: string): boolean {
   return secret !== '' && secret !== ANONYMOUS_SECRET && secret.length < MIN_UNGUESSABLE_CHARACTERS
 }

@@ -9,14 +9,14 @@ import { DCSpecificRequest, type GatewayTrafficRequest, type ProxiesReply, type 
 import { type CallOptions, proxies } from '#endpoints'
 import { type GossipPool, gossipError } from '#gossip'
 import type { ProxyConfigWatcher } from '#proxy-watch'
-import type { ServiceReader } from '#traffic'
+import type { ServiceReadAuthorizer } from '#traffic'
 import { proxyKey } from '#traffic'
 import { agentError } from './agent-errors.ts'
-import { agentMember, agentSelf, agentVersion, hostInfo } from './agent-info.ts'
+import { agentVersion, buildAgentSelfResponse, hostInfo, toAgentMember } from './agent-info.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCore } from './core/server-core.ts'
 import type { LeafCache } from './leaf-cache.ts'
-import { ownNodeOf } from './members/catalog-reconcilers.ts'
+import { localNodeFromConfig } from './members/catalog-reconcilers.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
 import type { UserEvents } from './user-events.ts'
 
@@ -58,7 +58,7 @@ export class AgentAdapter implements AgentPort {
   ) {
     this.#config = facts.config
     this.#nodeId = facts.nodeId
-    this.#meta = ownNodeOf(facts.config).meta
+    this.#meta = localNodeFromConfig(facts.config).meta
     this.#dependencies = dependencies
     this.nodeName = facts.config.nodeName
     this.datacenter = facts.config.datacenter
@@ -76,7 +76,7 @@ export class AgentAdapter implements AgentPort {
     const { core, local } = this.#dependencies
     const { lan, wan } = core.gossip
     const [lanStats, wanStats = {}] = await Promise.all([lan.stats(), wan?.stats()])
-    return agentSelf({
+    return buildAgentSelfResponse({
       config: this.#config,
       nodeId: this.#nodeId,
       open: core.grpc.addresses,
@@ -104,12 +104,12 @@ export class AgentAdapter implements AgentPort {
     return hostInfo(this.#dependencies.clock)
   }
 
-  trafficMetrics(reader: ServiceReader): string {
+  trafficMetrics(reader: ServiceReadAuthorizer): string {
     return this.#dependencies.core.traffic?.prometheusText(reader) ?? ''
   }
 
   members({ wan }: { readonly wan: boolean }): readonly AgentMember[] {
-    return this.#pool(wan).members().map(agentMember)
+    return this.#pool(wan).members().map(toAgentMember)
   }
 
   async join(address: string, { wan }: { readonly wan: boolean }): Promise<void> {
@@ -172,14 +172,14 @@ export class AgentAdapter implements AgentPort {
 
   async federationStatus(Datacenter: string, caller: CallOptions): Promise<object> {
     const { federation, endpoints } = this.#dependencies.core
-    federation.requireStatusOf(Datacenter || this.datacenter)
+    federation.requireStatusSupport(Datacenter || this.datacenter)
     return endpoints.call(federation.statusOperation, DCSpecificRequest.of({ Datacenter }), caller)
   }
 
   async connectedProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply> {
     const { federation, endpoints } = this.#dependencies.core
-    federation.requireProxiesOf(args.Datacenter || this.datacenter)
-    return endpoints.call(proxies.listAll, args, caller)
+    federation.requireProxyListSupport(args.Datacenter || this.datacenter)
+    return endpoints.call(proxies.listDatacenterProxies, args, caller)
   }
 
   gatewayTraffic(report: GatewayTrafficRequest, caller: CallOptions): Promise<unknown> {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
-import { agentMember, debugConfig, hostInfo } from './agent-info.ts'
+import { debugConfig, hostInfo, toAgentMember } from './agent-info.ts'
 import { loadConfig } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 
@@ -68,10 +68,10 @@ test("debugConfig() includes the fields that Nomad reads, under Consul's names",
   assert.deepEqual(debugConfig(config(context, 'ports { dns = -1 }'), OPEN)['DNSAddrs'], [])
 })
 
-test('agentMember() reports the status as the number that clients expect', () => {
+test('toAgentMember() reports the status as the number that clients expect', () => {
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const of = (status: 'alive' | 'leaving' | 'left' | 'failed' | 'none') =>
-    agentMember({ name: 'a', address: '10.0.0.1', port: 8301, tags: {}, status, ...versions })
+    toAgentMember({ name: 'a', address: '10.0.0.1', port: 8301, tags: {}, status, ...versions })
   assert.deepEqual(
     (['none', 'alive', 'leaving', 'left', 'failed'] as const).map((status) => of(status).Status),
     [0, 1, 2, 3, 4],

@@ -10,13 +10,13 @@ import type { GossipPool, Member } from '#gossip'
 import type { State } from '#state'
 import { ENVOY_VERSIONS } from '#xds'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { type GrpcAddresses, portOf } from './listeners.ts'
+import { firstTcpPort, type GrpcAddresses } from './listeners.ts'
 
 const NS_PER_MS = 1e6
 const STATUS: Readonly<Record<Member['status'], number>> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
 /** Converts a gossip member to its HTTP API representation. */
-export function agentMember(member: Member): AgentMember {
+export function toAgentMember(member: Member): AgentMember {
   return {
     Name: member.name,
     Addr: member.address,
@@ -73,8 +73,8 @@ function consulCompatibleFields(
     ConnectEnabled: connect.enabled,
     DNSAddrs: [...addresses('tcp', listen.dns, ports.dns), ...addresses('udp', listen.dns, ports.dns)],
     DNSPort: ports.dns,
-    GRPCPort: portOf(grpc),
-    GRPCTLSPort: portOf(grpcTls),
+    GRPCPort: firstTcpPort(grpc),
+    GRPCTLSPort: firstTcpPort(grpcTls),
   }
 }
 
@@ -102,7 +102,7 @@ export interface AgentSelfInputs {
 }
 
 /** Builds the response of `GET /v1/agent/self`. */
-export function agentSelf(facts: AgentSelfInputs): AgentSelf {
+export function buildAgentSelfResponse(facts: AgentSelfInputs): AgentSelf {
   const { config, nodeId, lan } = facts
   const own = lan.members().find((member) => member.name === lan.localName)
   return {
@@ -118,7 +118,7 @@ export function agentSelf(facts: AgentSelfInputs): AgentSelf {
     },
     DebugConfig: debugConfig(config, facts.open),
     Coord: lan.coordinate(),
-    Member: own ? agentMember(own) : emptyMember(config.nodeName),
+    Member: own ? toAgentMember(own) : emptyMember(config.nodeName),
     Stats: stats(facts),
     Meta: facts.meta,
     xDS: xdsInfo(facts.open),
@@ -130,7 +130,7 @@ export function agentSelf(facts: AgentSelfInputs): AgentSelf {
  * if that port is open, otherwise the plaintext gRPC port.
  */
 function xdsInfo({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
-  const Ports = { Plaintext: portOf(grpc), TLS: portOf(grpcTls) }
+  const Ports = { Plaintext: firstTcpPort(grpc), TLS: firstTcpPort(grpcTls) }
   const Port = Ports.TLS < 0 ? Ports.Plaintext : Ports.TLS
   return { SupportedProxies: { envoy: ENVOY_VERSIONS }, Port, Ports }
 }

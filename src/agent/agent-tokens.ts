@@ -135,9 +135,9 @@ function readPersistedTokens(path: string, configured: Tokens, log: Logger): Tok
   try {
     const parsed: unknown = JSON.parse(readFileSync(path, 'utf8'))
     const entries = typeof parsed === 'object' && parsed !== null ? Object.entries(parsed) : []
-    const isOfSet = entries.some(([key, value]) => key === FORMAT_KEY && value === FORMAT)
+    const isCurrentFormat = entries.some(([key, value]) => key === FORMAT_KEY && value === FORMAT)
     const kept = entries.filter(
-      ([kind, token]) => isTokenKind(kind) && typeof token === 'string' && (isOfSet || !configured[kind]),
+      ([kind, token]) => isTokenKind(kind) && typeof token === 'string' && (isCurrentFormat || !configured[kind]),
     )
     return Object.fromEntries(kept)
   } catch (error) {

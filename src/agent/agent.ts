@@ -3,8 +3,8 @@
  * start stops the components in reverse order.
  */
 import { metricsDump } from '#api'
-import { type Clock, collectWhenIdle, type LogSink, Metrics, ownHeap, type Random } from '#base'
-import { AuditLog, withLivePrimary } from '#endpoints'
+import { type Clock, collectGarbageWhenIdle, currentThreadHeap, type LogSink, Metrics, type Random } from '#base'
+import { AuditLog, withPrimaryDatacenterGetter } from '#endpoints'
 import { type Engine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import { ComponentStack } from './component-stack.ts'
@@ -13,16 +13,16 @@ import { EffectivePrimary } from './core/effective-primary.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import { type ServerCore, startServerCore } from './core/server-core.ts'
 import { startGrpcServices } from './grpc-services.ts'
-import type { OpenPorts } from './listeners.ts'
+import type { BoundAddresses } from './listeners.ts'
 import { startLocalServices } from './local-services.ts'
 import { startCatalogReconcilers } from './members/catalog-reconcilers.ts'
-import { nodeIdOf } from './node-id.ts'
-import { type ConfigWithWarnings, makeReload } from './reloader.ts'
-import { type Settings, settingsOf } from './settings.ts'
+import { loadOrCreateNodeId } from './node-id.ts'
+import { type ConfigWithWarnings, createConfigReloader } from './reloader.ts'
+import { loadSettings, type Settings } from './settings.ts'
 import { Shutdown } from './shutdown.ts'
 import { statsdSenders } from './statsd.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
-import { checkNotConsulData, locateStore } from './store/location.ts'
+import { locateStore, rejectConsulDataDirectory } from './store/location.ts'
 import { startHttpAndDnsServers } from './user-servers.ts'
 import { localApiAccess, Watches } from './watches.ts'
 
@@ -49,7 +49,7 @@ export interface AgentDependencies {
 
 /** A running server. */
 export interface Agent {
-  readonly ports: OpenPorts
+  readonly ports: BoundAddresses
   readonly core: ServerCore
   /** The routes that the HTTP API serves, such as `GET /v1/agent/self`. */
   readonly routes: readonly string[]
@@ -76,8 +76,8 @@ export interface Agent {
  */
 export async function startServer(options: AgentOptions, dependencies: AgentDependencies): Promise<Agent> {
   const { config } = options
-  const settings = settingsOf(config, dependencies.clock)
-  checkNotConsulData(config)
+  const settings = loadSettings(config, dependencies.clock)
+  rejectConsulDataDirectory(config)
   const started = new ComponentStack(dependencies.logSink.logger('agent'))
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {
@@ -102,13 +102,13 @@ async function startComponents(
   const metrics = new Metrics()
   const location = locateStore(configured.store, directory.path, log)
   const primary = new EffectivePrimary(directory.path, () => settings.config, log)
-  const config = withLivePrimary(primary, { ...configured, store: location.store })
+  const config = withPrimaryDatacenterGetter(primary, { ...configured, store: location.store })
   const shutdown = new Shutdown({ started, clock, log, leaveDrainMs: config.performance.leaveDrainTimeMs })
   const options: CoreOptions = {
     config,
     primary,
     moveFrom: location.moveFrom,
-    nodeId: nodeIdOf(directory.path, config.nodeId, random),
+    nodeId: loadOrCreateNodeId(directory.path, config.nodeId, random),
     dataDir: directory.path,
     identity: () => settings.server,
     https: () => settings.https,
@@ -126,8 +126,8 @@ async function startComponents(
   for (const sender of statsdSenders(config.telemetry, { metrics, clock, log: log.named('telemetry') })) {
     started.add(sender, (running) => running.stop()).start()
   }
-  const heap = ownHeap()
-  if (heap) started.add(collectWhenIdle(heap, clock), (timer) => timer.cancel())
+  const heap = currentThreadHeap()
+  if (heap) started.add(collectGarbageWhenIdle(heap, clock), (timer) => timer.cancel())
   const core = await startServerCore(options, dependencies, started)
   if (core.engine.kind === 'etcd') directory.keep()
   await startCatalogReconcilers(options, dependencies, core, settings, started)
@@ -138,7 +138,18 @@ async function startComponents(
   const { http, dns, ports } = servers
   const access = () => localApiAccess(ports, settings.https)
   const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
-  const reload = makeReload({ read: reloadConfig, settings, core, ...own, http, dns, watches, logSink, clock, log })
+  const reload = createConfigReloader({
+    read: reloadConfig,
+    settings,
+    core,
+    ...own,
+    http,
+    dns,
+    watches,
+    logSink,
+    clock,
+    log,
+  })
 
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])

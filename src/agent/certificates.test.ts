@@ -7,7 +7,7 @@ import { ManualClock, Metrics, silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import type { TlsIdentity } from '#net'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { CertificateMonitor } from './certificates.ts'
 
 const DAY_MS = 86_400_000
@@ -19,7 +19,7 @@ test('expiry gauges report the remaining lifetime, count down, and are removed w
   const own = createCertificate({ ca, commonName: 'server.dc2.consul', days: 30 }, { clock })
   const api = createCertificate({ ca, commonName: 'api.dc2', days: 60 }, { clock })
   const leaf = createCertificate({ ca, commonName: '', uris: [LEAF], days: 3 }, { clock })
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ engine, clock, log: silentLogger, metrics: new Metrics(), datacenter: 'dc2' })
   t.after(async () => {
     state.close()

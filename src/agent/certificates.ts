@@ -38,7 +38,7 @@ interface Gauge {
  * Returns the CA roots, with this datacenter's signing intermediate added to the active root's `IntermediateCerts`. A
  * secondary datacenter already lists its intermediate in that field, but the primary datacenter does not.
  */
-function rootsWithOwnIntermediate(tx: ReadTx): readonly CARoot[] {
+function readRootsWithSigningIntermediate(tx: ReadTx): readonly CARoot[] {
   const signing = readSigningCertificate(tx)
   return readServedRoots(tx).map((root) => {
     const listed = root.IntermediateCerts ?? []
@@ -85,7 +85,7 @@ export class CertificateMonitor {
    */
   list(): readonly CertificateExpiry[] {
     const { state, identity, https, grpc, clock, log } = this.#dependencies
-    const roots = state.read(rootsWithOwnIntermediate).value
+    const roots = state.read(readRootsWithSigningIntermediate).value
     const own = Object.entries({ server: identity(), https: https(), grpc: grpc() }).flatMap(([port, shown]) =>
       shown === undefined ? [] : [[port, shown.certPem] as const],
     )
@@ -108,13 +108,13 @@ export class CertificateMonitor {
   /** Updates the expiry gauges, and deletes the gauges of certificates that no longer exist. */
   measure(): void {
     const { metrics } = this.#dependencies
-    const gauges = this.#measured(this.list())
+    const gauges = this.#buildGauges(this.list())
     for (const { name, labels } of this.#gauges) metrics.dropGauge(name, labels)
     for (const { name, labels, remainingMs } of gauges) metrics.gauge(name, Math.floor(remainingMs / MS_PER_S), labels)
     this.#gauges = gauges
   }
 
-  #measured(expiries: readonly CertificateExpiry[]): readonly Gauge[] {
+  #buildGauges(expiries: readonly CertificateExpiry[]): readonly Gauge[] {
     const datacenter = this.#datacenter
     const active = (kind: CertificateExpiry['kind']) => expiries.find((each) => each.kind === kind && each.active)
     const root = active('root')

@@ -4,9 +4,9 @@
  */
 import type { Clock } from '#base'
 import type { TlsIdentity } from '#net'
-import { inspectEtcd } from '#store'
+import { inspectEtcdBinary } from '#store'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { memberTls, readExternalEtcdIdentity } from './etcd/certificates.ts'
+import { readExternalEtcdIdentity, validatedEtcdTlsFiles } from './etcd/certificates.ts'
 import { checkSocketUser } from './listeners.ts'
 import { loadIdentity } from './tls-files.ts'
 
@@ -25,7 +25,7 @@ export interface ConfiguredIdentities {
 
 /** Verifies that the binaries required by a configuration are installed. @throws ETCD_NOT_FOUND, ETCD_TOO_OLD */
 export async function checkRequiredBinaries({ store }: RuntimeConfig, signal: AbortSignal): Promise<void> {
-  if (store.kind === 'own-etcd') await inspectEtcd(store.binary, { signal })
+  if (store.kind === 'own-etcd') await inspectEtcdBinary(store.binary, { signal })
 }
 
 /**
@@ -40,7 +40,7 @@ export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): Config
   const server = loadIdentity(tls.internalRpc, names, clock)
   const https = loadIdentity(tls.https, [], clock)
   if (store.kind === 'named-etcd') readExternalEtcdIdentity(store)
-  if (store.kind === 'own-etcd') memberTls(config, store.advertiseHost || config.advertiseAddress, server)
+  if (store.kind === 'own-etcd') validatedEtcdTlsFiles(config, store.advertiseHost || config.advertiseAddress, server)
   checkSocketUser(config)
   const grpc = ports.grpcTls < 0 ? undefined : loadIdentity(tls.grpc, [], clock)
   return { server, https: ports.https < 0 ? undefined : https, grpc }

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { Drain } from './drain.ts'
+import { RpcDrain } from './drain.ts'
 
 function drained(unacknowledgedCount = 0) {
   const clock = new ManualClock()
-  const drain = new Drain()
+  const drain = new RpcDrain()
   let told = false
   const port = {
     unacknowledgedCount,

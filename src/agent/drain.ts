@@ -23,7 +23,7 @@ const WRITE_DRAIN_TIMEOUT_MS = 10_000
 const POLL_INTERVAL_MS = 10
 
 /** Counts in-flight RPCs and waits for them at shutdown. */
-export class Drain {
+export class RpcDrain {
   #calls = 0
   #writes = 0
   #over = false
@@ -46,14 +46,14 @@ export class Drain {
   }
 
   async run(port: Pick<ServerPort, 'goAway' | 'unacknowledgedCount'>, clock: Clock): Promise<void> {
-    const passed = async (limitMs: number, goesOn: () => boolean) => {
+    const waitWhile = async (limitMs: number, condition: () => boolean) => {
       const startedMs = clock.nowMs()
-      while (goesOn() && clock.nowMs() - startedMs < limitMs) await sleep(clock, POLL_INTERVAL_MS)
+      while (condition() && clock.nowMs() - startedMs < limitMs) await sleep(clock, POLL_INTERVAL_MS)
     }
     port.goAway()
-    await passed(GO_AWAY_ACK_TIMEOUT_MS, () => port.unacknowledgedCount > 0)
-    await passed(READ_DRAIN_TIMEOUT_MS, () => this.#calls > 0)
-    await passed(WRITE_DRAIN_TIMEOUT_MS, () => this.#writes > 0)
+    await waitWhile(GO_AWAY_ACK_TIMEOUT_MS, () => port.unacknowledgedCount > 0)
+    await waitWhile(READ_DRAIN_TIMEOUT_MS, () => this.#calls > 0)
+    await waitWhile(WRITE_DRAIN_TIMEOUT_MS, () => this.#writes > 0)
     this.#over = true
   }
 }

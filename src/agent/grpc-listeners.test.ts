@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { LogSink } from '#base'
 import { netError } from '#net'
 import { loadConfig } from './config/load.ts'
-import { openGrpcPorts, portOf } from './listeners.ts'
+import { firstTcpPort, openGrpcPorts } from './listeners.ts'
 
 const inUse = async ({ port = 0, setting = '' }) => {
   throw netError('LISTEN_IN_USE', { address: `127.0.0.1:${port}`, setting })
@@ -36,7 +36,7 @@ test('the default gRPC port is not opened if the configuration assigns it to ano
   assert.deepEqual([await ports, lines], [{ grpc: [], grpcTls: [] }, []])
 })
 
-test('portOf() returns the port of the first address that has one', () => {
-  assert.equal(portOf(['unix:///run/grpc', '[::1]:8502', '127.0.0.1:1']), 8502)
-  assert.equal(portOf([]), -1)
+test('firstTcpPort() returns the port of the first address that has one', () => {
+  assert.equal(firstTcpPort(['unix:///run/grpc', '[::1]:8502', '127.0.0.1:1']), 8502)
+  assert.equal(firstTcpPort([]), -1)
 })

@@ -42,11 +42,11 @@ export function startGrpcServices(
       [DELTA_PATH, async (call) => serveDelta(delta, await renewal.withValidToken(call))],
     ])
     if (traffic) {
-      const { DenialCollector, EnvoyCollector, gatewayReporter, ReportStreams } = handlers
+      const { DenialCollector, EnvoyTrafficCollector, gatewayReporter, ReportStreams } = handlers
       const { nodeName, acl } = options.config
       const reports = new ReportStreams({ nodeName, endpoints, state, renewal, clock, metrics })
       const onGateway = gatewayReporter((report) => endpoints.call(federation.trafficOperation, report), delta.log)
-      const collector = new EnvoyCollector({ sink: traffic, state, clock, onGateway })
+      const collector = new EnvoyTrafficCollector({ sink: traffic, state, clock, onGateway })
       const defaultAllow = allowsWithoutIntention(acl)
       const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
       methods.set(ACCESS_LOG_PATH, (call) => reports.serve(call, (message, proxy) => denials.collect(message, proxy)))

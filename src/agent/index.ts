@@ -11,4 +11,4 @@ export { containsOnlyDefinitions, readServiceFiles } from './config/service-file
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
 export { startAgent } from './start-agent.ts'
-export { checkNotConsulData, hasServerData } from './store/location.ts'
+export { hasServerData, rejectConsulDataDirectory } from './store/location.ts'

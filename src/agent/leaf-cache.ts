@@ -12,9 +12,9 @@ import {
   formatSpiffeId,
   keyPem,
   type LeafInput,
-  leafsWakeAtMs,
   MAX_LEAFS,
   newLeafManager,
+  nextLeafTickAtMs,
   readServedRoots,
   type SpiffeId,
   serverNames,
@@ -94,7 +94,7 @@ function wakeAll(waiting: Iterable<() => void>): void {
  * Returns the deadline after which requests for a service's first leaf certificate fail with `error`. CA_NOT_READY gets
  * a grace period, because the CA may only be restarting. Other errors fail the requests immediately.
  */
-function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
+function failureDeadlineMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
 }
 
@@ -167,7 +167,7 @@ export class LeafCache {
       const over = this.#dependencies.clock.nowMs() >= deadline || options.signal.aborted || this.#stopped
       if (certificate && (wanted.index > options.minIndex || over)) return { certificate, index: wanted.index }
       const failed = certificate ? undefined : wanted.error
-      const until = failed ? Math.min(deadline, heldUntilMs(failed, wanted)) : deadline
+      const until = failed ? Math.min(deadline, failureDeadlineMs(failed, wanted)) : deadline
       if (failed && this.#dependencies.clock.nowMs() >= until) throw failed
       if (over) throw caError('CA_NOT_READY', {})
       await this.#waitForChange(wanted.waiting, until, options.signal)
@@ -204,9 +204,9 @@ export class LeafCache {
   #want(uri: string, client: string, names: LeafRequest['names']): LeafRequest {
     const nowMs = this.#dependencies.clock.nowMs()
     const known = this.#wanted.get(uri)
-    if (known) this.#slots.leave(known.client, uri)
+    if (known) this.#slots.release(known.client, uri)
     else if (this.#slots.taken >= this.#slots.limit) this.#evictOne(client)
-    this.#slots.take(client, uri)
+    this.#slots.acquire(client, uri)
     if (known) return Object.assign(known, { client, lastRequestedMs: nowMs })
     const waiting = new Set<() => void>()
     const wanted: LeafRequest = {
@@ -245,7 +245,7 @@ export class LeafCache {
 
   #forget(uri: string, { client }: LeafRequest): void {
     this.#wanted.delete(uri)
-    this.#slots.leave(client, uri)
+    this.#slots.release(client, uri)
     this.#step({ kind: 'forget', uri })
   }
 
@@ -326,7 +326,7 @@ export class LeafCache {
     this.#timer?.cancel()
     if (this.#stopped) return
     const { clock } = this.#dependencies
-    const at = leafsWakeAtMs(this.#manager)
+    const at = nextLeafTickAtMs(this.#manager)
     const delayMs = at === undefined ? MAX_TICK_MS : Math.min(MAX_TICK_MS, Math.max(MIN_TICK_MS, at - clock.wallMs()))
     this.#timer = clock.after(delayMs, () => {
       this.#forgetUnused()

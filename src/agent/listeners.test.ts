@@ -15,7 +15,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { isResumed } from '../../test/support/resumption.ts'
 import { loadConfig } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { dnsSettings, openPorts, tlsOptions } from './listeners.ts'
+import { dnsSettings, httpsTlsOptions, openHttpAndDnsPorts } from './listeners.ts'
 import { fixture } from './services/testing/fixture.ts'
 
 function config(context: TestContext, text: string): RuntimeConfig {
@@ -60,18 +60,22 @@ async function servers(context: TestContext) {
   return { dns, opened, http: { listen } }
 }
 
-test('openPorts() opens the configured ports and returns their addresses; a negative port is disabled', async (context) => {
+test('openHttpAndDnsPorts() opens the configured ports and returns their addresses; a negative port is disabled', async (context) => {
   const { dns, http } = await servers(context)
   const settings = config(context, 'ports { http = 0 dns = 0 https = -1 }')
-  const ports = await openPorts(settings, { http, dns, httpsIdentity: undefined })
+  const ports = await openHttpAndDnsPorts(settings, { http, dns, httpsIdentity: undefined })
   assert.match(ports.http[0] ?? '', /^127\.0\.0\.1:\d+$/)
   assert.match(ports.dns[0] ?? '', /^127\.0\.0\.1:\d+$/)
   assert.deepEqual(ports.https, [])
-  const off = await openPorts(config(context, 'ports { http = -1 dns = -1 }'), { http, dns, httpsIdentity: undefined })
+  const off = await openHttpAndDnsPorts(config(context, 'ports { http = -1 dns = -1 }'), {
+    http,
+    dns,
+    httpsIdentity: undefined,
+  })
   assert.deepEqual(off, { http: [], https: [], dns: [] })
 })
 
-test('openPorts() opens HTTPS with the TLS identity and the configured verification', async (context) => {
+test('openHttpAndDnsPorts() opens HTTPS with the TLS identity and the configured verification', async (context) => {
   const { dns, http, opened } = await servers(context)
   const ca = createCertificateAuthority({ days: 2, domain: 'consul' })
   const pair = createCertificate({ ca, commonName: 'web.test', days: 1 })
@@ -80,19 +84,19 @@ test('openPorts() opens HTTPS with the TLS identity and the configured verificat
     context,
     'ports { http = -1 dns = -1 https = 0 }\ntls { https { verify_incoming = true ca_file = "/c" } }',
   )
-  assert.equal((await openPorts(settings, { http, dns, httpsIdentity: identity })).https.length, 1)
+  assert.equal((await openHttpAndDnsPorts(settings, { http, dns, httpsIdentity: identity })).https.length, 1)
   const { cert, key, ca: trusted, minVersion, requestCert, rejectUnauthorized } = opened[0]?.tls ?? {}
   assert.deepEqual([cert, key, trusted], [identity.certPem, identity.keyPem, ca.certPem])
   assert.deepEqual([minVersion, requestCert, rejectUnauthorized], ['TLSv1.3', true, true])
 })
 
-test('tlsOptions() disables session resumption when client certificates are required', async (context) => {
+test('httpsTlsOptions() disables session resumption when client certificates are required', async (context) => {
   const ca = createCertificateAuthority({})
   const pair = createCertificate({ ca, commonName: 'web.test', dnsNames: ['web.test'] })
   const client = { ca: ca.certPem, cert: pair.certPem, key: pair.keyPem, servername: 'web.test' }
   for (const isAsked of [true, false]) {
     const settings = config(context, `tls { https { verify_incoming = ${isAsked} ca_file = "/c" } }`)
-    const options = tlsOptions(settings, { ...pair, caPem: ca.certPem })
+    const options = httpsTlsOptions(settings, { ...pair, caPem: ca.certPem })
     const server = createTlsServer(options)
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
     const { port } = server.address() as AddressInfo
@@ -101,7 +105,7 @@ test('tlsOptions() disables session resumption when client certificates are requ
   }
 })
 
-test('openPorts() opens HTTP on Unix sockets as well as ports, with the configured owner and mode', async (context) => {
+test('openHttpAndDnsPorts() opens HTTP on Unix sockets as well as ports, with the configured owner and mode', async (context) => {
   const { dns, opened } = await servers(context)
   const settings = config(
     context,
@@ -111,20 +115,22 @@ test('openPorts() opens HTTP on Unix sockets as well as ports, with the configur
     opened.push(address)
     return { host: address.host, port: 1, close: async () => {} }
   }
-  const open = (given: RuntimeConfig) => openPorts(given, { http: { listen }, dns, httpsIdentity: undefined })
+  const open = (given: RuntimeConfig) => openHttpAndDnsPorts(given, { http: { listen }, dns, httpsIdentity: undefined })
   assert.deepEqual((await open(settings)).http, ['127.0.0.1:1', 'unix:///c.sock'])
   assert.deepEqual(opened[1]?.socket, { path: '/c.sock', userId: 0, groupId: 5, mode: 0o660 })
   const nobody = { ...settings, unixSockets: { ...settings.unixSockets, user: 'no such user' } }
   await assert.rejects(open(nobody), { code: 'UNKNOWN_USER' })
 })
 
-test('openPorts() fails if a port is in use', async (context) => {
+test('openHttpAndDnsPorts() fails if a port is in use', async (context) => {
   const { dns, http } = await servers(context)
   const free = config(context, 'ports { http = 0 dns = 0 }')
-  const ports = await openPorts(free, { http, dns, httpsIdentity: undefined })
+  const ports = await openHttpAndDnsPorts(free, { http, dns, httpsIdentity: undefined })
   const taken = Number(ports.http[0]?.split(':')[1])
   const settings = config(context, `ports { http = ${taken} dns = 0 }`)
-  await assert.rejects(openPorts(settings, { http, dns, httpsIdentity: undefined }), { code: 'LISTEN_FAILED' })
+  await assert.rejects(openHttpAndDnsPorts(settings, { http, dns, httpsIdentity: undefined }), {
+    code: 'LISTEN_FAILED',
+  })
 })
 
 test('dnsSettings() converts milliseconds to seconds', (context) => {

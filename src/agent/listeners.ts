@@ -6,13 +6,13 @@
 import { readFileSync } from 'node:fs'
 import type { DnsServer, DnsSettings, HttpServer, ListenAddress, Listener } from '#api'
 import { formatHostPort, type Logger, messageOf, parseHostPort } from '#base'
-import { clientAuthContextOf, type GrpcPorts, secureContextOf, type TlsIdentity } from '#net'
+import { type GrpcPorts, type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from '#net'
 import { agentError } from './agent-errors.ts'
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { RuntimeConfig, UnixSocketsConfig } from './config/runtime.ts'
 
 /** The bound addresses of this server's user-facing listeners. */
-export interface OpenPorts {
+export interface BoundAddresses {
   /** The HTTP listeners' addresses, each as "host:port" or "unix:///path". */
   readonly http: readonly string[]
   readonly https: readonly string[]
@@ -23,7 +23,7 @@ export interface OpenPorts {
 }
 
 /** The bound gRPC addresses, which proxies connect to. */
-export type GrpcAddresses = Pick<OpenPorts, 'grpc' | 'grpcTls'>
+export type GrpcAddresses = Pick<BoundAddresses, 'grpc' | 'grpcTls'>
 
 interface PortToOpen {
   readonly hosts: readonly string[]
@@ -37,14 +37,14 @@ interface PortToOpen {
  * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED. Listeners opened before the failure stay open until the DNS and
  *   HTTP servers are closed.
  */
-export async function openPorts(
+export async function openHttpAndDnsPorts(
   config: RuntimeConfig,
   servers: {
     readonly http: Pick<HttpServer, 'listen'>
     readonly dns: Pick<DnsServer, 'listen'>
     readonly httpsIdentity: TlsIdentity | undefined
   },
-): Promise<Omit<OpenPorts, keyof GrpcAddresses>> {
+): Promise<Omit<BoundAddresses, keyof GrpcAddresses>> {
   const { listen, ports } = config
   const identity = servers.httpsIdentity
   const at = (host: string, port: number): ListenAddress => addressOf(config, host, port)
@@ -57,7 +57,7 @@ export async function openPorts(
     ? await openAll({
         hosts: listen.https,
         port: ports.https,
-        open: (host, port) => servers.http.listen({ ...at(host, port), tls: tlsOptions(config, identity) }),
+        open: (host, port) => servers.http.listen({ ...at(host, port), tls: httpsTlsOptions(config, identity) }),
       })
     : []
   const dns = await openAll({
@@ -96,7 +96,7 @@ export async function openGrpcPorts(
 }
 
 /** Returns the port of the first TCP address, or -1 if there is none. */
-export function portOf(addresses: readonly string[]): number {
+export function firstTcpPort(addresses: readonly string[]): number {
   for (const address of addresses) {
     const port = address.startsWith(UNIX_PREFIX) ? undefined : parseHostPort(address)?.port
     if (port !== undefined) return port
@@ -139,9 +139,9 @@ function userIdOf(user: string): number {
 }
 
 /** Returns the TLS options of the HTTPS listener: its certificate and client verification. */
-export function tlsOptions({ tls }: RuntimeConfig, identity: TlsIdentity): NonNullable<ListenAddress['tls']> {
+export function httpsTlsOptions({ tls }: RuntimeConfig, identity: TlsIdentity): NonNullable<ListenAddress['tls']> {
   const { verifyIncoming } = tls.https
-  const context = verifyIncoming ? clientAuthContextOf(identity) : secureContextOf(identity)
+  const context = verifyIncoming ? toClientAuthContextOptions(identity) : toSecureContextOptions(identity)
   return { ...context, requestCert: verifyIncoming, rejectUnauthorized: verifyIncoming }
 }
 

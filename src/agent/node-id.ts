@@ -14,7 +14,7 @@ const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
  * @param configured - the `node_id` setting, which takes precedence over the stored ID and is persisted
  * @throws DATA_DIR_UNWRITABLE, NODE_ID_CORRUPT
  */
-export function nodeIdOf(dataDir: string, configured: string | undefined, random: Random): string {
+export function loadOrCreateNodeId(dataDir: string, configured: string | undefined, random: Random): string {
   const path = join(dataDir, 'node-id')
   const stored = readStored(path, configured !== undefined)
   const id = configured?.toLowerCase() ?? stored ?? uuid(random)

@@ -6,7 +6,7 @@ import { assertSays } from '../../test/support/pages.ts'
 import { LEASE_TTL_MS } from './core/leadership.ts'
 import { MISSING_SERVER_TIMEOUT_MS } from './members/dead-servers.ts'
 import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
-import { MAX_DOWNTIME_MS } from './services/registry.ts'
+import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './services/registry.ts'
 
 const MINUTE_MS = 60_000
 
@@ -15,6 +15,8 @@ test('the docs state the actual timeouts and limits of servers and health checks
     ['The leader holds a lease', `${LEASE_TTL_MS / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_SERVER_TIMEOUT_MS / MINUTE_MS} minute`],
   ])
-  assertSays('docs/operating/health-checks.md', [['If the agent was down', `${MAX_DOWNTIME_MS / MINUTE_MS} minutes`]])
+  assertSays('docs/operating/health-checks.md', [
+    ['If the agent was down', `${MAX_RESTORED_CHECK_STATE_AGE_MS / MINUTE_MS} minutes`],
+  ])
   assertSays('docs/operating/limits.md', [['| Concurrent health checks', String(MAX_CONCURRENT_PROBES)]])
 })

@@ -4,15 +4,15 @@
  */
 import type { DnsServer, HttpServer } from '#api'
 import { type Clock, type Logger, type LogSink, messageOf } from '#base'
-import { sameIdentity, sharedContextOf } from '#net'
+import { cachedSecureContext, sameIdentity } from '#net'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { parseGateway } from './gateway-addresses.ts'
-import { dnsSettings, tlsOptions } from './listeners.ts'
-import { seedEntries } from './members/catalog-reconcilers.ts'
+import { dnsSettings, httpsTlsOptions } from './listeners.ts'
+import { seedBootstrapConfigEntries } from './members/catalog-reconcilers.ts'
 import { disabledVerifications, planReload } from './reload.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
-import { type Settings, settingsOf } from './settings.ts'
+import { loadSettings, type Settings } from './settings.ts'
 import type { Watches } from './watches.ts'
 
 export interface ConfigWithWarnings {
@@ -35,7 +35,7 @@ export interface ReloadDependencies {
 }
 
 /** Returns the reload function. If the new configuration is invalid, that function throws and changes nothing. */
-export function makeReload(parts: ReloadDependencies): () => Promise<void> {
+export function createConfigReloader(parts: ReloadDependencies): () => Promise<void> {
   const started = parts.settings.config
   const reload = async () => {
     const { config, warnings } = parts.read()
@@ -80,12 +80,12 @@ function hasNewTlsFiles(before: Settings, after: Settings): boolean {
  */
 function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {
   const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
-  const next = settingsOf(config, clock)
-  for (const identity of [next.server, next.https, next.grpc]) if (identity) sharedContextOf(identity)
+  const next = loadSettings(config, clock)
+  for (const identity of [next.server, next.https, next.grpc]) if (identity) cachedSecureContext(identity)
   const useDefinitions = local.prepareDefinitions(config)
   const useStoreIdentity = core.store.renew()
   const dnsOptions = dnsSettings(config)
-  const tls = next.https && tlsOptions(config, next.https)
+  const tls = next.https && httpsTlsOptions(config, next.https)
   return async () => {
     // Apply the service and check definitions first. This step updates files, so it can still fail on a full or faulty
     // disk.
@@ -101,7 +101,7 @@ function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promis
     dns.configure(dnsOptions)
     await watches.replace(config.watches)
     if (!core.leadership.leading) return
-    await seedEntries(config, core, logSink).catch((error: unknown) => {
+    await seedBootstrapConfigEntries(config, core, logSink).catch((error: unknown) => {
       log.error('failed to write the bootstrap config entries', { error: messageOf(error) })
     })
   }

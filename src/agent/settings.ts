@@ -11,6 +11,6 @@ export interface Settings extends ConfiguredIdentities {
 }
 
 /** Loads the TLS identities for a configuration. @throws the errors of `readConfiguredFiles()` */
-export function settingsOf(config: RuntimeConfig, clock: Clock): Settings {
+export function loadSettings(config: RuntimeConfig, clock: Clock): Settings {
   return { config, ...readConfiguredFiles(config, clock) }
 }

@@ -2,7 +2,7 @@
  * Shuts a server down, either on request or after a fatal condition. The shutdown runs only once, and the first cause
  * wins.
  */
-import { aborted, type Clock, HanseError, type Logger, messageOf, sleep } from '#base'
+import { type Clock, HanseError, type Logger, messageOf, sleep, waitForAbort } from '#base'
 import type { ComponentStack } from './component-stack.ts'
 import type { ServerCore } from './core/server-core.ts'
 
@@ -47,7 +47,7 @@ export class Shutdown {
       log.error('the gossip thread exited, shutting down', { error: reason })
       void this.stop(`the gossip thread exited: ${reason}`)
     })
-    void aborted(core.mustStop).then(() => {
+    void waitForAbort(core.mustStop).then(() => {
       if (this.#stopping !== undefined) return
       log.error('this server cannot continue serving, shutting down', { reason: messageOf(core.mustStop.reason) })
       void this.stop(messageWithHint(core.mustStop.reason))

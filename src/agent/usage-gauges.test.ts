@@ -8,7 +8,7 @@ import { DirEntry, Node, NodeService } from '#codec'
 import type { ConnectedProxy } from '#endpoints'
 import type { Member } from '#gossip'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { UsageGauges } from './usage-gauges.ts'
 
 const INTERVAL_MS = 10_000
@@ -27,7 +27,7 @@ function proxy(id: string, dataPlane: ConnectedProxy['dataPlane'], ...refused: r
 
 test('gauges report catalog and store contents, member counts and memory use', async (t) => {
   const [clock, metrics] = [new ManualClock(), new Metrics()]
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ engine, clock, log: silentLogger, metrics, datacenter: 'dc1' })
   const members = [member('s1', 'consul'), member('s2', 'consul', 'failed'), member('a1', 'node')]
   const gauges = new UsageGauges('dc1', { state, lan: { members: () => members }, proxies: NOBODY, clock, metrics })
@@ -64,7 +64,7 @@ test('gauges report catalog and store contents, member counts and memory use', a
 })
 
 test('a catalog that is slow to count is counted less often', async (t) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const metrics = new Metrics()
   const state = await State.open({ engine, clock: new ManualClock(), log: silentLogger, metrics, datacenter: 'dc1' })
   /** Each clock read advances the time by 20 ms, so counting appears to take 20 ms. */
@@ -92,7 +92,7 @@ test('a catalog that is slow to count is counted less often', async (t) => {
 })
 
 test('gauges report the connected proxies and the resources that they rejected', async (t) => {
-  const [engine, clock, metrics] = [await openMemory(), new ManualClock(), new Metrics()]
+  const [engine, clock, metrics] = [await openMemoryStore(), new ManualClock(), new Metrics()]
   const state = await State.open({ engine, clock, log: silentLogger, metrics, datacenter: 'dc1' })
   let following = [proxy('a', 'envoy', 'public_listener', 'api'), proxy('b', 'envoy', 'api'), proxy('c', 'built-in')]
   const proxies = { list: () => following }

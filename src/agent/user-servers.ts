@@ -1,20 +1,20 @@
 /**
  * Creates the user-facing HTTP and DNS servers from the configuration.
  */
-import { type AgentPort, DnsServer, type HttpServer, httpApi, WorkerPool } from '#api'
+import { type AgentPort, createHttpApi, DnsServer, type HttpServer, WorkerPool } from '#api'
 import { openFileLimit } from '#base'
 import { isTokenKind } from './agent-tokens.ts'
 import type { ComponentStack } from './component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { usesFastPath } from './http-fast-path.ts'
-import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
+import { type BoundAddresses, dnsSettings, openHttpAndDnsPorts } from './listeners.ts'
 import { mayUseWorkers, startWorkerScaling } from './worker-scaling.ts'
 
 export interface HttpAndDnsServers {
   readonly http: HttpServer
   readonly dns: DnsServer
-  readonly ports: OpenPorts
+  readonly ports: BoundAddresses
   /** Starts serving. Until this is called, the HTTP API rejects all requests, because startup may still fail. */
   open(): void
 }
@@ -45,7 +45,7 @@ export async function startHttpAndDnsServers(
   started.add(http, (running) => closeHttpServer(running, core))
   started.add(dns, (running) => running.close())
   started.add(readers, (running) => running.close())
-  const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
+  const opened = await openHttpAndDnsPorts(options.config, { http, dns, httpsIdentity: options.https() })
   if (isShared) started.add(await startWorkerScaling(readers, wanted, { clock, log, http, dns }), (stop) => stop())
   // When an agent token changes, invalidate the worker threads' response caches, because the default token determines
   // what requests without a token may read.
@@ -66,7 +66,7 @@ function makeHttpServer(
   given: { readonly isServing: () => boolean; readonly isShared: boolean; readonly hasFastPath: boolean },
 ): HttpServer {
   const { limits, httpConfig } = config
-  return httpApi({
+  return createHttpApi({
     endpoints: core.endpoints,
     clock,
     random,

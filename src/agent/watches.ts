@@ -13,7 +13,7 @@ import {
 } from '#base'
 import { type ClientTls, HttpClient, type SendQuery } from '#client'
 import type { TlsIdentity } from '#net'
-import { callHandler, runHandler, runWatch, watchError, watchQueryOf } from '#watch'
+import { callHttpWatchHandler, runScriptWatchHandler, runWatch, watchError, watchQueryOf } from '#watch'
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { WatchConfig } from './config/watches.ts'
 
@@ -21,7 +21,7 @@ import type { WatchConfig } from './config/watches.ts'
 const MAX_OUTPUT_BYTES = 4_096
 
 /** The address and TLS settings with which the agent calls its own HTTP API. */
-export interface WatchAccess {
+export interface LocalApiConnection {
   readonly address: string
   readonly tls?: ClientTls
 }
@@ -35,7 +35,7 @@ export interface WatchAccess {
 export function localApiAccess(
   { http, https }: { readonly http: readonly string[]; readonly https: readonly string[] },
   identity: TlsIdentity | undefined,
-): WatchAccess | undefined {
+): LocalApiConnection | undefined {
   if (http[0]?.startsWith(UNIX_PREFIX)) return { address: http[0] }
   if (http[0] !== undefined) return { address: `http://${reachable(http[0])}` }
   // Skip TLS certificate verification. The connection goes to a port that this process has bound, and the certificate
@@ -59,7 +59,7 @@ interface Running {
 }
 
 interface Dependencies {
-  readonly access: () => WatchAccess | undefined
+  readonly access: () => LocalApiConnection | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -107,7 +107,7 @@ export class Watches {
     this.#running = [...kept, ...begins.map((begin) => begin())]
   }
 
-  #begin(access: WatchAccess, config: WatchConfig, key: string): Running {
+  #begin(access: LocalApiConnection, config: WatchConfig, key: string): Running {
     const { log } = this.#dependencies
     const { type = '', ...rest } = config.parameters
     const watch = [type, rest.key ?? rest.prefix ?? rest.name ?? rest.service ?? rest.serviceId ?? ''].join(' ').trim()
@@ -146,10 +146,15 @@ export class Watches {
     answer: { readonly text: string; readonly index: string },
     { signal, watch }: { readonly signal: AbortSignal; readonly watch: string },
   ): Promise<string | undefined> {
-    if (http !== undefined) return callHandler(http, answer, signal)
+    if (http !== undefined) return callHttpWatchHandler(http, answer, signal)
     if (script === undefined) return undefined
     const output = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES)
-    const reason = await runHandler(script, answer, { env: environment(), stdout: output, stderr: output, signal })
+    const reason = await runScriptWatchHandler(script, answer, {
+      env: environment(),
+      stdout: output,
+      stderr: output,
+      signal,
+    })
     if (output.text !== '') this.#dependencies.log.info('watch handler', { watch, output: output.text })
     return reason
   }

@@ -29,7 +29,7 @@ const AUTOMATIC_THRESHOLDS = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
 const CONFIGURED_THRESHOLDS = { busyShare: 0, startPerS: 100, stopPerS: 10 }
 
 /** The process's resource usage and limits. */
-export interface Resources {
+export interface ProcessResources {
   cores(): number
   memoryLimitBytes(): number
   residentBytes(): number | undefined
@@ -39,7 +39,7 @@ export interface Resources {
 
 const usableCores = (): number => Math.min(CORES, Math.floor(cgroupLimits().cores))
 
-const ownResources = (): Resources => ({
+const ownResources = (): ProcessResources => ({
   cores: usableCores,
   memoryLimitBytes: () => cgroupLimits().memoryBytes,
   residentBytes,
@@ -51,7 +51,7 @@ interface ScalingOptions {
   readonly log: Logger
   readonly http: Pick<HttpServer, 'cachedResponseCount'>
   readonly dns: Pick<DnsServer, 'answeredAtOnce'>
-  readonly resources?: Resources
+  readonly resources?: ProcessResources
 }
 
 type ScalablePool = Pick<WorkerPool, 'start' | 'stop' | 'count' | 'threads' | 'servedCount' | 'sharedBytes'>
@@ -111,7 +111,7 @@ export async function startWorkerScaling(
  */
 class MemoryBudget {
   readonly #readers: ScalablePool
-  readonly #resources: Resources
+  readonly #resources: ProcessResources
   readonly #startBytes: number
   /**
    * The number of worker threads whose memory may still be resident, including threads that have exited. The allocator
@@ -120,7 +120,7 @@ class MemoryBudget {
    */
   #peakThreads = 0
 
-  constructor(readers: ScalablePool, resources: Resources) {
+  constructor(readers: ScalablePool, resources: ProcessResources) {
     this.#readers = readers
     this.#resources = resources
     this.#startBytes = resources.residentBytes() ?? 0

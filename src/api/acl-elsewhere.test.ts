@@ -8,7 +8,7 @@ import { globalManagementPolicy } from '#acl'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, ACLTokenGetRequest, encode } from '#codec'
 import { seedAcls } from '#endpoints'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, twoDatacenters } from './testing/fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
@@ -26,7 +26,7 @@ test('an unknown token is 403 when it is read, 404 when it is deleted, 401 when 
   }
   for (const { endpoints, name } of [federation.dc1, federation.dc2]) {
     const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints, agent: emptyAgent() })
+    const server = createHttpApi({ ...base, endpoints, agent: emptyAgent() })
     context.after(() => server.close())
     const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
     const status = async (method: string, path: string, token = MANAGEMENT) =>
@@ -58,7 +58,7 @@ test('only a cross-datacenter request with a local token gets the note that the 
   const Policies = [{ ID: globalManagementPolicy.ID, Name: '' }]
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: LOCAL, SecretID: LOCAL, Local: true, Policies })))
   const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints, agent: emptyAgent() })
+  const server = createHttpApi({ ...base, endpoints, agent: emptyAgent() })
   context.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const get = (path: string, token: string) => httpRequest(port, 'GET', path, { headers: { 'X-Consul-Token': token } })

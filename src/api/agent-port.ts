@@ -22,7 +22,7 @@ import type {
 import type { CallOptions, Registration } from '#endpoints'
 import type { ProxyConfigOptions, ProxyConfigSnapshot, ProxyName } from '#proxy-watch'
 import type { Watch } from '#state'
-import type { ServiceReader } from '#traffic'
+import type { ServiceReadAuthorizer } from '#traffic'
 
 /** One member of a gossip pool, in the JSON form of /v1/agent/members. `Status`: 1 alive, 2 leaving, 3 left, 4 failed. */
 export interface AgentMember {
@@ -141,7 +141,7 @@ export interface AgentPort {
   /** `telemetry.prometheus_retention_time`. The Prometheus format is served only if this setting is above 0. */
   readonly prometheusRetentionMs: number
   /** Returns the traffic series that a token may read, in the Prometheus text format. */
-  trafficMetrics(reader: ServiceReader): string
+  trafficMetrics(reader: ServiceReadAuthorizer): string
 
   /** Lists the members of the LAN pool, or of the WAN pool (none on a client agent), in discovery order. */
   members(options: { readonly wan: boolean }): readonly AgentMember[]

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { AgentCheckDefinition, AgentServiceDefinition, snakeToDefinition } from '#codec'
+import { AgentCheckDefinition, AgentServiceDefinition, normalizeDefinitionKeys } from '#codec'
 import { validateCheckDefinition, validateServiceDefinition } from './definition-rules.ts'
 import { decodeBody } from './http/request.ts'
 
@@ -26,9 +26,11 @@ function take({ path, body = '' }: Exchange['request']): void {
   const names = { type: 'x', path: '.Alias' }
   const bytes = Buffer.from(body)
   if (path.startsWith('/v1/agent/check/')) {
-    validateCheckDefinition(decodeBody(AgentCheckDefinition, bytes, names, snakeToDefinition), { scripts: false })
+    validateCheckDefinition(decodeBody(AgentCheckDefinition, bytes, names, normalizeDefinitionKeys), { scripts: false })
   } else
-    validateServiceDefinition(decodeBody(AgentServiceDefinition, bytes, names, snakeToDefinition), { scripts: false })
+    validateServiceDefinition(decodeBody(AgentServiceDefinition, bytes, names, normalizeDefinitionKeys), {
+      scripts: false,
+    })
 }
 
 const registrations = vector.exchanges.filter(

@@ -13,7 +13,7 @@ import {
   type ServicePort,
 } from '#codec'
 import { isPortName, MAX_PORTS } from '#mesh'
-import { errorList } from './error-list.ts'
+import { formatErrorList } from './error-list.ts'
 import { apiError } from './errors.ts'
 
 const MAX_META_PAIRS = 64
@@ -40,12 +40,12 @@ export function validateServiceDefinition(service: AgentServiceDefinition, rules
   if (Weights !== null && Weights.Passing < 1) throw invalid('Invalid Weights: Passing must be greater than 0')
   if (Weights !== null && Weights.Warning < 0) throw invalid('Invalid Weights: Warning must be greater or equal than 0')
   const problems = [...portProblems(service), ...proxyProblems(service), ...nativeProblems(service)]
-  if (problems.length > 0) throw invalid(`Validation failed: ${errorList(problems)}`)
-  for (const check of checksOf(service)) validateType(check, rules)
+  if (problems.length > 0) throw invalid(`Validation failed: ${formatErrorList(problems)}`)
+  for (const check of serviceCheckDefinitions(service)) validateType(check, rules)
 }
 
 /** The checks of a service: `Check`, then `Checks`. */
-export function checksOf(service: AgentServiceDefinition): AgentCheckType[] {
+export function serviceCheckDefinitions(service: AgentServiceDefinition): AgentCheckType[] {
   return [service.Check, ...(service.Checks ?? [])].filter(
     (check) => check !== null && !CheckType.isEmpty(check),
   ) as AgentCheckType[]

@@ -3,7 +3,7 @@
  */
 
 /** Returns `2 errors occurred:`, one line per error, and a trailing blank line. */
-export function errorList(lines: readonly string[]): string {
+export function formatErrorList(lines: readonly string[]): string {
   const head = lines.length === 1 ? '1 error occurred:' : `${lines.length} errors occurred:`
   return `${head}\n${lines.map((line) => `\t* ${line}\n`).join('')}\n`
 }

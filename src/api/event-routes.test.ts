@@ -9,7 +9,7 @@ import { decodeUserEvent, UserEvent } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
 import type { AgentPort } from './agent-port.ts'
 import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const ID = 'db3d3ef9-4065-e824-bde3-b59c967a034f'
@@ -53,7 +53,7 @@ before(async () => {
   denying = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
   for (const [name, { dc1 }] of [['open', open] as const, ['denying', denying] as const]) {
     const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints: dc1.endpoints, agent })
+    const server = createHttpApi({ ...base, endpoints: dc1.endpoints, agent })
     servers.push(server)
     ports[name] = (await server.listen({ host: '127.0.0.1', port: 0 })).port
   }

@@ -40,7 +40,7 @@ import { DEFAULT_TXN_MAX_BYTES, txnRoutes } from './routes/txn.ts'
 import { uiCatalogRoutes } from './routes/ui-catalog.ts'
 import { uiTopologyRoutes } from './routes/ui-topology.ts'
 import { uiRoutes } from './ui-files.ts'
-import { TRANSLATION_HEADER } from './wan-addresses.ts'
+import { WAN_TRANSLATION_HEADER } from './wan-addresses.ts'
 
 const DEFAULT_DOMAIN = 'consul'
 
@@ -66,7 +66,7 @@ export interface HttpApiOptions extends Omit<HttpServerOptions, 'routes' | 'acl'
 }
 
 /** Creates the HTTP API server. Call its `listen()` to open ports. */
-export function httpApi(options: HttpApiOptions): HttpServer {
+export function createHttpApi(options: HttpApiOptions): HttpServer {
   const { endpoints, random, clock, agent } = options
   const { translateWanAddresses = false } = options
   const context = {
@@ -81,14 +81,14 @@ export function httpApi(options: HttpApiOptions): HttpServer {
   const allowLargeBody = async (token: string) => {
     const { allows } = await endpoints.permissionsOf(token)
     const reason = 'a large request body requires a token with write permissions'
-    if (!allows.sendsLargeRequests()) throw aclError('PERMISSION_REFUSED', { reason })
+    if (!allows.maySendLargeRequests()) throw aclError('PERMISSION_REFUSED', { reason })
   }
   const defaultToken = options.defaultToken ?? (() => '')
   const acl = enabled ? { acl: { defaultPolicy, defaultToken, allowLargeBody } } : {}
   return new HttpServer({
     ...options,
     ...acl,
-    responseHeaders: { ...options.responseHeaders, ...(translateWanAddresses && TRANSLATION_HEADER) },
+    responseHeaders: { ...options.responseHeaders, ...(translateWanAddresses && WAN_TRANSLATION_HEADER) },
     routes: [
       ...agentTokenRoutes(context, agent, options.setAgentToken ?? (() => false)),
       ...aclRoutes(context),

@@ -11,8 +11,8 @@ export type {
   CheckStatus,
 } from './agent-port.ts'
 export {
-  checksOf,
   type DefinitionRules,
+  serviceCheckDefinitions,
   validateCheckDefinition,
   validateServiceDefinition,
 } from './definition-rules.ts'
@@ -22,7 +22,7 @@ export { apiError } from './errors.ts'
 export { DEFAULT_MAX_CONNECTIONS_PER_CLIENT } from './http/connections.ts'
 export type { ListenAddress, Listener } from './http/ports.ts'
 export type { HttpServer } from './http/server.ts'
-export { httpApi } from './http-api.ts'
+export { createHttpApi } from './http-api.ts'
 export { metricsDump } from './routes/metrics.ts'
 export { DEFAULT_TXN_MAX_BYTES } from './routes/txn.ts'
 export { WorkerPool } from './workers/worker-pool.ts'

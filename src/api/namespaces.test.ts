@@ -8,10 +8,10 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { ADMISSION_THRESHOLD } from '#cache'
 import { NodeService, RegisterRequest, ServiceConnect, ServiceVirtualIp } from '#codec'
 import { catalog } from '#endpoints'
-import { lookupOf } from './dns/lookup.ts'
+import { parseLookup } from './dns/lookup.ts'
 import { Responder } from './dns/responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './dns/settings.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const oracle: {
@@ -118,7 +118,7 @@ test('a cached namespaced answer is invalidated, also for worker threads, and an
 
 test('?ns= selects the namespace of a service lookup, and is still rejected where it would have no effect', async (t) => {
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
+  const server = createHttpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
   t.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const get = async (path: string, headers = {}) => {
@@ -135,7 +135,7 @@ test('?ns= selects the namespace of a service lookup, and is still rejected wher
   assert.equal(await get('catalog/services?ns=prod'), 400)
 })
 
-test('lookupOf() reads every name of the form <name>.<kind>[.<datacenter>] without a namespace first', () => {
+test('parseLookup() reads every name of the form <name>.<kind>[.<datacenter>] without a namespace first', () => {
   const random = seededRandom(36)
   const zone = { domain: 'consul', altDomain: '', datacenter: 'dc1' }
   const kinds = ['service', 'connect', 'ingress', 'virtual']
@@ -146,6 +146,6 @@ test('lookupOf() reads every name of the form <name>.<kind>[.<datacenter>] witho
     const [service, datacenter] = [pick(words), pick(datacenters)]
     const prefix = Array.from({ length: random.int(5) }, () => pick(words))
     const labels = [...prefix, service, pick(kinds), datacenter, ...(random.int(2) ? ['dc'] : []), 'consul']
-    assert.partialDeepStrictEqual(lookupOf(labels, zone), { service, datacenter }, labels.join('.'))
+    assert.partialDeepStrictEqual(parseLookup(labels, zone), { service, datacenter }, labels.join('.'))
   }
 })

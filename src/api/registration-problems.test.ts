@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AgentServiceDefinition } from '#codec'
-import { rejectNewProblems } from './registration-problems.ts'
+import { validateServiceChange } from './registration-problems.ts'
 
 const of = (body: object) =>
   AgentServiceDefinition.fromJson({ Name: 'web', Port: 80, ...body }, '', { unknownKeys: 'refuse' })
@@ -14,7 +14,7 @@ const proxy = (...upstreams: object[]) => ({
   Proxy: { DestinationServiceName: 'x', Upstreams: upstreams.map((each) => ({ DestinationName: 'a', ...each })) },
 })
 
-test('rejectNewProblems() rejects a broken definition unless the problem is already registered', () => {
+test('validateServiceChange() rejects a broken definition unless the problem is already registered', () => {
   const cases: [body: object, message: RegExp][] = [
     [{ Weights: { Passing: 70_000, Warning: 1 } }, /between 0 and 65535$/],
     [{ TaggedAddresses: { lan_ipv4: { Address: 'x.example', Port: 1 } } }, /"lan_ipv4" must be a valid ipv4 address$/],
@@ -25,13 +25,13 @@ test('rejectNewProblems() rejects a broken definition unless the problem is alre
     ],
   ]
   for (const [body, message] of cases) {
-    assert.throws(() => rejectNewProblems(of(body), undefined), { code: 'INVALID_DEFINITION', message })
-    assert.throws(() => rejectNewProblems(of(body), of({})), { message })
-    rejectNewProblems(of({ ...body, Tags: ['new'] }), of(body))
+    assert.throws(() => validateServiceChange(of(body), undefined), { code: 'INVALID_DEFINITION', message })
+    assert.throws(() => validateServiceChange(of(body), of({})), { message })
+    validateServiceChange(of({ ...body, Tags: ['new'] }), of(body))
   }
 })
 
-test('rejectNewProblems() accepts valid definitions', () => {
+test('validateServiceChange() accepts valid definitions', () => {
   for (const body of [
     {},
     { Weights: { Passing: 65_535, Warning: 1 } },
@@ -39,6 +39,6 @@ test('rejectNewProblems() accepts valid definitions', () => {
     proxy({ LocalBindPort: 5 }, { LocalBindPort: 5, LocalBindAddress: '127.0.0.2' }),
     proxy({ LocalBindSocketPath: '/a' }, { LocalBindSocketPath: '/b' }),
   ]) {
-    rejectNewProblems(of(body), undefined)
+    validateServiceChange(of(body), undefined)
   }
 })

@@ -8,7 +8,7 @@
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
 import type { Registration } from '#endpoints'
-import { newRegistrationProblem } from '#mesh'
+import { findIntroducedRegistrationProblem } from '#mesh'
 import { apiError } from './errors.ts'
 
 type Described = Pick<AgentServiceDefinition | NodeService, 'Kind' | 'Proxy' | 'TaggedAddresses' | 'Weights'>
@@ -23,7 +23,7 @@ const FAMILY_BYTES = { ipv4: 4, ipv6: 16 } as const
  * @param before - the service as currently registered
  * @throws HanseError INVALID_DEFINITION
  */
-export function rejectNewProblems(service: Described, before: Described | undefined): void {
+export function validateServiceChange(service: Described, before: Described | undefined): void {
   const known = new Set(before === undefined ? [] : problemsOf(before))
   const text = [...problemsOf(service)].find((problem) => !known.has(problem))
   if (text !== undefined) throw apiError('INVALID_DEFINITION', { text })
@@ -36,7 +36,7 @@ export function rejectNewProblems(service: Described, before: Described | undefi
  */
 export function rejectInvalidProxies({ services, held }: Registration, datacenter: string): void {
   for (const service of services) {
-    const problem = newRegistrationProblem(service, held.services(service.ID)[0], datacenter)
+    const problem = findIntroducedRegistrationProblem(service, held.services(service.ID)[0], datacenter)
     if (problem === undefined) continue
     throw apiError('INVALID_DEFINITION', { text: `Invalid proxy "${service.ID}": ${problem}` })
   }

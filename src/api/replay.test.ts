@@ -15,7 +15,7 @@ import { catalog } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
 import type { Listener } from './http/ports.ts'
 import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import {
   type Datacenter,
   emptyAgent,
@@ -110,7 +110,7 @@ after(async () => {
 
 async function serve({ endpoints }: Datacenter): Promise<Listener> {
   const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints, agent: emptyAgent() })
+  const server = createHttpApi({ ...base, endpoints, agent: emptyAgent() })
   servers.push(server)
   return server.listen({ host: '127.0.0.1', port: 0 })
 }

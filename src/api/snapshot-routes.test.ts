@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 let open: TwoDatacenters
@@ -18,7 +18,7 @@ before(async () => {
   denying = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
   for (const [name, { dc1 }] of Object.entries({ open, denying })) {
     const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints: dc1.endpoints, agent: emptyAgent() })
+    const server = createHttpApi({ ...base, endpoints: dc1.endpoints, agent: emptyAgent() })
     servers.push(server)
     ports[name === 'open' ? 'open' : 'denying'] = (await server.listen({ host: '127.0.0.1', port: 0 })).port
   }

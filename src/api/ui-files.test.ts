@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 /** Exports of the build script, which is untyped JavaScript. */
@@ -29,7 +29,7 @@ after(async () => {
 
 async function portWith(ui: boolean): Promise<number> {
   const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: all.dc2.endpoints, agent: emptyAgent(), ui })
+  const server = createHttpApi({ ...base, endpoints: all.dc2.endpoints, agent: emptyAgent(), ui })
   servers.push(server)
   return (await server.listen({ host: '127.0.0.1', port: 0 })).port
 }

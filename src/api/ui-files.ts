@@ -12,7 +12,7 @@ import { ENTRY_KINDS } from '#mesh'
 import { gzipBytes, gzipHeaders } from './http/gzip.ts'
 import type { ApiRequest } from './http/request.ts'
 import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
-import { call, type Route } from './http/route.ts'
+import { type Route, requestHandler } from './http/route.ts'
 
 /**
  * The directory of the built web interface. The relative path is the same in a source checkout and in a released
@@ -74,14 +74,18 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
     if (file === undefined) return notFound(files.has(PAGE))
     return /\bgzip\b/.test(request.header('accept-encoding') ?? '') ? file.zipped : file.plain
   }
-  const toPage = call(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
-  const robots = call(() => ({ status: 200, headers: TEXT_TYPE, body: Buffer.from('User-agent: *\nDisallow: /\n') }))
+  const toPage = requestHandler(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
+  const robots = requestHandler(() => ({
+    status: 200,
+    headers: TEXT_TYPE,
+    body: Buffer.from('User-agent: *\nDisallow: /\n'),
+  }))
   return [
     // Keep search engines out.
     { pattern: '/robots.txt', methods: { GET: robots }, rejectsParams: 'nothing' },
     { pattern: '/', methods: { GET: toPage }, rejectsParams: 'nothing' },
     { pattern: '/ui', methods: { GET: toPage }, rejectsParams: 'nothing' },
-    { pattern: '/ui/', methods: { GET: call(serve) }, rejectsParams: 'nothing' },
+    { pattern: '/ui/', methods: { GET: requestHandler(serve) }, rejectsParams: 'nothing' },
   ]
 }
 

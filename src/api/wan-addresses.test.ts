@@ -9,7 +9,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { DnsServer } from './dns/server.ts'
 import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
+import { createHttpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 let all: TwoDatacenters
@@ -23,7 +23,7 @@ before(async () => {
   const host = { host: '127.0.0.1', port: 0 }
   const { endpoints } = all.dc1
   for (const translateWanAddresses of [true, false]) {
-    const server = httpApi({ ...base, endpoints, agent: emptyAgent(), translateWanAddresses })
+    const server = createHttpApi({ ...base, endpoints, agent: emptyAgent(), translateWanAddresses })
     servers.push(server)
     ports[translateWanAddresses ? 'on' : 'off'] = (await server.listen(host)).port
   }

@@ -11,9 +11,9 @@ import type { Endpoints } from '#endpoints'
 const WAN = 'wan'
 
 /** Header on every response from a server that translates addresses. */
-export const TRANSLATION_HEADER = { 'X-Consul-Translate-Addresses': 'true' }
+export const WAN_TRANSLATION_HEADER = { 'X-Consul-Translate-Addresses': 'true' }
 
-export interface TranslationContext {
+export interface WanTranslationContext {
   readonly endpoints: Pick<Endpoints, 'datacenter'>
   /** Whether WAN address translation is enabled (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
@@ -21,7 +21,7 @@ export interface TranslationContext {
 
 /** Returns whether results from a datacenter must be translated. An empty name means the local datacenter. */
 export function translatesWanAddresses(
-  { endpoints, translateWanAddresses }: TranslationContext,
+  { endpoints, translateWanAddresses }: WanTranslationContext,
   datacenter: string,
 ): boolean {
   return translateWanAddresses === true && datacenter !== '' && datacenter !== endpoints.datacenter

@@ -3,7 +3,7 @@
  */
 
 /** Storage for backup files, without subdirectories. Each method takes a signal that cancels the operation. */
-export interface Destination {
+export interface BackupDestination {
   /** The type of storage, which is also the `destination` label of the backup metrics. */
   readonly kind: 'directory' | 's3'
   /** The path or URL, for messages. */

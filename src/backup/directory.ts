@@ -4,7 +4,7 @@
 import { createReadStream } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Destination } from './destination.ts'
+import type { BackupDestination } from './destination.ts'
 
 const OWNER_ONLY_FILE = 0o600
 const OWNER_ONLY_DIRECTORY = 0o700
@@ -14,7 +14,7 @@ const OWNER_ONLY_DIRECTORY = 0o700
  * @param writer - this server's node ID, used in the temporary file's name. The server reuses that name, so crashes
  *   leave at most one temporary file per server.
  */
-export function directoryDestination(directory: string, writer: string): Destination {
+export function directoryDestination(directory: string, writer: string): BackupDestination {
   return {
     kind: 'directory',
     location: directory,

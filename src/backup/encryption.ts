@@ -11,7 +11,7 @@ const RECIPIENT_PREFIX = 'age'
 const RECIPIENT = new RegExp(`^${RECIPIENT_PREFIX}1([${BECH32}]{58})$`)
 
 /** A key pair for `age` encryption: `identity` is the private key, and `recipient` is the public key. */
-export interface BackupKey {
+export interface BackupKeyPair {
   readonly identity: string
   readonly recipient: string
 }
@@ -20,7 +20,7 @@ export interface BackupKey {
  * Whether a string is an `age` X25519 public key with a valid Bech32 checksum (BIP 173). The check is implemented here
  * because configuration validation is synchronous, whereas the `age` library is imported asynchronously.
  */
-export function isBackupRecipient(text: string): boolean {
+export function isValidAgePublicKey(text: string): boolean {
   const data = RECIPIENT.exec(text)?.[1]
   if (data === undefined) return false
   const prefix = [...Buffer.from(RECIPIENT_PREFIX)]
@@ -35,7 +35,7 @@ export function isBackupRecipient(text: string): boolean {
 }
 
 /** Generates a new key pair. */
-export async function generateBackupKey(): Promise<BackupKey> {
+export async function generateBackupKey(): Promise<BackupKeyPair> {
   const { generateX25519Identity, identityToRecipient } = await import('age-encryption')
   const identity = await generateX25519Identity()
   return { identity, recipient: await identityToRecipient(identity) }

@@ -3,6 +3,6 @@
  *
  * The libraries for encryption and S3 are loaded on first use, so a server without backups never loads them.
  */
-export { decryptBackup, generateBackupKey, isBackupRecipient } from './encryption.ts'
+export { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 export { backupError } from './errors.ts'
 export { BackupSchedule, type BackupSettings } from './schedule.ts'

@@ -3,7 +3,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { codeOf, messageOf } from '#base'
-import type { Destination } from './destination.ts'
+import type { BackupDestination } from './destination.ts'
 import { backupError } from './errors.ts'
 
 /** Maximum number of S3 objects to list: ten times the highest allowed value of `backup.retain`. */
@@ -23,7 +23,7 @@ export interface S3Settings {
  * Creates an S3 backup destination. Each operation rereads the credentials file, so credentials can be rotated without
  * a restart.
  */
-export function s3Destination({ bucketUrl, region, prefix, credentialsFile }: S3Settings): Destination {
+export function s3Destination({ bucketUrl, region, prefix, credentialsFile }: S3Settings): BackupDestination {
   const connect = async (signal: AbortSignal) => {
     const { S3mini } = await import('s3mini')
     const credentials = await readCredentials(credentialsFile)

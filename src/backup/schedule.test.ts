@@ -9,10 +9,10 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { Metrics, silentLogger, systemRandom, type Timer } from '#base'
-import { encodeRecords, metaOf, readArchive, writeArchive } from '#snapshot'
-import type { Destination } from './destination.ts'
+import { buildSnapshotMeta, encodeRecords, readArchive, writeArchive } from '#snapshot'
+import type { BackupDestination } from './destination.ts'
 import { directoryDestination } from './directory.ts'
-import { decryptBackup, generateBackupKey, isBackupRecipient } from './encryption.ts'
+import { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 import { BackupSchedule } from './schedule.ts'
 
 const HOUR_MS = 3_600_000
@@ -21,7 +21,7 @@ const key = await generateBackupKey()
 
 function archive() {
   const bytes = encodeRecords([{ key: 'kv/a', value: Buffer.from('precious') }])
-  const meta = metaOf({ Index: 7, Size: bytes.length, Schema: 2, Datacenter: 'dc1', Records: 1 }, START_MS)
+  const meta = buildSnapshotMeta({ Index: 7, Size: bytes.length, Schema: 2, Datacenter: 'dc1', Records: 1 }, START_MS)
   const chunks = async function* () {
     yield bytes
   }
@@ -37,7 +37,7 @@ function folder(t: TestContext): string {
 /** Starts a server's schedule. `idle()` resolves when it sleeps, and `wake()` ends that sleep at the planned time. */
 function server(
   t: TestContext,
-  destination: Destination,
+  destination: BackupDestination,
   { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS } = {},
 ) {
   let asleep = Promise.withResolvers<{ delayMs: number; task: () => void }>()
@@ -121,7 +121,7 @@ test('a backup that does not read back is deleted and replaces no good one, and 
   const directory = folder(t)
   const real = directoryDestination(directory, 'n')
   let isFaulty = false
-  const read: Destination['read'] = async function* (name, signal) {
+  const read: BackupDestination['read'] = async function* (name, signal) {
     for await (const chunk of real.read(name, signal)) yield isFaulty ? chunk.subarray(0, -1) : chunk
   }
   const { idle, wake, schedule } = server(t, { ...real, read })
@@ -159,12 +159,12 @@ test('a destination that has never worked is a problem at once', async (t) => {
 })
 
 test('a public key with any changed or missing character is rejected, and so is a private key', () => {
-  assert.ok(isBackupRecipient(key.recipient))
-  assert.ok(!isBackupRecipient(key.identity))
+  assert.ok(isValidAgePublicKey(key.recipient))
+  assert.ok(!isValidAgePublicKey(key.identity))
   for (let at = 0; at < key.recipient.length; at++) {
     const [before, after] = [key.recipient.slice(0, at), key.recipient.slice(at + 1)]
-    assert.ok(!isBackupRecipient(`${before}${key.recipient[at] === 'q' ? 'p' : 'q'}${after}`))
-    assert.ok(!isBackupRecipient(`${before}${after}`))
+    assert.ok(!isValidAgePublicKey(`${before}${key.recipient[at] === 'q' ? 'p' : 'q'}${after}`))
+    assert.ok(!isValidAgePublicKey(`${before}${after}`))
   }
 })
 

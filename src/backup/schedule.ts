@@ -8,7 +8,7 @@
  */
 import type { Readable } from 'node:stream'
 import { type Clock, type Logger, type Metrics, messageOf, type Random, sleep } from '#base'
-import type { Destination } from './destination.ts'
+import type { BackupDestination } from './destination.ts'
 import { directoryDestination } from './directory.ts'
 import { backupError } from './errors.ts'
 import { type S3Settings, s3Destination } from './s3.ts'
@@ -65,8 +65,8 @@ export interface BackupProblem {
   readonly Hint: string
 }
 
-interface Progress {
-  readonly destination: Destination
+interface DestinationStatus {
+  readonly destination: BackupDestination
   /** The time of the newest backup; undefined if none is known. */
   newestWallMs: number | undefined
   /** Why the last attempt failed; empty if it succeeded. */
@@ -81,13 +81,13 @@ interface Progress {
 export class BackupSchedule {
   readonly #settings: BackupSettings
   readonly #dependencies: BackupDependencies
-  readonly #progress: readonly Progress[]
+  readonly #progress: readonly DestinationStatus[]
   readonly #stopped = new AbortController()
   readonly #startedWallMs: number
   #running: Promise<unknown> = Promise.resolve()
 
   /** @param destinations - replaces the destinations in `settings` */
-  constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly Destination[]) {
+  constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly BackupDestination[]) {
     const { directory, s3 } = settings
     const configured = [
       ...(directory === undefined ? [] : [directoryDestination(directory, dependencies.nodeId)]),
@@ -134,12 +134,12 @@ export class BackupSchedule {
    * Whether a destination's backups are overdue. A destination with no backup at all is reported after the first failed
    * attempt, because its settings are probably wrong.
    */
-  #isLate(progress: Progress): boolean {
+  #isLate(progress: DestinationStatus): boolean {
     if (progress.newestWallMs === undefined && progress.failure !== '') return true
     return this.#ageMs(progress) > LATE_AFTER_INTERVALS * this.#settings.intervalMs
   }
 
-  #ageMs({ newestWallMs }: Progress): number {
+  #ageMs({ newestWallMs }: DestinationStatus): number {
     return Math.max(0, this.#dependencies.clock.wallMs() - (newestWallMs ?? this.#startedWallMs))
   }
 
@@ -152,7 +152,7 @@ export class BackupSchedule {
     }
   }
 
-  async #run(progress: Progress): Promise<void> {
+  async #run(progress: DestinationStatus): Promise<void> {
     const { clock, log, metrics } = this.#dependencies
     const { signal } = this.#stopped
     const { kind: destination, location } = progress.destination
@@ -179,7 +179,7 @@ export class BackupSchedule {
   }
 
   /** Writes a backup if one is due. `yields` in the result means that the server is waiting for the leader's backup. */
-  async #attempt(progress: Progress, hasYielded: boolean): Promise<{ waitMs: number; yields: boolean }> {
+  async #attempt(progress: DestinationStatus, hasYielded: boolean): Promise<{ waitMs: number; yields: boolean }> {
     const { datacenter, dataId, snapshot, isLeader, clock, random, log } = this.#dependencies
     const { intervalMs, recipients, retain } = this.#settings
     const id = dataId()

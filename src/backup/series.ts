@@ -8,7 +8,7 @@
 import type { Readable } from 'node:stream'
 import { messageOf } from '#base'
 import { readArchive } from '#snapshot'
-import type { Destination } from './destination.ts'
+import type { BackupDestination } from './destination.ts'
 import { decryptBackup, encryptBackup, generateBackupKey } from './encryption.ts'
 import { backupError } from './errors.ts'
 
@@ -25,11 +25,11 @@ export interface Backup {
 
 /** The backups of one data set in one destination. */
 export class BackupSeries {
-  readonly #destination: Destination
+  readonly #destination: BackupDestination
   readonly #prefix: string
 
   /** @param dataId - the ID of the datacenter's stored state, which a snapshot restore preserves */
-  constructor(destination: Destination, datacenter: string, dataId: string) {
+  constructor(destination: BackupDestination, datacenter: string, dataId: string) {
     this.#destination = destination
     this.#prefix = `${datacenter}-${dataId.slice(0, DATA_ID_CHARACTERS)}-`
   }

@@ -79,7 +79,7 @@ export function canonicalHost(host: string): string {
  * Returns the key for per-client limits: an IPv4 address, or the /64 prefix of an IPv6 address, which one party usually
  * controls. Text that is not an IP address is returned unchanged.
  */
-export function networkOf(address: string): string {
+export function clientNetworkKey(address: string): string {
   if (!address.includes(':')) return address
   const bytes = ipToBytes(address)
   if (bytes === undefined) return address

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { reportFailedTasks, sleep, systemClock } from './clock.ts'
+import { setTimerErrorHandler, sleep, systemClock } from './clock.ts'
 
 test('timers of a year do not fire immediately', async () => {
   const yearMs = 365 * 86_400_000
@@ -22,7 +22,7 @@ test('timers of a year do not fire immediately', async () => {
 
 test('a task that throws is reported, and its timer keeps running', async () => {
   const told: string[] = []
-  reportFailedTasks((thrown) => told.push(String(thrown)))
+  setTimerErrorHandler((thrown) => told.push(String(thrown)))
   let runs = 0
   const { promise: done, resolve } = Promise.withResolvers<void>()
   const alive = setInterval(() => {}, 1_000)

@@ -4,7 +4,7 @@
  * No code outside base/ reads the process clock. Pure protocol state machines take `now` as an argument, and the code
  * that drives them takes a Clock. Simulations and tests can therefore run the same code on a clock that they control.
  */
-import { Deadlines } from './deadlines.ts'
+import { DeadlineQueue } from './deadlines.ts'
 
 /** A pending timer. `cancel()` may be called at any time and more than once. */
 export interface Timer {
@@ -33,7 +33,7 @@ export interface Clock {
 let onFailure: ((thrown: unknown) => void) | undefined
 
 /** Reports errors thrown by `systemClock` tasks instead of letting them crash the process. */
-export function reportFailedTasks(report: (thrown: unknown) => void): void {
+export function setTimerErrorHandler(report: (thrown: unknown) => void): void {
   onFailure = report
 }
 
@@ -103,7 +103,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /** Resolves when the signal is aborted, or immediately if it already is. */
-export function aborted(signal: AbortSignal): Promise<void> {
+export function waitForAbort(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve()
     else signal.addEventListener('abort', () => resolve(), { once: true })
@@ -111,7 +111,7 @@ export function aborted(signal: AbortSignal): Promise<void> {
 }
 
 /** Settles like the promise, or rejects with the signal's reason as soon as it is aborted. */
-export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+export function raceWithAbort<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason)
     promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
@@ -123,7 +123,7 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
 /** A fake clock that moves only through `advance()`. Due timers run in deadline order. */
 export class ManualClock implements Clock {
   #now: number
-  readonly #deadlines = new Deadlines()
+  readonly #deadlines = new DeadlineQueue()
   readonly #wallOffsetMs: number
 
   constructor(startMs = 0, wallMs = 1_700_000_000_000) {

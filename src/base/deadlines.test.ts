@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadlines } from './deadlines.ts'
+import { DeadlineQueue } from './deadlines.ts'
 import { seededRandom } from './random.ts'
 
 test('runDue() runs due tasks by time, then by scheduling order, including tasks added meanwhile', () => {
-  const deadlines = new Deadlines()
+  const deadlines = new DeadlineQueue()
   const ran: string[] = []
   deadlines.schedule(20, () => ran.push('b'))
   deadlines.schedule(10, () => {
@@ -24,7 +24,7 @@ test('runDue() runs due tasks by time, then by scheduling order, including tasks
 
 test('cancelled tasks never run, however many there are', () => {
   const random = seededRandom(1)
-  const deadlines = new Deadlines()
+  const deadlines = new DeadlineQueue()
   const ran: number[] = []
   const kept: number[] = []
   for (let i = 0; i < 3000; i++) {

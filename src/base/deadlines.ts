@@ -19,7 +19,7 @@ const MAX_CANCELLED_SHARE = 0.5
 const MIN_ENTRIES_TO_COMPACT = 256
 
 /** A queue of tasks ordered by deadline. */
-export class Deadlines {
+export class DeadlineQueue {
   #heap: ScheduledTask[] = []
   #order = 0
   #cancelled = 0

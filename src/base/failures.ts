@@ -7,7 +7,7 @@
  */
 import { inspect } from 'node:util'
 import { isMainThread } from 'node:worker_threads'
-import { reportFailedTasks } from './clock.ts'
+import { setTimerErrorHandler } from './clock.ts'
 import { codeOf } from './errors.ts'
 
 /** Receives a description of what failed and the thrown value. */
@@ -26,7 +26,7 @@ const SOCKET_SYSCALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo',
  *   exception
  */
 export function surviveUncaughtErrors(report: ReportFailure, { holdsData }: { readonly holdsData: boolean }): void {
-  reportFailedTasks((thrown) => report('uncaught exception in a timer task', thrown))
+  setTimerErrorHandler((thrown) => report('uncaught exception in a timer task', thrown))
   process.on('uncaughtException', (thrown: unknown) => {
     if (holdsData && !isConnectionError(thrown)) crash(thrown)
     report('unhandled connection error', thrown)

@@ -39,7 +39,7 @@ export class FairSlots<T> {
    * @param holder - the key for fairness, such as an address or a token
    * @returns the item that was evicted to make room, which the caller must close
    */
-  take(holder: string, item: T): T | undefined {
+  acquire(holder: string, item: T): T | undefined {
     let slots = this.#holders.get(holder)
     if (slots === undefined) {
       slots = new Set()
@@ -52,7 +52,7 @@ export class FairSlots<T> {
   }
 
   /** Releases a slot. @returns false if the item was already evicted or released */
-  leave(holder: string, item: T): boolean {
+  release(holder: string, item: T): boolean {
     const slots = this.#holders.get(holder)
     if (!slots?.delete(item)) return false
     this.#taken--
@@ -68,7 +68,7 @@ export class FairSlots<T> {
 
   #evict(): T | undefined {
     const { next } = this
-    if (next !== undefined) this.leave(this.#largestHolder(), next)
+    if (next !== undefined) this.release(this.#largestHolder(), next)
     return next
   }
 

@@ -5,15 +5,21 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
-import { collectWhenIdle, IDLE_CHECK_MS, MAX_HEAP_BYTES, MIN_HEAP_GROWTH_BYTES, ownHeap } from './idle-gc.ts'
+import {
+  collectGarbageWhenIdle,
+  currentThreadHeap,
+  IDLE_CHECK_MS,
+  IDLE_GC_MAX_HEAP_BYTES,
+  MIN_HEAP_GROWTH_BYTES,
+} from './idle-gc.ts'
 
 const LIVE_BYTES = 10 * MIN_HEAP_GROWTH_BYTES
 
-test('collectWhenIdle() collects only a small heap that has grown, and only when idle', () => {
+test('collectGarbageWhenIdle() collects only a small heap that has grown, and only when idle', () => {
   const clock = new ManualClock()
   const now = { bytes: LIVE_BYTES, share: 0, collected: false }
   const collect = () => Object.assign(now, { bytes: Math.min(now.bytes, LIVE_BYTES), collected: true })
-  const timer = collectWhenIdle({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
+  const timer = collectGarbageWhenIdle({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
   const collects = (bytes: number, share = 0): boolean => {
     Object.assign(now, { bytes, share, collected: false })
     clock.advance(IDLE_CHECK_MS)
@@ -23,16 +29,16 @@ test('collectWhenIdle() collects only a small heap that has grown, and only when
   assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES - 1), false)
   assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES, 0.5), false)
   assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES), true)
-  assert.equal(collects(MAX_HEAP_BYTES + 1), false)
+  assert.equal(collects(IDLE_GC_MAX_HEAP_BYTES + 1), false)
   assert.equal(collects(LIVE_BYTES / 2), false)
   assert.equal(collects(LIVE_BYTES / 2 + MIN_HEAP_GROWTH_BYTES), true, 'growth is measured from the shrunken heap size')
   timer.cancel()
-  assert.equal(collects(MAX_HEAP_BYTES), false)
+  assert.equal(collects(IDLE_GC_MAX_HEAP_BYTES), false)
 })
 
-test('ownHeap() collects where Node allows it, and is undefined elsewhere', () => {
-  assert.equal(ownHeap(), undefined)
-  const program = `const heap = require(${JSON.stringify(`${import.meta.dirname}/idle-gc.ts`)}).ownHeap()
+test('currentThreadHeap() collects where Node allows it, and is undefined elsewhere', () => {
+  assert.equal(currentThreadHeap(), undefined)
+  const program = `const heap = require(${JSON.stringify(`${import.meta.dirname}/idle-gc.ts`)}).currentThreadHeap()
     let kept = Array.from({ length: 1e6 }, (_, at) => ({ at }))
     const before = heap.usedBytes()
     kept = undefined

@@ -18,7 +18,7 @@ export const MIN_HEAP_GROWTH_BYTES = 2_097_152
  * Envoys, plus a small catalog. A forced collection blocks the thread for 100 ms or more, so larger heaps are left to
  * V8's incremental collector.
  */
-export const MAX_HEAP_BYTES = 41_943_040
+export const IDLE_GC_MAX_HEAP_BYTES = 41_943_040
 
 /** Measures this thread's heap size and event-loop utilization, and forces garbage collections. */
 export interface Heap {
@@ -32,7 +32,7 @@ export interface Heap {
  * Returns this thread's heap, or undefined if Node.js was started without `--expose-gc`, which bin/hanse passes for
  * servers.
  */
-export function ownHeap(): Heap | undefined {
+export function currentThreadHeap(): Heap | undefined {
   const { gc } = globalThis
   if (gc === undefined) return undefined
   // Only the `last-resort` kind of garbage collection returns memory to the operating system and shrinks the young
@@ -57,13 +57,13 @@ export function minorGcTrigger(limitBytes: number): (bytes: number) => void {
 }
 
 /** Collects garbage whenever a small heap has grown and the thread has been idle, until the timer is cancelled. */
-export function collectWhenIdle(heap: Heap, clock: Clock): Timer {
+export function collectGarbageWhenIdle(heap: Heap, clock: Clock): Timer {
   let leastBytes = 0
   return clock.every(IDLE_CHECK_MS, () => {
     const isIdle = heap.busyShare() <= IDLE_UTILIZATION
     const usedBytes = heap.usedBytes()
     leastBytes = Math.min(leastBytes, usedBytes)
-    if (!isIdle || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < MIN_HEAP_GROWTH_BYTES) return
+    if (!isIdle || usedBytes > IDLE_GC_MAX_HEAP_BYTES || usedBytes - leastBytes < MIN_HEAP_GROWTH_BYTES) return
     heap.collect()
     leastBytes = heap.usedBytes()
   })

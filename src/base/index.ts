@@ -5,27 +5,27 @@
 export {
   bytesToIp,
   canonicalHost,
+  clientNetworkKey,
   formatHostPort,
   type HostPort,
   ipToBytes,
   isLoopback,
-  networkOf,
   parseHostPort,
 } from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
 export { cgroupLimits } from './cgroup.ts'
 export { ChunkedMemo } from './chunked-memo.ts'
 export {
-  aborted,
   type Clock,
   ManualClock,
+  raceWithAbort,
   sleep,
   systemClock,
   type Timer,
-  untilAborted,
+  waitForAbort,
 } from './clock.ts'
 export { closestMatch } from './closest-match.ts'
-export { type Deadline, Deadlines } from './deadlines.ts'
+export { type Deadline, DeadlineQueue } from './deadlines.ts'
 export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } from './durations.ts'
 export { environment } from './environment.ts'
 export { codeOf, type ErrorCode, type ErrorMessageParams, errorTable, HanseError, messageOf } from './errors.ts'
@@ -33,7 +33,7 @@ export { surviveUncaughtErrors } from './failures.ts'
 export { FairSlots } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'
 export { IdentityMemo } from './identity-memo.ts'
-export { collectWhenIdle, minorGcTrigger, ownHeap } from './idle-gc.ts'
+export { collectGarbageWhenIdle, currentThreadHeap, minorGcTrigger } from './idle-gc.ts'
 export * from './intention-names.ts'
 export { lazy } from './lazy.ts'
 export {
@@ -49,7 +49,7 @@ export {
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
 export * from './namespaces.ts'
 export { type CidrMatcher, createCidrMatcher, isCidr } from './networks.ts'
-export { Pause } from './pause.ts'
+export { InterruptibleSleep } from './pause.ts'
 export { CORES, eventLoopUtilization, openFileLimit, ProcessUsage, residentBytes } from './process-use.ts'
 export { killGroupOnExit, type ProgramExit, runProgram, TruncatingOutputBuffer } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'

@@ -8,13 +8,13 @@ import { isNamespaceName, namespaceWildcard, splitQualifiedName } from './namesp
 const SUFFIX = namespaceWildcard('')
 
 /** Returns the lower-case namespace of a namespace wildcard, or undefined for any other name. */
-export function wildcardNamespace(name: string): string | undefined {
+export function parseNamespaceWildcard(name: string): string | undefined {
   const namespace = name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : ''
   return isNamespaceName(namespace) ? namespace.toLowerCase() : undefined
 }
 
 /** Whether a name is `<namespace>_*`. */
-export const isNamespaceWildcard = (name: string): boolean => wildcardNamespace(name) !== undefined
+export const isNamespaceWildcard = (name: string): boolean => parseNamespaceWildcard(name) !== undefined
 
 /** Whether a name is `*` or `<namespace>_*`, and so does not denote a service. */
 export const isWildcardName = (name: string): boolean => name === '*' || isNamespaceWildcard(name)
@@ -23,7 +23,7 @@ export const isWildcardName = (name: string): boolean => name === '*' || isNames
  * Ranks an intention's source or destination by how much it matches: 0 for a service, 1 for a namespace wildcard, 2 for
  * `*`.
  */
-export const nameBreadth = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
+export const wildcardRank = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
 
 /**
  * Returns a name's namespace for matching wildcard intentions. Unlike `splitQualifiedName()`, this function puts the
@@ -37,7 +37,7 @@ export const intentionNamespace = (name: string): string => splitQualifiedName(`
  * Returns `name` and the wildcards that include it, case-folded and most specific first. For `prod_api`, these
  * are `prod_api`, `prod_*` and `*`.
  */
-export function coveringNames(name: string): readonly string[] {
+export function matchingIntentionPatterns(name: string): readonly string[] {
   if (name === '*') return [name]
   const folded = foldCase(name)
   const wildcard = namespaceWildcard(intentionNamespace(folded))
@@ -45,9 +45,9 @@ export function coveringNames(name: string): readonly string[] {
 }
 
 /** Whether `pattern` matches every service that `name` matches. */
-export function coversName(pattern: string, name: string): boolean {
+export function patternCoversName(pattern: string, name: string): boolean {
   if (pattern === '*') return true
   return isNamespaceWildcard(pattern)
-    ? coveringNames(name).includes(foldCase(pattern))
+    ? matchingIntentionPatterns(name).includes(foldCase(pattern))
     : foldCase(pattern) === foldCase(name)
 }

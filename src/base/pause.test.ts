@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
-import { Pause } from './pause.ts'
+import { InterruptibleSleep } from './pause.ts'
 
 test('Pause finishes on timeout, on end() and on abort', async () => {
   const clock = new ManualClock()
-  const pause = new Pause(clock)
+  const pause = new InterruptibleSleep(clock)
   const stop = new AbortController()
   const inTime = pause.wait(100, stop.signal)
   clock.advance(100)

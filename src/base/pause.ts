@@ -4,7 +4,7 @@
 import { type Clock, sleep } from './clock.ts'
 
 /** Sleeps for a given time, or until another component calls `end()`. */
-export class Pause {
+export class InterruptibleSleep {
   readonly #clock: Clock
   #end: () => void = () => {}
 

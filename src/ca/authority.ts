@@ -27,7 +27,7 @@ import type { CASettings, CheckedConfiguration, KeySpec } from './configuration.
 import { caError } from './errors.ts'
 import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
 import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
-import { parseStaging, type StagedSigner, type Staging, stagingText } from './staging.ts'
+import { parseStaging, type StagedSigner, type Staging, serializeStaging } from './staging.ts'
 
 /** Maximum number of roots trusted at once. After each rotation, the old root stays trusted for twice the leaf TTL. */
 export const MAX_ROOTS = 8
@@ -39,7 +39,7 @@ const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
 /** The primary's view of the federation's members (datacenters), based on the trust reports that they send. */
-export interface MemberFacts {
+export interface MemberTrustView {
   /**
    * Returns how widely proxies trust a root. `all`: in every member datacenter. `reporting`: in every member that sends
    * reports, but some members never send any. `some`: not yet in every member that sends reports.
@@ -62,7 +62,7 @@ export interface CAStepContext {
   readonly random: Random
   /** This datacenter's copy of the trust record. */
   readonly trust?: FederationTrust | undefined
-  readonly members?: MemberFacts | undefined
+  readonly members?: MemberTrustView | undefined
   /** Set if the operator supplies the root in files. `signer` is undefined while the files are unusable. */
   readonly files?: { readonly signer?: Signer | undefined } | undefined
 }
@@ -216,7 +216,7 @@ function restoreStaging({ staging = '', roots }: StoredCA): Staging {
 }
 
 /** Returns the CA certificate and key that sign this datacenter's leaves. */
-export function leafSignerOf({ authority, staging }: CACore): StagedSigner | undefined {
+export function currentLeafSigner({ authority, staging }: CACore): StagedSigner | undefined {
   return staging.issuer ?? authority
 }
 
@@ -228,7 +228,7 @@ function leafAuthorityOf({ authority, staging: { issuer }, roots }: CACore, nowM
 }
 
 /** Returns the CA record to persist. The record contains a private key. */
-export function recordOf(state: CACore): StoredCA {
+export function toStoredCA(state: CACore): StoredCA {
   const { authority, clusterId, configuration, roots, pruneAtMs, storedSerial } = state
   return {
     clusterId,
@@ -242,7 +242,7 @@ export function recordOf(state: CACore): StoredCA {
     },
     nextSerial: storedSerial,
     pruneAtMs,
-    staging: stagingText(state.staging),
+    staging: serializeStaging(state.staging),
   }
 }
 
@@ -251,7 +251,7 @@ export function recordOf(state: CACore): StoredCA {
  * even if no later state is stored.
  */
 export function storeEffect(state: CACore): CAEffect {
-  return { kind: 'store', record: recordOf(state) }
+  return { kind: 'store', record: toStoredCA(state) }
 }
 
 /**
@@ -290,8 +290,8 @@ export function csrIdentity(csr: string): CsrIdentity {
   const id = parseSpiffeId(uri)
   if (id.kind === 'authority') throw caError('CA_CSR_KIND', {})
   // Agents and servers may have additional SANs, because they also serve this certificate on their HTTPS or gRPC port.
-  const isCalled = id.kind === 'agent' || id.kind === 'server'
-  const others = otherNames + (isCalled ? 0 : dnsNames.length + ipAddresses.length)
+  const mayHaveExtraSans = id.kind === 'agent' || id.kind === 'server'
+  const others = otherNames + (mayHaveExtraSans ? 0 : dnsNames.length + ipAddresses.length)
   if (others > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${others} other names` })
   if (authority) throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a leaf certificate, not a CA certificate' })
   return { id, request }

@@ -2,14 +2,14 @@
  * Reads and writes a CA's records in the state store.
  */
 import { CAConfiguration } from '#codec'
-import { hasRootKey, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
+import { hasActiveRootPrivateKey, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
 import { type StoredCA, serializeForComparison } from './authority.ts'
-import { STAGING_SECRET } from './staging.ts'
+import { STAGING_SECRET_NAME } from './staging.ts'
 
-/** The result of textOf() for a datacenter that has no CA yet. */
-export const NOTHING_STORED = ''
+/** The result of serializeStoredCA() for a datacenter that has no CA yet. */
+export const SERIALIZED_EMPTY_CA = ''
 
-export function storedIn(tx: ReadTx): StoredCA | undefined {
+export function readStoredCA(tx: ReadTx): StoredCA | undefined {
   const roots = tx.caRoots()
   const authority = tx.caAuthority()
   if (!roots) return undefined
@@ -22,7 +22,7 @@ export function storedIn(tx: ReadTx): StoredCA | undefined {
       : undefined,
     nextSerial: authority?.NextSerial ?? 1,
     pruneAtMs: authority?.PruneAtMs ?? {},
-    staging: tx.trustSecrets.get(STAGING_SECRET) ?? '',
+    staging: tx.trustSecrets.get(STAGING_SECRET_NAME) ?? '',
   }
 }
 
@@ -30,11 +30,11 @@ export function storedIn(tx: ReadTx): StoredCA | undefined {
  * Serializes the stored CA state, so that changes can be detected by comparing strings. The result contains private
  * keys.
  */
-export function textOf(stored: StoredCA | undefined): string {
-  return stored === undefined ? NOTHING_STORED : serializeForComparison(stored)
+export function serializeStoredCA(stored: StoredCA | undefined): string {
+  return stored === undefined ? SERIALIZED_EMPTY_CA : serializeForComparison(stored)
 }
 
-export function putStored(tx: WriteTx, record: StoredCA): void {
+export function writeStoredCA(tx: WriteTx, record: StoredCA): void {
   const { clusterId, configuration, roots, authority, nextSerial, pruneAtMs, staging } = record
   const signer = StoredSigningCa.of({
     RootID: authority?.rootId ?? '',
@@ -51,11 +51,11 @@ export function putStored(tx: WriteTx, record: StoredCA): void {
   })
   tx.putCaAuthority(signer)
   tx.putCaRoots(trusted)
-  if (staging) tx.putTrustSecret(STAGING_SECRET, staging)
-  else tx.deleteTrustSecret(STAGING_SECRET)
+  if (staging) tx.putTrustSecret(STAGING_SECRET_NAME, staging)
+  else tx.deleteTrustSecret(STAGING_SECRET_NAME)
   // After a snapshot restore, `Origin` is the ID of the store that the snapshot came from. The roots written here may
   // come from a different, previously restored snapshot. If the active root's private key is missing, clear `Origin`,
   // so that this store cannot be mistaken for the snapshot's store. state/restore.ts applies the same rule.
   const dataSet = tx.dataSet()
-  if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
+  if (dataSet?.Origin && !hasActiveRootPrivateKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
 }

@@ -12,11 +12,11 @@ import {
   type CertificateRequest,
   distinguishedName,
   EMPTY_NAME,
+  encodeMeshSubject,
   IssuedCert,
   issueMeshCertificate,
   issueSelfSigned,
   meshKeyIdentifier,
-  meshName,
   rawSubjectAndKeyIds,
   type Signer,
   serialBytes,
@@ -72,7 +72,7 @@ export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate
 }
 
 /** Formats a time with second precision, as in certificates. */
-export function timeText(ms: number): string {
+export function formatCertificateTime(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }
 
@@ -106,7 +106,7 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
   return issueSelfSigned(
     {
       serial: BigInt(serial),
-      subject: meshName(`pri-${nameId}.${BUILT_IN_CA_PROVIDER}.ca.${clusterId.slice(0, 8)}.consul`),
+      subject: encodeMeshSubject(`pri-${nameId}.${BUILT_IN_CA_PROVIDER}.ca.${clusterId.slice(0, 8)}.consul`),
       publicKey,
       notBeforeMs: nowMs,
       notAfterMs: nowMs + ttlMs,
@@ -194,8 +194,8 @@ export function makeLeaf(
     SerialNumber: colonHex(serialBytes(BigInt(serial))),
     CertPEM: leaf + chain.join(''),
     ...identityFields(id, uri),
-    ValidAfter: timeText(dates.notBeforeMs),
-    ValidBefore: timeText(dates.notAfterMs),
+    ValidAfter: formatCertificateTime(dates.notBeforeMs),
+    ValidBefore: formatCertificateTime(dates.notAfterMs),
     // The indexes are timestamps, so that they increase across servers. A client agent accepts a certificate only if
     // the certificate's index is higher than the index of the agent's previous certificate, which a different server
     // may have signed.
@@ -225,8 +225,8 @@ export function caRootRecord(pem: string, clusterId: string, intermediates: read
     SerialNumber: serial <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(serial) : BigInt.asUintN(64, serial),
     SigningKeyID: keyIdOf(certificate),
     ExternalTrustDomain: clusterId,
-    NotBefore: timeText(notBeforeMs),
-    NotAfter: timeText(notAfterMs),
+    NotBefore: formatCertificateTime(notBeforeMs),
+    NotAfter: formatCertificateTime(notAfterMs),
     RootCert: pem,
     IntermediateCerts: intermediates.length === 0 ? null : intermediates,
     Active: true,

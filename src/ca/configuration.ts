@@ -128,11 +128,11 @@ function ttlOf(values: Values, key: keyof typeof DEFAULT_TTLS): number {
   const ns = parseDuration(text)
   if (ns === undefined) throw decodeProblem(`error decoding '${key}': ${durationProblem(text)}`)
   const ms = Math.floor(ns / NS_PER_MS)
-  if (ms > MAX_TTL_MS) throw badConfig(`${key} must be at most ${inWords(MAX_TTL_MS)}`)
+  if (ms > MAX_TTL_MS) throw badConfig(`${key} must be at most ${formatMs(MAX_TTL_MS)}`)
   return ms
 }
 
-function inWords(ms: number): string {
+function formatMs(ms: number): string {
   return formatDuration(ms * NS_PER_MS)
 }
 
@@ -141,14 +141,16 @@ function ttlsOf(values: Values): Pick<CASettings, 'leafTtlMs' | 'intermediateTtl
   const intermediateTtlMs = ttlOf(values, 'IntermediateCertTTL')
   const rootTtlMs = ttlOf(values, 'RootCertTTL')
   if (leafTtlMs < MIN_LEAF_TTL_MS) {
-    throw badConfig(`leaf cert TTL must be greater or equal than ${inWords(MIN_LEAF_TTL_MS)}`)
+    throw badConfig(`leaf cert TTL must be greater or equal than ${formatMs(MIN_LEAF_TTL_MS)}`)
   }
   const least = MIN_INTERMEDIATE_TO_LEAF_TTL_RATIO * leafTtlMs
   if (intermediateTtlMs < least) {
-    throw badConfig(`intermediate cert TTL must be greater or equal than 3 * leaf cert TTL (${inWords(least)})`)
+    throw badConfig(`intermediate cert TTL must be greater or equal than 3 * leaf cert TTL (${formatMs(least)})`)
   }
   if (rootTtlMs < intermediateTtlMs) {
-    throw badConfig(`root cert TTL must be greater or equal than intermediate cert TTL (${inWords(intermediateTtlMs)})`)
+    throw badConfig(
+      `root cert TTL must be greater or equal than intermediate cert TTL (${formatMs(intermediateTtlMs)})`,
+    )
   }
   return { leafTtlMs, intermediateTtlMs, rootTtlMs }
 }

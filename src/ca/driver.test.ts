@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificateAuthority, createCertificateRequest, IndexedCARoots } from '#codec'
 import { State } from '#state'
-import { type Engine, type KeyValueRecord, openMemory, storeError } from '#store'
+import { type Engine, type KeyValueRecord, openMemoryStore, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { SERIAL_BLOCK_SIZE } from './authority.ts'
 import { CADriver } from './driver.ts'
@@ -25,7 +25,7 @@ async function servers(
   primary?: PrimaryCAClient,
   given?: Engine,
 ) {
-  const engine = given ?? (await openMemory())
+  const engine = given ?? (await openMemoryStore())
   context.after(() => engine.close())
   const made = []
   for (let each = 0; each < count; each++) {
@@ -99,7 +99,7 @@ test('a configuration change on a follower rotates the root once, for all server
 })
 
 test('a rotation that could not be stored can be retried, and does not block other changes', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   let isFull = false
   const plain = engine.commit.bind(engine)
   const commit: Engine['commit'] = async (...args) => {
@@ -171,7 +171,7 @@ test('secondary: only the leader requests an intermediate, followers sign with i
 })
 
 test('lead() uses the configured cluster ID for a new trust domain, and never changes an existing one', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   context.after(() => engine.close())
   const shared = { clock: systemClock, log: silentLogger, metrics: new Metrics(), random: seededRandom(1) }
   const state = await State.open({ engine, ...shared, datacenter: 'dc1' })

@@ -14,8 +14,8 @@
 import { type Clock, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
 import type { CAConfiguration, FederationTrust, IndexedCARoots, IssuedCert } from '#codec'
 import type { State, Watch } from '#state'
-import { type CADatacenter, type CAEffect, type CAStepContext, type MemberFacts, storeEffect } from './authority.ts'
-import { NOTHING_STORED, putStored, storedIn, textOf } from './ca-store.ts'
+import { type CADatacenter, type CAEffect, type CAStepContext, type MemberTrustView, storeEffect } from './authority.ts'
+import { readStoredCA, SERIALIZED_EMPTY_CA, serializeStoredCA, writeStoredCA } from './ca-store.ts'
 import { caError } from './errors.ts'
 import { makeKey } from './keys.ts'
 import {
@@ -40,7 +40,7 @@ export const MAX_QUEUED_REQUESTS = 4_096
  */
 const MAX_TICK_MS = 300_000
 /** Delay before retrying scheduled work after a failed write. */
-const FAILED_PAUSE_MS = 10_000
+const RETRY_DELAY_MS = 10_000
 /** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
 const MAX_CONFLICT_ATTEMPTS = 32
 
@@ -63,7 +63,7 @@ export interface CADriverDependencies {
    * The trust reports of the federation's datacenters; absent if the datacenter is not federated. Call reconcile() when
    * they change.
    */
-  readonly members?: MemberFacts | undefined
+  readonly members?: MemberTrustView | undefined
   /** The files in which the operator supplies the root. Only the primary uses their content. */
   readonly rootFiles?: RootFilePaths | undefined
   readonly clock: Clock
@@ -97,7 +97,7 @@ export class CADriver {
   #isReconcileQueued = false
   #tickedAtMs = 0
   /** The CA records as last read or written, and the watch that signals a change to those records. */
-  #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
+  #known: { readonly text: string; readonly watch: Watch | undefined } = { text: SERIALIZED_EMPTY_CA, watch: undefined }
   #cancelWatch: () => void = () => {}
 
   /** Validates the initial CA configuration. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
@@ -115,10 +115,10 @@ export class CADriver {
   }
 
   /** Replaces the state machine if this datacenter has become, or is no longer, the primary. */
-  #followRole(): void {
+  #syncRole(): void {
     if ((this.#dependencies.primary === undefined) === (this.#ca.kind === 'primary')) return
     this.#ca = this.#newCA()
-    this.#known = { text: NOTHING_STORED, watch: undefined }
+    this.#known = { text: SERIALIZED_EMPTY_CA, watch: undefined }
   }
 
   /**
@@ -142,7 +142,7 @@ export class CADriver {
   async lead(): Promise<() => void> {
     const lead = new AbortController()
     const { clusterId = '', state } = this.#dependencies
-    await this.#enqueue(() => this.#step(() => ({ kind: 'start', stored: state.read(storedIn).value, clusterId })))
+    await this.#enqueue(() => this.#step(() => ({ kind: 'start', stored: state.read(readStoredCA).value, clusterId })))
     this.#leading = true
     const { primary } = this.#dependencies
     if (primary) {
@@ -271,7 +271,7 @@ export class CADriver {
     } catch (error) {
       // The key that was generated for a new root is lost when this step fails, so abandon the pending root rotation.
       if (this.#ca.kind === 'primary') this.#ca = withoutPendingRotation(this.#ca)
-      this.#schedule(FAILED_PAUSE_MS)
+      this.#schedule(RETRY_DELAY_MS)
       throw error
     }
   }
@@ -284,11 +284,11 @@ export class CADriver {
   async #commitStep(input: Input | (() => Input) | undefined): Promise<readonly CAEffect[]> {
     const adopted: CAEffect[] = []
     for (let attempt = 0; attempt < MAX_CONFLICT_ATTEMPTS; attempt++) {
-      this.#followRole()
+      this.#syncRole()
       adopted.push(...this.#adopt())
       const before = this.#ca
       try {
-        await this.#writeAgain()
+        await this.#storeIfMissing()
         if (input === undefined) return adopted
         const context = this.#context()
         const effects = this.#advance(typeof input === 'function' ? input() : input, context)
@@ -309,8 +309,8 @@ export class CADriver {
    */
   #adopt(): readonly CAEffect[] {
     if (this.#known.watch?.fired === false) return []
-    const { value: stored, watch } = this.#dependencies.state.read(storedIn)
-    const text = textOf(stored)
+    const { value: stored, watch } = this.#dependencies.state.read(readStoredCA)
+    const text = serializeStoredCA(stored)
     const same = text === this.#known.text
     this.#known = { text, watch }
     return same || stored === undefined ? [] : this.#advance({ kind: 'adopt', stored })
@@ -320,8 +320,8 @@ export class CADriver {
    * Stores the CA state again after restoring a snapshot that was taken before the CA was initialized. Such a restore
    * removes the CA from the store, but clients still trust the CA.
    */
-  async #writeAgain(): Promise<void> {
-    if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== NOTHING_STORED) return
+  async #storeIfMissing(): Promise<void> {
+    if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== SERIALIZED_EMPTY_CA) return
     this.#dependencies.log.warn('the restored snapshot has no CA: storing the current CA again')
     await this.#save([storeEffect(this.#ca)])
   }
@@ -331,7 +331,7 @@ export class CADriver {
    * changes.
    */
   #watchState(): void {
-    this.#cancelWatch = this.#dependencies.state.read(storedIn).watch.onFire(() => {
+    this.#cancelWatch = this.#dependencies.state.read(readStoredCA).watch.onFire(() => {
       if (this.#stop.signal.aborted) return
       this.#watchState()
       this.reconcile()
@@ -412,14 +412,14 @@ export class CADriver {
     const changes = effects.filter((effect) => effect.kind === 'store-trust')
     if (!record && changes.length === 0) return
     const { value: text } = await this.#dependencies.state.write((tx) => {
-      if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
+      if (serializeStoredCA(readStoredCA(tx)) !== this.#known.text) throw WRITE_CONFLICT
       if (changes.length > 0) {
         const current = tx.federationTrust()
         if (current?.Epoch !== trust?.Epoch || current?.Version !== trust?.Version) throw WRITE_CONFLICT
       }
-      if (record) putStored(tx, record)
+      if (record) writeStoredCA(tx, record)
       for (const { change } of changes) tx.updateFederationTrust(change)
-      return textOf(storedIn(tx))
+      return serializeStoredCA(readStoredCA(tx))
     })
     this.#known = { text, watch: undefined }
   }

@@ -6,10 +6,10 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { maxPathLength } from '#codec'
 import { issuersOf, MAX_ISSUERS_PER_MEMBER, MAX_RECENT_ISSUERS } from './issuers.ts'
-import { LISTING_GRACE_MS } from './secondary-staging.ts'
+import { ISSUER_REPLICATION_GRACE_MS } from './secondary-staging.ts'
 import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { verifies } from './testing/fixture.ts'
-import { withMember } from './trust-record.ts'
+import { withUpdatedMember } from './trust-record.ts'
 
 const DAY_MS = 86_400_000
 const BOTH = ['dc1', 'dc2']
@@ -56,7 +56,7 @@ test('while a member runs an earlier release, no intermediate is named before th
 
 test("nobody gets an intermediate without a secondary's certificate, in the primary's name, or after an eviction", () => {
   const all = new BoundAuthorities('preparing')
-  all.changeTrust((trust) => withMember(trust, 'dc2', (member) => ({ ...member, Status: 'evicted' })))
+  all.changeTrust((trust) => withUpdatedMember(trust, 'dc2', (member) => ({ ...member, Status: 'evicted' })))
   const before = all.federation.trust
   for (const name of [undefined, 'DC1', 'dc2', 'unknown'])
     assert.throws(() => all.request(name), { code: 'CA_ISSUER_REFUSED' })
@@ -106,10 +106,10 @@ test('an intermediate that is about to expire is replaced without a release', ()
 test('a secondary replaces an intermediate that a restored primary has forgotten, but allows for replication lag', () => {
   const all = new BoundAuthorities('enforced')
   const first = all.signer('dc2')
-  all.changeTrust((trust) => withMember(trust, 'dc2', (member) => ({ ...member, Issuers: [] })))
+  all.changeTrust((trust) => withUpdatedMember(trust, 'dc2', (member) => ({ ...member, Issuers: [] })))
   all.settle()
   assert.equal(all.signer('dc2'), first)
-  all.clock.advance(LISTING_GRACE_MS)
+  all.clock.advance(ISSUER_REPLICATION_GRACE_MS)
   all.settle()
   assert.notEqual(all.signer('dc2'), first)
   assert.deepEqual(all.subjects('dc2'), [all.signer('dc2')])

@@ -7,9 +7,9 @@
 import { createHash, X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
 import { type FederationTrust, MeshIssuer, ZERO_TIME } from '#codec'
-import { keyIdOf, timeText } from './certificates.ts'
+import { formatCertificateTime, keyIdOf } from './certificates.ts'
 import { caError } from './errors.ts'
-import { activeMember, withMember } from './trust-record.ts'
+import { activeMember, withUpdatedMember } from './trust-record.ts'
 
 /** Maximum number of issuers (intermediate CAs) per datacenter. Limited because all issuers are sent to every proxy. */
 export const MAX_ISSUERS_PER_MEMBER = 8
@@ -32,7 +32,7 @@ export function issuersOf(trust: FederationTrust | undefined, datacenter: string
 }
 
 /** Returns the trust record's entry for one of a datacenter's intermediates. */
-export function listedIssuer(
+export function findListedIssuer(
   trust: FederationTrust | undefined,
   datacenter: string,
   certPem: string,
@@ -105,14 +105,14 @@ export interface NewIssuer {
  */
 export function withIssuer(trust: FederationTrust, added: NewIssuer): FederationTrust {
   const { certPem, rootId, keyIdsInUse, nowMs } = added
-  return withMember(trust, added.datacenter, (member) => {
+  return withUpdatedMember(trust, added.datacenter, (member) => {
     const before = (member.Issuers ?? []).filter(({ NotAfter }) => Date.parse(NotAfter) > nowMs)
     const issuer = MeshIssuer.of({
       Datacenter: member.Datacenter,
       Subject: subjectOf(certPem),
       CertPEM: certPem,
       RootID: rootId,
-      NotAfter: timeText(new X509Certificate(certPem).validToDate.getTime()),
+      NotAfter: formatCertificateTime(new X509Certificate(certPem).validToDate.getTime()),
       Released: trust.IssuerBinding !== 'enforced' || before.length === 0,
     })
     if (before.length < MAX_ISSUERS_PER_MEMBER) return { ...member, Issuers: [...before, issuer] }

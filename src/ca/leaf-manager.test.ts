@@ -4,7 +4,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf } from '#base'
-import { type LeafEffect, type LeafInput, leafsWakeAtMs, MAX_LEAFS, newLeafManager, stepLeafs } from './leaf-manager.ts'
+import {
+  type LeafEffect,
+  type LeafInput,
+  MAX_LEAFS,
+  newLeafManager,
+  nextLeafTickAtMs,
+  stepLeafs,
+} from './leaf-manager.ts'
 import { formatSpiffeId, parseSpiffeId, serviceId } from './names.ts'
 import { rateLimit, takeToken } from './rate-limit.ts'
 import { Authorities, configured } from './testing/fixture.ts'
@@ -60,7 +67,7 @@ class Agent {
 
   /** Advances the clock to the next deadline and ticks. */
   next(): number {
-    const waitMs = Math.max(0, (leafsWakeAtMs(this.state) ?? 0) - this.all.clock.wallMs())
+    const waitMs = Math.max(0, (nextLeafTickAtMs(this.state) ?? 0) - this.all.clock.wallMs())
     this.all.clock.advance(waitMs)
     this.input({ kind: 'tick' })
     return waitMs
@@ -109,7 +116,7 @@ test('after a root rotation all leafs are renewed within 30 seconds, with jitter
   assert.ok(Math.max(...perSecond.values()) <= 8)
   const keyId = agent.all.primary.roots.find(({ Active }) => Active)?.SigningKeyID
   for (const { authorityKeyId } of agent.state.leafs.values()) assert.equal(authorityKeyId, keyId)
-  assert.ok((leafsWakeAtMs(agent.state) ?? 0) > from + HOUR_MS)
+  assert.ok((nextLeafTickAtMs(agent.state) ?? 0) > from + HOUR_MS)
 })
 
 test('while issuers are bound, leaves are renewed one after the other, below the default rate limit', () => {
@@ -136,7 +143,7 @@ test('a leaf signed by a root that was just rotated out is requested again', () 
   agent.all.configure('dc1', configured({ PrivateKeyBits: 384 }))
   agent.roots()
   agent.input({ kind: 'issued', uri, certificate: late.certificate, keyPem: late.keyPem })
-  assert.ok((leafsWakeAtMs(agent.state) ?? 0) <= agent.all.clock.wallMs() + 30_000)
+  assert.ok((nextLeafTickAtMs(agent.state) ?? 0) <= agent.all.clock.wallMs() + 30_000)
 })
 
 test('rejected requests are retried with backoff, and clients waiting for a first leaf are notified', () => {

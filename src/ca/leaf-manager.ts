@@ -25,7 +25,7 @@ export const ROOT_CHANGE_SPREAD_MS = 30_000
  * eviction or root rotation cannot proceed until every leaf is renewed. The resulting rate is below the CA's default
  * limit of 50 certificates per second.
  */
-const PROMPT_SPACING_MS = 25
+const FAST_RENEWAL_INTERVAL_MS = 25
 const RENEW_FROM_FRACTION = 0.6
 const RENEW_UNTIL_FRACTION = 0.9
 /**
@@ -184,7 +184,7 @@ function onRoots(
   let queued = 0
   for (const leaf of leafs.values()) {
     if (leaf.certificate === undefined || leaf.authorityKeyId === signingKeyId) continue
-    const soonMs = isPrompt ? context.nowMs + queued++ * PROMPT_SPACING_MS : jitteredSoon(context)
+    const soonMs = isPrompt ? context.nowMs + queued++ * FAST_RENEWAL_INTERVAL_MS : jitteredSoon(context)
     leafs.set(leaf.uri, { ...leaf, dueAtMs: Math.min(leaf.dueAtMs, soonMs) })
   }
   return { state: { ...state, leafs, signingKeyId, isPrompt }, effects: [] }
@@ -243,7 +243,7 @@ function isDue(leaf: Leaf, nowMs: number): boolean {
 }
 
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
-export function leafsWakeAtMs(state: LeafManager): number | undefined {
+export function nextLeafTickAtMs(state: LeafManager): number | undefined {
   let earliest: number | undefined
   for (const leaf of state.leafs.values()) earliest = Math.min(earliest ?? Number.POSITIVE_INFINITY, wakeOf(leaf))
   return earliest

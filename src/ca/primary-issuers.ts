@@ -7,7 +7,7 @@
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
-import { type CertificateRequest, type FederationTrust, parseCertificateRequest, signerFrom } from '#codec'
+import { type CertificateRequest, createSigner, type FederationTrust, parseCertificateRequest } from '#codec'
 import {
   allocateSerialNumber,
   type CACore,
@@ -20,10 +20,10 @@ import {
 } from './authority.ts'
 import { makeIntermediate } from './certificates.ts'
 import { caError } from './errors.ts'
-import { checkIssuerRate, listedIssuer, nextIssuerName, subjectOf, withIssuer } from './issuers.ts'
+import { checkIssuerRate, findListedIssuer, nextIssuerName, subjectOf, withIssuer } from './issuers.ts'
 import { formatSpiffeId, parseSpiffeId } from './names.ts'
 import { signsWithRoot } from './primary-roots.ts'
-import { lastResortAtMs, type StagedSigner } from './staging.ts'
+import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
 import { activeMember, isFormerMember } from './trust-record.ts'
 
 /** The server that requests an intermediate. */
@@ -38,7 +38,7 @@ export interface IntermediateCaller {
 }
 
 /** Returns the trust record if it lists this datacenter as the primary. Only the primary may modify the record. */
-export function ownTrust({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
+export function writableTrustRecord({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
   return trust && foldCase(trust.Primary) === foldCase(datacenter) ? trust : undefined
 }
 
@@ -103,7 +103,7 @@ export function signIntermediate<S extends CACore>(
   const refusal = (reason: string) => caError('CA_ISSUER_REFUSED', { reason })
   if (!signsWithRoot(state)) throw refusal("the promoted primary's root is not trusted by all datacenters yet")
   const request = checkedRequest(call.csr, authority)
-  const own = ownTrust(state, context)
+  const own = writableTrustRecord(state, context)
   // Never issue an intermediate with the primary's name to a caller: the primary creates its intermediate locally.
   const isSecondary = datacenter !== undefined && foldCase(datacenter) !== foldCase(state.datacenter)
   if (isSecondary && isFormerMember(context.trust, datacenter)) {
@@ -142,12 +142,12 @@ function renewAtMs({ signer }: StagedSigner, root: SigningAuthority): number {
  */
 function isCurrent(state: CACore, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
   if (!issuer || !state.authority || issuer.rootId !== state.authority.rootId) return false
-  const entry = listedIssuer(trust, state.datacenter, issuer.signer.certPem)
+  const entry = findListedIssuer(trust, state.datacenter, issuer.signer.certPem)
   return entry !== undefined && !entry.Outdated && nowMs < renewAtMs(issuer, state.authority)
 }
 
 function needsOwnIssuer(state: CACore, context: CAStepContext): boolean {
-  const trust = ownTrust(state, context)
+  const trust = writableTrustRecord(state, context)
   if (!trust?.IssuerBinding || !activeMember(trust, state.datacenter) || !signsWithRoot(state)) return false
   const { issuer, nextIssuer } = state.staging
   const isRootValid = (state.authority?.signer.notAfterMs ?? 0) > context.nowMs
@@ -155,12 +155,12 @@ function needsOwnIssuer(state: CACore, context: CAStepContext): boolean {
 }
 
 /** Issues the primary's next intermediate for a newly generated key. */
-export function stageOwnIssuer<S extends CACore>(state: S, key: KeyObject, context: CAStepContext): Step<S> {
+export function stagePrimaryIssuer<S extends CACore>(state: S, key: KeyObject, context: CAStepContext): Step<S> {
   const { authority, datacenter } = state
   const { trust } = context
   if (!authority || !trust || !needsOwnIssuer(state, context)) return { state, effects: [] }
   const issued = issueNamed(state, authority, { datacenter, publicKey: createPublicKey(key), trust }, context)
-  const nextIssuer = { signer: signerFrom(issued.certPem, key, 'intermediate'), rootId: authority.rootId }
+  const nextIssuer = { signer: createSigner(issued.certPem, key, 'intermediate'), rootId: authority.rootId }
   const next = { ...issued.state, staging: { ...state.staging, nextIssuer } }
   return { state: next, effects: [storeEffect(next), issued.recorded] }
 }
@@ -169,16 +169,16 @@ export function stageOwnIssuer<S extends CACore>(state: S, key: KeyObject, conte
  * Switches leaf signing to the primary's staged intermediate once the trust record marks it as released (approved for
  * signing). Returns `needs key` if a new intermediate is needed, so that the caller generates its key.
  */
-export function reconcileOwnIssuer<S extends CACore>(
+export function reconcilePrimaryIssuer<S extends CACore>(
   state: S,
   context: CAStepContext,
 ): Step<S> | 'needs key' | undefined {
   if (needsOwnIssuer(state, context)) return 'needs key'
   const { issuer, nextIssuer } = state.staging
   if (!nextIssuer || !signsWithRoot(state)) return undefined
-  const entryOf = ({ signer }: StagedSigner) => listedIssuer(context.trust, state.datacenter, signer.certPem)
+  const entryOf = ({ signer }: StagedSigner) => findListedIssuer(context.trust, state.datacenter, signer.certPem)
   const canWait =
-    issuer && entryOf(issuer) && context.nowMs < lastResortAtMs(issuer, state.configuration.settings.leafTtlMs)
+    issuer && entryOf(issuer) && context.nowMs < forcedReplacementAtMs(issuer, state.configuration.settings.leafTtlMs)
   if (canWait && !entryOf(nextIssuer)?.Released) return undefined
   const next = { ...state, staging: { ...state.staging, issuer: nextIssuer, nextIssuer: undefined } }
   const text = `leaf certificates are now signed by intermediate "${subjectOf(nextIssuer.signer.certPem)}"`
@@ -186,9 +186,9 @@ export function reconcileOwnIssuer<S extends CACore>(
 }
 
 /** Returns the wall-clock times at which the primary's intermediate is due for renewal and for forced replacement. */
-export function ownIssuerWakeAtMs({ authority, staging: { issuer }, configuration }: CACore): readonly number[] {
+export function primaryIssuerDeadlinesMs({ authority, staging: { issuer }, configuration }: CACore): readonly number[] {
   if (!authority || !issuer) return []
-  return [renewAtMs(issuer, authority), lastResortAtMs(issuer, configuration.settings.leafTtlMs)].filter(
+  return [renewAtMs(issuer, authority), forcedReplacementAtMs(issuer, configuration.settings.leafTtlMs)].filter(
     Number.isFinite,
   )
 }

@@ -4,7 +4,7 @@
  * Source: docs/protocol/federation.md §9.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { type CARoot, meshKeyIdentifier, type Signer, signerFrom, summarizeCertificate } from '#codec'
+import { type CARoot, createSigner, meshKeyIdentifier, type Signer, summarizeCertificate } from '#codec'
 import {
   allocateSerialNumber,
   type CACore,
@@ -19,11 +19,11 @@ import {
   authorityKeyIdOf,
   caRootRecord,
   crossSign,
+  formatCertificateTime,
   isIssuedBy,
   keyIdOf,
   makeRoot,
   notAfterMs,
-  timeText,
 } from './certificates.ts'
 import { trustDomainOf } from './names.ts'
 
@@ -34,7 +34,7 @@ const NAME_ID_BYTES = 5
  * Returns all roots except `exceptId`, without duplicates. Earlier Hanse versions stored a second record for a root
  * when the CA rotated back to that root.
  */
-export function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
+export function rootsExcept(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
   return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
@@ -60,7 +60,7 @@ export function keyHashOf(certPem: string): string {
 }
 
 /** Creates a self-signed root for a key. The returned state must be stored, because it has used a serial number. */
-export function generatedRoot<S extends CACore>(
+export function generateRoot<S extends CACore>(
   before: S,
   key: KeyObject,
   { nowMs, random }: CAStepContext,
@@ -73,7 +73,7 @@ export function generatedRoot<S extends CACore>(
   const { clusterId, configuration } = state
   const ttlMs = configuration.settings.rootTtlMs
   const pem = makeRoot({ clusterId, nameId, serial, publicKey: createPublicKey(key), privateKey: key, nowMs, ttlMs })
-  return { state, signer: signerFrom(pem, key, 'root') }
+  return { state, signer: createSigner(pem, key, 'root') }
 }
 
 /**
@@ -98,7 +98,10 @@ export function installRoot<S extends CACore>(
   const oldExpiresMs = old && hadRoot ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const retired = old && { [old.rootId]: Math.min(nowMs + 2 * leafTtlMs, oldExpiresMs) }
   const { [row.ID]: _, ...pruneAtMs } = { ...state.pruneAtMs, ...retired }
-  const roots = [...otherRoots(state.roots, row.ID).map((each) => markRotatedOut(each, timeText(nowMs))), row]
+  const roots = [
+    ...rootsExcept(state.roots, row.ID).map((each) => markRotatedOut(each, formatCertificateTime(nowMs))),
+    row,
+  ]
   // A secondary that was promoted to primary continues to sign with its old intermediate until proxies have received
   // the new intermediate.
   const kept = old && !hadRoot ? { signer: old.signer, rootId: old.rootId } : state.staging.issuer
@@ -159,7 +162,7 @@ function isStillNeeded(state: CACore, { ID, RootCert }: CARoot, { nowMs, trust, 
 /** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
 export function pruneRoots<S extends CACore>(state: S, context: CAStepContext): Step<S> | undefined {
   const { nowMs } = context
-  if (!state.authority || !pruneWakeAtMs(state).some((at) => at <= nowMs)) return undefined
+  if (!state.authority || !pruneDeadlinesMs(state).some((at) => at <= nowMs)) return undefined
   const due = retiredRoots(state).filter(({ ID }) => (state.pruneAtMs[ID] ?? 0) <= nowMs)
   const needed = due.filter((row) => isStillNeeded(state, row, context))
   const gone = due.filter((row) => !needed.includes(row))
@@ -172,7 +175,7 @@ export function pruneRoots<S extends CACore>(state: S, context: CAStepContext): 
 }
 
 /** Returns the wall-clock times at which there is something to prune. */
-export function pruneWakeAtMs(state: CACore): readonly number[] {
+export function pruneDeadlinesMs(state: CACore): readonly number[] {
   const pruned = retiredRoots(state).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
   return [...pruned, ...(state.authority?.chain ?? []).map(notAfterMs)]
 }

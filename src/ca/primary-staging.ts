@@ -11,16 +11,16 @@ import { type CACore, type CAEffect, type CAStepContext, MAX_ROOTS, type Step, s
 import { caRootRecord, certificateId } from './certificates.ts'
 import { withIssuersOutdated } from './issuers.ts'
 import { trustDomainOf } from './names.ts'
-import { ownTrust } from './primary-issuers.ts'
-import { installRoot, keyHashOf, otherRoots, retiredRoots, signsWithRoot, withoutRoots } from './primary-roots.ts'
+import { writableTrustRecord } from './primary-issuers.ts'
+import { installRoot, keyHashOf, retiredRoots, rootsExcept, signsWithRoot, withoutRoots } from './primary-roots.ts'
 import { isSupportedKey, rootProblem } from './root-check.ts'
-import { lastResortAtMs } from './staging.ts'
+import { forcedReplacementAtMs } from './staging.ts'
 
 /**
  * Delay before activating a new root that is not cross-signed, if some datacenters send no trust reports. They cannot
  * confirm that they have the root, so the delay gives them time to fetch it.
  */
-export const UNREPORTED_GRACE_MS = 30_000
+export const ROOT_PROPAGATION_GRACE_MS = 30_000
 /**
  * Maximum length of the trust record's `DroppedRoots` list. Older entries are unnecessary, because a secondary removes
  * a retired root by itself within days.
@@ -42,7 +42,7 @@ export interface RotationRequest {
  * Whether a newly promoted primary must stage its new root (publish first, activate later). True if the root comes from
  * files, the trust record has a promotion, or issuer binding is enabled.
  */
-export function stagesRootChanges({ trust, files }: CAStepContext): boolean {
+export function shouldStageRootChanges({ trust, files }: CAStepContext): boolean {
   return Boolean(files || trust?.Promotion || trust?.IssuerBinding)
 }
 
@@ -62,7 +62,7 @@ function isCompromised(state: CACore): boolean {
 
 /** Returns the retired roots to drop so that another root fits, or undefined if too many are still needed. */
 function rootsToDrop(state: CACore, { members }: CAStepContext): readonly CARoot[] | undefined {
-  const excess = otherRoots(state.roots, state.staging.nextRoot?.rootId).length + 1 - MAX_ROOTS
+  const excess = rootsExcept(state.roots, state.staging.nextRoot?.rootId).length + 1 - MAX_ROOTS
   if (excess <= 0) return []
   const isSpare = ({ ID }: CARoot) => isCompromised(state) || members?.useOf(ID) === 'no'
   const spare = retiredRoots(state).filter((row) => row.ID !== state.staging.issuer?.rootId && isSpare(row))
@@ -80,7 +80,7 @@ export function needsGeneratedRoot(state: CACore, context: CAStepContext): boole
   const { nextRoot } = state.staging
   const isMissing = isRotating(state)
     ? !nextRoot || !isRotationRoot(state, nextRoot.signer.certPem)
-    : !nextRoot && stagesRootChanges(context) && !signsWithRoot(state)
+    : !nextRoot && shouldStageRootChanges(context) && !signsWithRoot(state)
   return isMissing && hasRoomForRoot(state, context)
 }
 
@@ -97,7 +97,7 @@ function dropEffects(state: CACore, dropped: readonly CARoot[], context: CAStepC
       Issuers: member.Issuers?.filter(({ RootID }) => !ids.includes(RootID)) ?? null,
     })),
   })
-  return ownTrust(state, context) ? [{ kind: 'store-trust', change }, ...logs] : logs
+  return writableTrustRecord(state, context) ? [{ kind: 'store-trust', change }, ...logs] : logs
 }
 
 /** Stages a root: publishes it as trusted but inactive. Replaces any previously staged root. */
@@ -157,16 +157,16 @@ function canCrossSign(state: CACore): boolean {
 }
 
 /** Whether to activate the staged root: either proxies will accept its leaves, or the active CA is about to expire. */
-function maySign(state: CACore, { nowMs, members }: CAStepContext): boolean {
+function shouldActivateStagedRoot(state: CACore, { nowMs, members }: CAStepContext): boolean {
   const { authority, staging, configuration } = state
   const { nextRoot, rotation } = staging
   if (!nextRoot || !authority) return false
   if (nextRoot.rootId === authority.rootId) return true
-  if (nowMs >= lastResortAtMs(authority, configuration.settings.leafTtlMs)) return true
+  if (nowMs >= forcedReplacementAtMs(authority, configuration.settings.leafTtlMs)) return true
   if (isRotationRoot(state, nextRoot.signer.certPem) && !rotation?.isReleased) return false
   const trusting = members?.trustOf(nextRoot.rootId) ?? 'reporting'
   if (trusting !== 'reporting') return trusting === 'all'
-  return canCrossSign(state) || Math.abs(nowMs - nextRoot.stagedAtMs) >= UNREPORTED_GRACE_MS
+  return canCrossSign(state) || Math.abs(nowMs - nextRoot.stagedAtMs) >= ROOT_PROPAGATION_GRACE_MS
 }
 
 function activate<S extends CACore>(state: S, signer: Signer, context: CAStepContext): Step<S> {
@@ -193,15 +193,18 @@ export function reconcileNextRoot<S extends Primary>(state: S, context: CAStepCo
   // Publish the staged root again if it is missing. A leader that runs an older release treats every inactive root as
   // retired and prunes it.
   if (!state.roots.some(({ ID }) => ID === nextRoot.rootId)) return stageRoot(state, nextRoot.signer, context)
-  return maySign(state, context) ? activate(state, nextRoot.signer, context) : undefined
+  return shouldActivateStagedRoot(state, context) ? activate(state, nextRoot.signer, context) : undefined
 }
 
 /**
  * Returns the wall-clock times at which a timeout may activate the staged root, even if no new trust report arrives.
  */
-export function nextRootWakeAtMs({ authority, staging: { nextRoot }, configuration }: CACore): readonly number[] {
+export function stagedRootDeadlinesMs({ authority, staging: { nextRoot }, configuration }: CACore): readonly number[] {
   if (!authority || !nextRoot) return []
-  return [nextRoot.stagedAtMs + UNREPORTED_GRACE_MS, lastResortAtMs(authority, configuration.settings.leafTtlMs)]
+  return [
+    nextRoot.stagedAtMs + ROOT_PROPAGATION_GRACE_MS,
+    forcedReplacementAtMs(authority, configuration.settings.leafTtlMs),
+  ]
 }
 
 /** Records the requested step of a root rotation. Later ticks generate, publish and activate the new root. */

@@ -39,27 +39,27 @@ import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
 import {
   type IntermediateCaller,
-  ownIssuerWakeAtMs,
-  reconcileOwnIssuer,
+  primaryIssuerDeadlinesMs,
+  reconcilePrimaryIssuer,
   signIntermediate,
-  stageOwnIssuer,
+  stagePrimaryIssuer,
 } from './primary-issuers.ts'
-import { generatedRoot, installRoot, otherRoots, pruneRoots, pruneWakeAtMs, signsWithRoot } from './primary-roots.ts'
+import { generateRoot, installRoot, pruneDeadlinesMs, pruneRoots, rootsExcept, signsWithRoot } from './primary-roots.ts'
 import {
   advanceRotation,
   hasRoomForRoot,
   isRotating,
   needsGeneratedRoot,
-  nextRootWakeAtMs,
   type RotationRequest,
   reconcileNextRoot,
+  shouldStageRootChanges,
+  stagedRootDeadlinesMs,
   stageRoot,
-  stagesRootChanges,
 } from './primary-staging.ts'
 import { checkRoot, isSupportedKey } from './root-check.ts'
 
 /** The purpose of the key that the driver is generating. */
-type Making =
+type PendingKey =
   /** The first root, or a root that a configuration change needs. */
   | { readonly purpose: 'root'; readonly configuration: CheckedConfiguration; readonly requestId: number | undefined }
   /** The root of a rotation or a promotion, or the primary's own intermediate. */
@@ -70,7 +70,7 @@ export interface PrimaryCA extends CACore {
   readonly kind: 'primary'
   /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
   readonly isFederated: boolean
-  readonly making: Making | undefined
+  readonly making: PendingKey | undefined
 }
 
 /** Inputs to the primary CA. */
@@ -129,7 +129,7 @@ const on: On = {
       if (signsWithRoot(restored)) return tick(restored, context)
       // A secondary datacenter has been promoted to primary. The datacenter's intermediate cannot sign other
       // intermediates, so the datacenter needs a new root.
-      if (restored.authority && stagesRootChanges(context)) return tick(restored, context)
+      if (restored.authority && shouldStageRootChanges(context)) return tick(restored, context)
       if (restored.authority) return change(restored, restored.configuration, undefined, context)
     }
     const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(context.random) }
@@ -198,7 +198,7 @@ function configure(
   if (isRotating(state)) throw caError('CA_BUSY', {})
   const rootPem = checked.settings.given?.rootPem
   const givenId = rootPem ? certificateId(new X509Certificate(givenCertificate(rootPem))) : undefined
-  const isFull = otherRoots(state.roots, givenId).length >= MAX_ROOTS
+  const isFull = rootsExcept(state.roots, givenId).length >= MAX_ROOTS
   if (isFull && !(stagesConfiguredRoot(state, context) && hasRoomForRoot(state, context)))
     throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
   return change(state, checked, requestId, context)
@@ -267,13 +267,13 @@ function change(
 function rotate(
   state: PrimaryCA,
   root: Signer | KeyObject,
-  { configuration, requestId }: Extract<Making, { purpose: 'root' }>,
+  { configuration, requestId }: Extract<PendingKey, { purpose: 'root' }>,
   context: CAStepContext,
 ): Step<PrimaryCA> {
   // Another server has created the first root in the meantime.
   if (requestId === undefined && signsWithRoot(state)) return { state, effects: [] }
   const configured = withCAConfiguration(state, configuration, context.nowMs)
-  const made = 'certPem' in root ? { state: configured, signer: root } : generatedRoot(configured, root, context)
+  const made = 'certPem' in root ? { state: configured, signer: root } : generateRoot(configured, root, context)
   const crossSigns = !configuration.settings.forceWithoutCrossSigning
   const leafTtlMs = Math.max(state.configuration.settings.leafTtlMs, configuration.settings.leafTtlMs)
   const step =
@@ -298,9 +298,9 @@ function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): Step
   // twice.
   if (!making) return { state, effects: [] }
   if (making.purpose === 'root') return rotate(state, key, making, context)
-  if (making.purpose === 'issuer') return stageOwnIssuer(state, key, context)
+  if (making.purpose === 'issuer') return stagePrimaryIssuer(state, key, context)
   if (!needsGeneratedRoot(state, context)) return { state, effects: [] }
-  const made = generatedRoot(state, key, context)
+  const made = generateRoot(state, key, context)
   return stageRoot(made.state, made.signer, context)
 }
 
@@ -312,7 +312,7 @@ function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
     effects: [{ kind: 'make-key', key: state.configuration.settings.key }],
   })
   if (needsGeneratedRoot(state, context)) return withKey('staged root')
-  const step = reconcileNextRoot(state, context) ?? reconcileOwnIssuer(state, context) ?? pruneRoots(state, context)
+  const step = reconcileNextRoot(state, context) ?? reconcilePrimaryIssuer(state, context) ?? pruneRoots(state, context)
   return step === 'needs key' ? withKey('issuer') : (step ?? { state, effects: [] })
 }
 
@@ -323,7 +323,7 @@ function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
  *   and any remaining work is waiting for other datacenters
  */
 export function primaryWakeAtMs(state: PrimaryCA, tickedAtMs = 0): number | undefined {
-  const staged = [...nextRootWakeAtMs(state), ...ownIssuerWakeAtMs(state)].filter((at) => at > tickedAtMs)
-  const times = [...pruneWakeAtMs(state), ...staged]
+  const staged = [...stagedRootDeadlinesMs(state), ...primaryIssuerDeadlinesMs(state)].filter((at) => at > tickedAtMs)
+  const times = [...pruneDeadlinesMs(state), ...staged]
   return times.length === 0 ? undefined : Math.min(...times)
 }

@@ -4,14 +4,14 @@
  */
 import { type KeyObject, X509Certificate } from 'node:crypto'
 import {
-  chainProblem,
   createCertificateRequest,
+  createSigner,
+  findCertChainProblem,
   parseCertificateRequest,
   type Signer,
-  signerFrom,
   summarizeCertificate,
 } from '#codec'
-import { makeIntermediate, makeLeaf, timeText } from './certificates.ts'
+import { formatCertificateTime, makeIntermediate, makeLeaf } from './certificates.ts'
 import { caError } from './errors.ts'
 import { formatSpiffeId, serviceId } from './names.ts'
 
@@ -53,13 +53,13 @@ export function rootProblem(root: Signer, use: RootCheckContext): string | undef
   const wanted = `spiffe://${use.trustDomain}`
   if (uris[0] !== undefined && uris[0] !== wanted)
     return `is for "${uris[0]}", but this federation has the trust domain "${wanted}"`
-  if (notAfterMs <= use.nowMs) return `expired at ${timeText(notAfterMs)}`
-  if (notBeforeMs > use.nowMs + CLOCK_SKEW_MS) return `is not valid before ${timeText(notBeforeMs)}`
-  const inPrimary = chainProblem([trialLeaf(root, use)], certificate)
+  if (notAfterMs <= use.nowMs) return `expired at ${formatCertificateTime(notAfterMs)}`
+  if (notBeforeMs > use.nowMs + CLOCK_SKEW_MS) return `is not valid before ${formatCertificateTime(notBeforeMs)}`
+  const inPrimary = findCertChainProblem([trialLeaf(root, use)], certificate)
   if (inPrimary !== undefined) return `cannot sign certificates for services: ${inPrimary}`
   if (!use.isFederated) return undefined
   const intermediate = trialIntermediate(root, use)
-  const inSecondary = chainProblem(
+  const inSecondary = findCertChainProblem(
     [trialLeaf(intermediate, use), new X509Certificate(intermediate.certPem)],
     certificate,
   )
@@ -72,7 +72,11 @@ export function rootProblem(root: Signer, use: RootCheckContext): string | undef
  */
 function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootCheckContext): Signer {
   const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })
-  return signerFrom(makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS), root.key, 'RootCert')
+  return createSigner(
+    makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS),
+    root.key,
+    'RootCert',
+  )
 }
 
 function trialLeaf(signer: Signer, { trustDomain, datacenter, nowMs }: RootCheckContext): X509Certificate {

@@ -6,7 +6,7 @@
  */
 import { readFile, stat } from 'node:fs/promises'
 import { type Clock, codeOf, HanseError, type Timer } from '#base'
-import { certificatesFromPem, privateKeyFromPem, type Signer, signerFrom } from '#codec'
+import { certificatesFromPem, createSigner, privateKeyFromPem, type Signer } from '#codec'
 import { caError } from './errors.ts'
 
 const POLL_INTERVAL_MS = 1_000
@@ -47,7 +47,7 @@ function signerIn(certText: string, keyText: string, { certFile, keyFile }: Root
       reason: `it is not the key of the first certificate in "${certFile}"`,
     })
   }
-  return signerFrom(certificate, key, certFile)
+  return createSigner(certificate, key, certFile)
 }
 
 export class RootFiles {

@@ -8,7 +8,13 @@
 import { X509Certificate } from 'node:crypto'
 import { CARoot, type IndexedCARoots, ZERO_TIME } from '#codec'
 import { type CACore, type CAStepContext, MAX_ROOTS, markRotatedOut } from './authority.ts'
-import { certificateId, colonHex, crossSignedCertificatesOf, isIssuedBy, timeText } from './certificates.ts'
+import {
+  certificateId,
+  colonHex,
+  crossSignedCertificatesOf,
+  formatCertificateTime,
+  isIssuedBy,
+} from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** The ConnectCA.Roots response without its query metadata. */
@@ -62,7 +68,7 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
   { nowMs, trust }: CAStepContext,
 ): S {
   const { authority, primaryRoots, roots } = state
-  const at = timeText(nowMs)
+  const at = formatCertificateTime(nowMs)
   const before = new Map(roots.map((row) => [row.ID, row]))
   const ours = primaryRoots.map((row) => {
     const known = before.get(row.ID)
@@ -93,7 +99,7 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
  * Returns the root that signed an intermediate. Two roots can match if a root was renewed with the same key; the active
  * root is then returned.
  */
-export function rootOf(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
+export function findIssuingRoot(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
   const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))
   return activeRootOf(issuers) ?? issuers.at(-1)
 }

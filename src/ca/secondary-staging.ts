@@ -7,18 +7,18 @@
  * signing). It switches earlier only if the current intermediate becomes unusable.
  */
 import type { CARoot } from '#codec'
-import { type CACore, type CAStepContext, leafSignerOf } from './authority.ts'
-import { listedIssuer, subjectOf } from './issuers.ts'
-import { lastResortAtMs, type StagedSigner } from './staging.ts'
+import { type CACore, type CAStepContext, currentLeafSigner } from './authority.ts'
+import { findListedIssuer, subjectOf } from './issuers.ts'
+import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
 
 /** How long a secondary waits for a newly issued intermediate to appear in its replica of the trust record. */
-export const LISTING_GRACE_MS = 10_000
+export const ISSUER_REPLICATION_GRACE_MS = 10_000
 
 type Secondary = CACore & { readonly listingGraceUntilMs: number; readonly primaryRoots: readonly CARoot[] }
 
 /** Whether the newest intermediate is so recent that its entry in the trust record may not have been replicated yet. */
-export function isInListingGrace({ listingGraceUntilMs }: Secondary, nowMs: number): boolean {
-  return nowMs < listingGraceUntilMs && listingGraceUntilMs <= nowMs + LISTING_GRACE_MS
+export function isAwaitingIssuerReplication({ listingGraceUntilMs }: Secondary, nowMs: number): boolean {
+  return nowMs < listingGraceUntilMs && listingGraceUntilMs <= nowMs + ISSUER_REPLICATION_GRACE_MS
 }
 
 /**
@@ -26,12 +26,12 @@ export function isInListingGrace({ listingGraceUntilMs }: Secondary, nowMs: numb
  * An intermediate is unlisted if it predates named intermediates, or if the primary was restored from an older
  * snapshot.
  */
-export function needsListedIssuer(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
-  const certPem = leafSignerOf(state)?.signer.certPem
+export function isIssuerOutdatedOrUnlisted(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
+  const certPem = currentLeafSigner(state)?.signer.certPem
   if (!trust?.IssuerBinding || certPem === undefined) return false
-  const entry = listedIssuer(trust, state.datacenter, certPem)
+  const entry = findListedIssuer(trust, state.datacenter, certPem)
   if (entry) return entry.Outdated
-  return subjectOf(certPem) === '' || !isInListingGrace(state, nowMs)
+  return subjectOf(certPem) === '' || !isAwaitingIssuerReplication(state, nowMs)
 }
 
 /**
@@ -40,22 +40,22 @@ export function needsListedIssuer(state: Secondary, { trust, nowMs }: CAStepCont
  * @param facts.isDue - whether the intermediate in use needs renewal for a reason other than being unlisted
  * @returns `outdated` or `unlisted` if the intermediate is to be discarded
  */
-export function nextIssuerVerdict(
+export function evaluateStagedIssuer(
   state: Secondary,
   next: StagedSigner,
   facts: { readonly activeRootId: string; readonly isDue: boolean },
   { trust, nowMs }: CAStepContext,
 ): 'wait' | 'activate' | 'outdated' | 'unlisted' {
   if (next.rootId !== facts.activeRootId || next.signer.notAfterMs <= nowMs) return 'outdated'
-  const current = leafSignerOf(state)
-  const entry = listedIssuer(trust, state.datacenter, next.signer.certPem)
+  const current = currentLeafSigner(state)
+  const entry = findListedIssuer(trust, state.datacenter, next.signer.certPem)
   if (!current || !trust?.IssuerBinding || entry?.Released) return 'activate'
   const isEnforced = trust.IssuerBinding === 'enforced'
-  const isRejected = isEnforced && !listedIssuer(trust, state.datacenter, current.signer.certPem)
+  const isRejected = isEnforced && !findListedIssuer(trust, state.datacenter, current.signer.certPem)
   const hasLostRoot = !state.primaryRoots.some(({ ID }) => ID === current.rootId)
-  const isExpiring = nowMs >= lastResortAtMs(current, state.configuration.settings.leafTtlMs)
+  const isExpiring = nowMs >= forcedReplacementAtMs(current, state.configuration.settings.leafTtlMs)
   if ((isRejected && entry) || hasLostRoot || isExpiring) return 'activate'
-  if (entry || isInListingGrace(state, nowMs)) return 'wait'
+  if (entry || isAwaitingIssuerReplication(state, nowMs)) return 'wait'
   // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that was
   // downgraded to an older release never lists intermediates, which must not block renewals.
   return facts.isDue && !isEnforced ? 'activate' : 'unlisted'

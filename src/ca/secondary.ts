@@ -21,8 +21,8 @@ import {
   type CAConfiguration,
   type CARoot,
   createCertificateRequest,
+  createSigner,
   maxPathLength,
-  signerFrom,
   summarizeCertificate,
 } from '#codec'
 import {
@@ -30,8 +30,8 @@ import {
   type CADatacenter,
   type CAEffect,
   type CAStepContext,
+  currentLeafSigner,
   hasSameKeySpec,
-  leafSignerOf,
   newCACore,
   replyError,
   replyOk,
@@ -47,9 +47,20 @@ import { crossSignedCertificatesOf, notAfterMs } from './certificates.ts'
 import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
-import { activeRootOf, type RootsResponse, rootOf, validateRoots, withPublishedRoots } from './secondary-roots.ts'
-import { isInListingGrace, LISTING_GRACE_MS, needsListedIssuer, nextIssuerVerdict } from './secondary-staging.ts'
-import { lastResortAtMs, type StagedSigner } from './staging.ts'
+import {
+  activeRootOf,
+  findIssuingRoot,
+  type RootsResponse,
+  validateRoots,
+  withPublishedRoots,
+} from './secondary-roots.ts'
+import {
+  evaluateStagedIssuer,
+  ISSUER_REPLICATION_GRACE_MS,
+  isAwaitingIssuerReplication,
+  isIssuerOutdatedOrUnlisted,
+} from './secondary-staging.ts'
+import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
 
 /**
  * Backoff after the primary rejects a request. The cause, such as a missing replication token, is often fixed within
@@ -141,7 +152,7 @@ type On = {
 
 const on: On = {
   start: (state, { stored }, { nowMs, trust }) => {
-    const listingGraceUntilMs = trust?.IssuerBinding ? nowMs + LISTING_GRACE_MS : 0
+    const listingGraceUntilMs = trust?.IssuerBinding ? nowMs + ISSUER_REPLICATION_GRACE_MS : 0
     return { state: stored ? { ...restored(state, stored), listingGraceUntilMs } : state, effects: [] }
   },
   adopt: (state, { stored }, context) => reconcileIntermediate(restored(state, stored), context),
@@ -185,14 +196,14 @@ export function stepSecondary(state: SecondaryCA, input: SecondaryInput, context
 function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
   const next = restoreCACore(state, stored, checkConfiguration(stored.configuration))
   const same = state.authority?.signer.certPem === next.authority?.signer.certPem
-  return { ...next, renewNow: (same && state.renewNow) || signsWithOtherKey(next) }
+  return { ...next, renewNow: (same && state.renewNow) || hasKeyTypeChanged(next) }
 }
 
 /**
  * Whether the configured key type differs from the type of the intermediate's key. The configuration may have been
  * changed by another server, or before a restart.
  */
-function signsWithOtherKey({ authority, configuration }: SecondaryCA): boolean {
+function hasKeyTypeChanged({ authority, configuration }: SecondaryCA): boolean {
   if (!authority) return false
   const { namedCurve = '', modulusLength } = authority.signer.key.asymmetricKeyDetails ?? {}
   const { type, bits } = configuration.settings.key
@@ -266,7 +277,7 @@ function reconcileIntermediate(state: SecondaryCA, context: CAStepContext): Step
   const active = activeRootOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
   if (state.staging.nextIssuer) return reconcileNextIssuer(state, state.staging.nextIssuer, active, context)
-  if (hasIntermediateUnder(state, active.ID, nowMs) && !needsListedIssuer(state, context))
+  if (hasIntermediateUnder(state, active.ID, nowMs) && !isIssuerOutdatedOrUnlisted(state, context))
     return { state: { ...state, ...IDLE_STATE }, effects: [] }
   const isInProgress =
     state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < INTERMEDIATE_TIMEOUT_MS
@@ -284,7 +295,7 @@ function reconcileNextIssuer(
   context: CAStepContext,
 ): Step<SecondaryCA> {
   const isDue = !hasIntermediateUnder(state, active.ID, context.nowMs)
-  const verdict = nextIssuerVerdict(state, next, { activeRootId: active.ID, isDue }, context)
+  const verdict = evaluateStagedIssuer(state, next, { activeRootId: active.ID, isDue }, context)
   if (verdict === 'wait') return { state, effects: [] }
   if (verdict === 'activate') return activate(state, next, active, context)
   const discarded = { ...state, staging: { ...state.staging, nextIssuer: undefined } }
@@ -320,8 +331,8 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
   let intermediate: X509Certificate
   try {
     intermediate = new X509Certificate(pem)
-    const signer = signerFrom(intermediate.toString(), wanted.key, 'intermediate')
-    const row = rootOf(intermediate, state.primaryRoots)
+    const signer = createSigner(intermediate.toString(), wanted.key, 'intermediate')
+    const row = findIssuingRoot(intermediate, state.primaryRoots)
     const trustDomain = trustDomainOf(state.clusterId)
     const facts = summarizeCertificate(intermediate)
     if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', context)
@@ -334,7 +345,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
       return failed(state, INACTIVE_ROOT_ERROR, context)
     const next = { signer, rootId: row.ID }
     const isListable = facts.subject !== '' || context.trust?.IssuerBinding
-    const arrived = { ...state, listingGraceUntilMs: isListable ? context.nowMs + LISTING_GRACE_MS : 0 }
+    const arrived = { ...state, listingGraceUntilMs: isListable ? context.nowMs + ISSUER_REPLICATION_GRACE_MS : 0 }
     if (!context.trust?.IssuerBinding || !state.authority) return activate(arrived, next, row, context)
     // The primary may have just activated this root, and the update has not reached this datacenter yet. Retry later.
     if (!row.Active) return failed(state, INACTIVE_ROOT_ERROR, context)
@@ -366,7 +377,7 @@ function activate(
 ): Step<SecondaryCA> {
   const { nowMs } = context
   const rootId = row.ID
-  const oldRootId = leafSignerOf(before)?.rootId
+  const oldRootId = currentLeafSigner(before)?.rootId
   const chain = [...crossSignedCertificatesOf(row, nowMs), signer.certPem]
   // If this datacenter used to be the primary, this discards the root's private key and all staged certificates.
   const authority = { signer, chain, rootId, trustDomain: trustDomainOf(before.clusterId) }
@@ -383,7 +394,7 @@ function activate(
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
   const lateArrival = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
   // The key type may have been changed again while the intermediate was staged.
-  const renewNow = signsWithOtherKey(state)
+  const renewNow = hasKeyTypeChanged(state)
   const next = withPublishedRoots({ ...state, ...IDLE_STATE, renewNow, lateArrival, retryAtMs, pruneAtMs }, context)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
@@ -413,7 +424,7 @@ function configure(
 function tick(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
   const { nowMs } = context
   const pruneAtMs = Object.fromEntries(Object.entries(state.pruneAtMs).filter(([, at]) => at > nowMs))
-  const listingGraceUntilMs = isInListingGrace(state, nowMs) ? state.listingGraceUntilMs : 0
+  const listingGraceUntilMs = isAwaitingIssuerReplication(state, nowMs) ? state.listingGraceUntilMs : 0
   const next = withPublishedRoots({ ...state, pruneAtMs, listingGraceUntilMs }, context)
   const effects: CAEffect[] = changed(state, next) ? [storeEffect(next)] : []
   return prependEffects(effects, reconcileIntermediate(next, context))
@@ -426,9 +437,10 @@ export function secondaryWakeAtMs(state: SecondaryCA): number | undefined {
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
   const times = [...Object.values(state.pruneAtMs), ...crossed.map(notAfterMs)]
   if (state.primaryRoots.length > 0) {
-    const current = leafSignerOf(state)
+    const current = currentLeafSigner(state)
     if (state.listingGraceUntilMs > 0) times.push(state.listingGraceUntilMs)
-    if (state.staging.nextIssuer && current) times.push(lastResortAtMs(current, state.configuration.settings.leafTtlMs))
+    if (state.staging.nextIssuer && current)
+      times.push(forcedReplacementAtMs(current, state.configuration.settings.leafTtlMs))
     else if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_TIMEOUT_MS)
     else if (state.lastError !== '') times.push(state.retryAtMs)
     else times.push(Math.max(lifetimeOf(state).renewAtMs, state.lateArrival?.untilMs ?? 0))

@@ -7,7 +7,7 @@ import { Promotion, signerFromPem, splitPem } from '#codec'
 import { CompanyPki } from '../../test/support/company-ca.ts'
 import { MAX_ROOTS } from './authority.ts'
 import { newPrimaryCA } from './primary.ts'
-import { rootFilesProblem, rotationProgress, UNREPORTED_GRACE_MS } from './primary-staging.ts'
+import { ROOT_PROPAGATION_GRACE_MS, rootFilesProblem, rotationProgress } from './primary-staging.ts'
 import { newSecondaryCA } from './secondary.ts'
 import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { Authorities, configured, verifies } from './testing/fixture.ts'
@@ -153,7 +153,7 @@ test('a CA that cannot cross-sign its successor gives silent members time, and o
   const second = supply(all)
   all.settle()
   assert.equal(all.primary.authority?.signer, first.signer)
-  all.clock.advance(UNREPORTED_GRACE_MS)
+  all.clock.advance(ROOT_PROPAGATION_GRACE_MS)
   all.settle()
   assert.equal(all.primary.authority?.signer, second.signer)
   assert.equal(splitPem(all.leaf('dc1', 'web').certificate.CertPEM).length, 1)

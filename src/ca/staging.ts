@@ -12,7 +12,7 @@ import type { ReadTx } from '#state'
 import { colonHex, keyIdOf, keyPem } from './certificates.ts'
 
 /** The key of the staging state in the `trustSecrets` table. */
-export const STAGING_SECRET = 'mesh-ca'
+export const STAGING_SECRET_NAME = 'mesh-ca'
 
 /** A CA certificate with its key, and the root that it belongs to. */
 export interface StagedSigner {
@@ -64,7 +64,7 @@ function loaded<S extends StoredSigner>({ certPem, keyPem, ...rest }: S) {
 }
 
 /** Serializes the staging state. The result contains private keys, and is empty if there is nothing to store. */
-export function stagingText({ issuer, nextIssuer, nextRoot, rotation }: Staging): string {
+export function serializeStaging({ issuer, nextIssuer, nextRoot, rotation }: Staging): string {
   const record: StoredStaging = {
     issuer: issuer && stored(issuer),
     nextIssuer: nextIssuer && stored(nextIssuer),
@@ -95,7 +95,7 @@ export interface SigningCertificate {
 
 function storedIssuer(tx: ReadTx, roots: readonly CARoot[]): StoredSigner | undefined {
   try {
-    const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGING_SECRET) ?? '{}')
+    const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGING_SECRET_NAME) ?? '{}')
     return roots.some(({ ID }) => ID === issuer?.rootId) ? issuer : undefined
   } catch {
     // Ignore a corrupt staging record here. restoreCACore() reports it.
@@ -139,7 +139,7 @@ export function signerKeyId({ signer }: StagedSigner): string {
  * Returns the deadline, shortly before a CA certificate expires, at which its replacement starts signing even if some
  * proxies do not trust the replacement yet. This stops an unreachable datacenter from blocking renewal.
  */
-export function lastResortAtMs({ signer }: StagedSigner, leafTtlMs: number): number {
+export function forcedReplacementAtMs({ signer }: StagedSigner, leafTtlMs: number): number {
   const lifetimeMs = signer.notAfterMs - new X509Certificate(signer.certPem).validFromDate.getTime()
   return signer.notAfterMs - Math.min(leafTtlMs, lifetimeMs / 10)
 }

@@ -27,7 +27,7 @@ export function isFormerMember(trust: FederationTrust | undefined, datacenter: s
 }
 
 /** Returns the trust record with `change` applied to a datacenter's active member entry, if it has one. */
-export function withMember(
+export function withUpdatedMember(
   trust: FederationTrust,
   datacenter: string,
   change: (member: FederationMember) => FederationMember,

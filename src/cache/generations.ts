@@ -27,7 +27,7 @@ export interface CacheHandle {
 }
 
 /** The generation counter of each slot of the shared cache. The main thread writes them, and worker threads read them. */
-export class Generations {
+export class CacheGenerations {
   readonly buffer: SharedArrayBuffer
   /** The wall-clock time at which the state was last known to be current. */
   readonly #current: Float64Array
@@ -85,7 +85,7 @@ export class Generations {
  * At least one of the two threads therefore sees the other's write. Each worker has its own pins, which disappear if
  * the worker dies.
  */
-export class Pins {
+export class CachedBodyPins {
   readonly buffer: SharedArrayBuffer
   readonly #counts: Int32Array
 

@@ -11,20 +11,26 @@ export {
   type ShareableDnsEntry,
 } from './dns-cache.ts'
 export { cacheError } from './errors.ts'
-export { type CacheHandle, Generations, MAX_WORKER_STALENESS_MS, Pins } from './generations.ts'
+export { CachedBodyPins, CacheGenerations, type CacheHandle, MAX_WORKER_STALENESS_MS } from './generations.ts'
 export {
   type CacheableQuery,
   type CachedResult,
-  type ChangeOptions,
   QUERY_CACHE_LIMITS,
   QueryCache,
   type QueryCacheLimits,
   TokenScopedResult,
   type WaitCallbacks,
+  type WaitForChangeOptions,
   waitForChange,
 } from './query-cache.ts'
-export { ADMISSION_THRESHOLD, RepeatFilter } from './repeat-filter.ts'
-export { isCacheable, MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache, requestCacheKey } from './request-cache.ts'
+export { ADMISSION_THRESHOLD, CacheAdmissionFilter } from './repeat-filter.ts'
+export {
+  isCacheable,
+  MAX_CACHED_REQUESTS,
+  MAX_REQUEST_CACHE_BYTES,
+  RequestCache,
+  requestCacheKey,
+} from './request-cache.ts'
 export { SharedCache } from './shared-cache.ts'
 export type { Validity } from './validity.ts'
 export { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'

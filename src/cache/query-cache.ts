@@ -9,7 +9,7 @@ import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { StateReadResult, Watch } from '#state'
 import { cacheError } from './errors.ts'
-import { type Rendered, Renderings, textBytes } from './renderings.ts'
+import { estimateStringBytes, type Rendered, RenderedFormatCache } from './renderings.ts'
 import { type PermissionsValidity, TokenValidity, type Validity, WatchedValidity } from './validity.ts'
 import { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'
 
@@ -47,7 +47,7 @@ export interface WaitOptions {
 }
 
 /** The options of waitForChange(). */
-export interface ChangeOptions {
+export interface WaitForChangeOptions {
   /** The operation name, for error messages. */
   readonly operation: string
   readonly timeoutMs: number
@@ -107,7 +107,7 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
   readonly validity: WatchedValidity
   readonly #query: CacheableQuery<R>
   readonly #cache: QueryCache
-  readonly #renderings: Renderings
+  readonly #renderings: RenderedFormatCache
 
   constructor(answers: QueryCache, query: CacheableQuery<R>) {
     const reading = query.run()
@@ -117,7 +117,7 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
     this.validity = new WatchedValidity(reading.watch)
     this.#query = query
     this.#cache = answers
-    this.#renderings = new Renderings((byBytes) => answers.rendered(query.key, this, byBytes))
+    this.#renderings = new RenderedFormatCache((byBytes) => answers.rendered(query.key, this, byBytes))
   }
 
   bytes(format: string, make: (reply: R) => Rendered): Rendered {
@@ -323,7 +323,7 @@ export class QueryCache {
     // Estimate the reply's size from its item count, because some replies are never serialized and so have no byte
     // length. This applies to replies that are only the input of a filtered query, and to replies read by DNS.
     const replyBytes = Math.min(itemsOf(result.reply) * ITEM_BYTES, this.#limits.maxBytes * MAX_REPLY_SHARE)
-    const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
+    const bytes = estimateStringBytes(key) + estimateStringBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#entries.set(key, { result, unwatch, bytes })
     this.#totalBytes += bytes
     this.#evict()
@@ -390,7 +390,7 @@ export class QueryCache {
 export async function waitForChange<R>(
   result: CachedResult<R>,
   minIndex: number,
-  { operation, timeoutMs, remoteAddress = '', signal }: ChangeOptions,
+  { operation, timeoutMs, remoteAddress = '', signal }: WaitForChangeOptions,
 ): Promise<CachedResult<R>> {
   const cancelled = () => cacheError('REQUEST_CANCELLED', { operation }, signal?.reason)
   if (signal?.aborted) throw cancelled()

@@ -7,14 +7,14 @@
 export const MAX_RENDERINGS = 8
 
 /** Returns an upper bound on a string's memory use. */
-export const textBytes = (text: string): number => 2 * text.length
+export const estimateStringBytes = (text: string): number => 2 * text.length
 
 /** Rendered bytes, or a promise of them while rendering is in progress. */
 export type Rendered = Buffer | Promise<Buffer>
 
 const lengthOf = (rendered: Rendered): number => (rendered instanceof Promise ? 0 : rendered.length)
 
-export class Renderings {
+export class RenderedFormatCache {
   readonly #made = new Map<string, Rendered>()
   readonly #onGrowth: (byBytes: number) => void
 
@@ -33,12 +33,12 @@ export class Renderings {
     }
     const made = make()
     this.#made.set(format, made)
-    let byBytes = textBytes(format) + lengthOf(made)
+    let byBytes = estimateStringBytes(format) + lengthOf(made)
     const [oldest] = this.#made.size > MAX_RENDERINGS ? this.#made : []
     if (oldest !== undefined) {
       const [name, bytes] = oldest
       this.#made.delete(name)
-      byBytes -= textBytes(name) + lengthOf(bytes)
+      byBytes -= estimateStringBytes(name) + lengthOf(bytes)
     }
     this.#onGrowth(byBytes)
     if (made instanceof Promise) {
@@ -55,6 +55,6 @@ export class Renderings {
     if (this.#made.get(format) !== awaited) return
     if (bytes === undefined) this.#made.delete(format)
     else this.#made.set(format, bytes)
-    this.#onGrowth(bytes?.length ?? -textBytes(format))
+    this.#onGrowth(bytes?.length ?? -estimateStringBytes(format))
   }
 }

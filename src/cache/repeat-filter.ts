@@ -22,7 +22,7 @@ const COUNTS_PER_RESET = 32_768
 const GOLDEN_RATIO = 0x9e3779b1
 
 /** Admits a request to a cache once it has been seen `ADMISSION_THRESHOLD` times. */
-export class RepeatFilter {
+export class CacheAdmissionFilter {
   readonly #counts = new Uint8Array(2 ** INDEX_BITS)
   #counted = 0
 

@@ -12,7 +12,7 @@ export const MAX_CACHED_REQUESTS = 8192
 const MAX_CACHEABLE_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
 /** Memory limit for the cached requests and their read plans, without response bodies. */
-export const MAX_REQUEST_BYTES = 16 * 1024 * 1024
+export const MAX_REQUEST_CACHE_BYTES = 16 * 1024 * 1024
 /** Memory limit for the response bodies that the cached read plans retain. */
 export const MAX_CACHED_BODY_BYTES = 64 * 1024 * 1024
 /** Approximate size of a plan with its arguments and response headers. */
@@ -82,7 +82,7 @@ export class RequestCache<R extends SizedRequest> {
   get #isOverLimit(): boolean {
     return (
       this.#entries.size > MAX_CACHED_REQUESTS ||
-      this.#requestBytes > MAX_REQUEST_BYTES ||
+      this.#requestBytes > MAX_REQUEST_CACHE_BYTES ||
       this.#heldBytes > MAX_CACHED_BODY_BYTES
     )
   }

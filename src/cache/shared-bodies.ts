@@ -14,7 +14,7 @@ interface Range {
   length: number
 }
 
-export class SharedBodies {
+export class SharedBodyAllocator {
   readonly buffer: SharedArrayBuffer
   /**
    * The free ranges, sorted by offset. First-fit allocation keeps the bodies at the start of the block, so that few

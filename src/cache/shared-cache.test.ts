@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { Generations, MAX_SHARED_ENTRIES, Pins } from './generations.ts'
-import { SharedBodies } from './shared-bodies.ts'
+import { CachedBodyPins, CacheGenerations, MAX_SHARED_ENTRIES } from './generations.ts'
+import { SharedBodyAllocator } from './shared-bodies.ts'
 import { SharedCache, type StoredEntry } from './shared-cache.ts'
 
 function cacheOf(bytes: number) {
-  const [generations, pins, bodies] = [new Generations(), new Pins(), new SharedBodies(bytes)]
+  const [generations, pins, bodies] = [new CacheGenerations(), new CachedBodyPins(), new SharedBodyAllocator(bytes)]
   const cache = new SharedCache(generations, (cacheHandle) => pins.has(cacheHandle), bodies)
   const publish = (body: Buffer) => {
     let invalidate = () => {}

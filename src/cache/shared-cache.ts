@@ -2,8 +2,8 @@
  * The shared response cache: the main thread's index of the responses that worker threads may serve until they are
  * invalidated.
  */
-import { type CacheHandle, type Generations, MAX_SHARED_ENTRIES } from './generations.ts'
-import { SharedBodies } from './shared-bodies.ts'
+import { type CacheGenerations, type CacheHandle, MAX_SHARED_ENTRIES } from './generations.ts'
+import { SharedBodyAllocator } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
 /**
@@ -36,9 +36,9 @@ interface SharedEntry extends StoredEntry, Pick<SharedCacheEntryInput, 'used'> {
 
 /** Publishes responses to worker threads, and withdraws them when they are invalidated or evicted. */
 export class SharedCache {
-  readonly #generations: Generations
+  readonly #generations: CacheGenerations
   readonly #isPinned: (handle: CacheHandle) => boolean
-  readonly bodies: SharedBodies
+  readonly bodies: SharedBodyAllocator
   readonly #free: number[] = []
   /** The first slot that has never been used. */
   #next = 0
@@ -49,7 +49,11 @@ export class SharedCache {
   #uses = 0
 
   /** @param isPinned - returns whether any worker is sending the entry's body */
-  constructor(generations: Generations, isPinned: (handle: CacheHandle) => boolean, bodies = new SharedBodies()) {
+  constructor(
+    generations: CacheGenerations,
+    isPinned: (handle: CacheHandle) => boolean,
+    bodies = new SharedBodyAllocator(),
+  ) {
     this.#generations = generations
     this.#isPinned = isPinned
     this.bodies = bodies

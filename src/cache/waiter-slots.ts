@@ -2,7 +2,7 @@
  * Limits the number of blocking queries on a server. When all slots are taken, the oldest query of the client with the
  * most queries is evicted, so no client can starve the others.
  */
-import { FairSlots, type Metrics, networkOf } from '#base'
+import { clientNetworkKey, FairSlots, type Metrics } from '#base'
 import { cacheError } from './errors.ts'
 
 /** A blocked request. */
@@ -29,7 +29,7 @@ export class WaiterSlots {
 
   /** Takes a slot. This may evict another request, which fails with TOO_MANY_WAITERS. */
   take(client: string, waiting: BlockedRequest): void {
-    const evicted = this.#slots.take(client, waiting)
+    const evicted = this.#slots.acquire(client, waiting)
     if (evicted === undefined) return
     this.#metrics.count('hanse.endpoints.waits_ended')
     evicted.fail(cacheError('TOO_MANY_WAITERS', { limit: this.#slots.limit }))
@@ -41,7 +41,7 @@ export class WaiterSlots {
   }
 
   leave(client: string, waiting: BlockedRequest): void {
-    this.#slots.leave(client, waiting)
+    this.#slots.release(client, waiting)
   }
 
   /**
@@ -77,5 +77,5 @@ export class WaiterSlots {
  * gateway or on one host share an address.
  */
 export function clientKeyOf(remoteAddress = '', accessor = ''): string {
-  return `${networkOf(remoteAddress)} ${accessor}`
+  return `${clientNetworkKey(remoteAddress)} ${accessor}`
 }

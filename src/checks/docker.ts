@@ -8,10 +8,10 @@
  */
 import http from 'node:http'
 import { codeOf, messageOf, parseHostPort, TruncatingOutputBuffer } from '#base'
-import { withBodyLength } from '#client'
+import { withContentLength } from '#client'
 import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
-import { argsOf, statusOfExit } from './programs.ts'
-import { critical, MAX_OUTPUT_BYTES, outputBytesOf, truncateOutput } from './results.ts'
+import { checkCommandArgs, checkStatusFromExitCode } from './programs.ts'
+import { checkOutputLimitBytes, criticalResult, MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock'
 /** API version to use if Docker does not report a version. This version supports every request that the check makes. */
@@ -23,18 +23,22 @@ const HEADER_BYTES = 8
 
 /** Runs the check's command in its container. The exit status is interpreted as for a script check. */
 export const probeDocker: Probe = async (type, dependencies) => {
-  const args = argsOf(type)
+  const args = checkCommandArgs(type)
   const words = type.Shell === '' ? args : [type.Shell, '-c', args.join(' ')]
   const timeoutMs = probeTimeoutMs(type, SCRIPT_TIMEOUT_MS)
   return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
     const docker = new Docker(dependencies.env, signal)
     try {
       const { code, printed } = await docker.run(type.DockerContainerID, words)
-      const output = truncateOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
-      return { status: statusOfExit(code), output }
+      const output = truncateOutput(
+        printed.text,
+        checkOutputLimitBytes(type, dependencies.maxOutputBytes),
+        printed.total,
+      )
+      return { status: checkStatusFromExitCode(code), output }
     } catch (error) {
-      if (signal.aborted) return critical(`Timed out (${timeoutMs} ms) running check`)
-      return critical(`Docker, container "${type.DockerContainerID}": ${messageOf(error)}`)
+      if (signal.aborted) return criticalResult(`Timed out (${timeoutMs} ms) running check`)
+      return criticalResult(`Docker, container "${type.DockerContainerID}": ${messageOf(error)}`)
     }
   })
 }
@@ -108,7 +112,7 @@ class Docker {
         ...this.#target,
         method,
         path: this.#path + path,
-        headers: withBodyLength({ host: 'docker', 'content-type': 'application/json' }, text),
+        headers: withContentLength({ host: 'docker', 'content-type': 'application/json' }, text),
         signal: this.#signal,
         agent: false,
       })

@@ -4,7 +4,7 @@
 import http from 'node:http'
 import https from 'node:https'
 import { formatHostPort } from '#base'
-import { type RequestHeaders, withBodyLength } from '#client'
+import { type RequestHeaders, withContentLength } from '#client'
 import type { AgentCheckType } from '#codec'
 import type { TlsIdentity } from '#net'
 import {
@@ -15,7 +15,7 @@ import {
   tlsOptions,
   withProbeTimeout,
 } from './probe.ts'
-import { critical, outputBytesOf, type ProbeResult } from './results.ts'
+import { checkOutputLimitBytes, criticalResult, type ProbeResult } from './results.ts'
 
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
@@ -53,10 +53,10 @@ async function requestWithRedirects(
   limit: AbortSignal,
 ): Promise<ProbeResult> {
   const method = type.Method.toUpperCase() || 'GET'
-  const maxBytes = outputBytesOf(type, dependencies.maxOutputBytes)
+  const maxBytes = checkOutputLimitBytes(type, dependencies.maxOutputBytes)
   const verb = method.charAt(0) + method.slice(1).toLowerCase()
-  const failed = (url: string, reason: string) => critical(`${verb} ${JSON.stringify(url)}: ${reason}`)
-  if (!URL.canParse(type.HTTP)) return critical(`parse ${JSON.stringify(type.HTTP)}: invalid URL`)
+  const failed = (url: string, reason: string) => criticalResult(`${verb} ${JSON.stringify(url)}: ${reason}`)
+  if (!URL.canParse(type.HTTP)) return criticalResult(`parse ${JSON.stringify(type.HTTP)}: invalid URL`)
   let question: ProbeRequest = { method, url: new URL(type.HTTP), headers: headersOf(type), body: type.Body }
   for (let redirects = 0; ; redirects++) {
     const { url } = question
@@ -128,7 +128,7 @@ function request(
   return new Promise((resolve, reject) => {
     const outgoing = (secure ? https : http).request(url, {
       method,
-      headers: withBodyLength(headers, body),
+      headers: withContentLength(headers, body),
       signal,
       agent: false,
       ...(secure ? tlsOptions(type, url.hostname.replace(/^\[|\]$/g, ''), identity) : {}),

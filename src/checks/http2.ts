@@ -16,7 +16,7 @@ import {
   tlsOptions,
   withProbeTimeout,
 } from './probe.ts'
-import { critical, type ProbeResult } from './results.ts'
+import { criticalResult, type ProbeResult } from './results.ts'
 
 /** Maximum response size. A real response has only a few bytes. */
 const MAX_REPLY_BYTES = 16_384
@@ -38,7 +38,7 @@ export const probeGrpc: Probe = (type, dependencies) => {
   const ask = async (session: ClientHttp2Session) => {
     const state = await queryHealth(session, rest.join('/'))
     if (state === undefined) return { status: 'passing', output: `gRPC check ${type.GRPC}: success` } as const
-    return critical(`gRPC check ${type.GRPC}: ${state}`)
+    return criticalResult(`gRPC check ${type.GRPC}: ${state}`)
   }
   return overHttp2(type, { address, secure: type.GRPCUseTLS }, dependencies, ask)
 }
@@ -50,7 +50,7 @@ export const probeH2Ping: Probe = (type, dependencies) => {
       session.ping((error) =>
         resolve(
           error
-            ? critical(`HTTP2 ping of ${type.H2PING} failed: ${error.message}`)
+            ? criticalResult(`HTTP2 ping of ${type.H2PING} failed: ${error.message}`)
             : { status: 'passing', output: `HTTP2 ping of ${type.H2PING} was successful` },
         ),
       )
@@ -65,24 +65,25 @@ async function overHttp2(
   ask: (session: ClientHttp2Session) => Promise<ProbeResult>,
 ): Promise<ProbeResult> {
   const target = parseHostPort(address)
-  if (!target) return critical(`dial tcp: address ${address}: missing port in address`)
+  if (!target) return criticalResult(`dial tcp: address ${address}: missing port in address`)
   const url = `${secure ? 'https' : 'http'}://${address}`
   // Validate the URL first. For an invalid URL, Node's HTTP/2 client throws and leaves a socket without an error
   // handler, which would crash the process.
-  if (!URL.canParse(url)) return critical(`dial tcp: address ${address}: invalid host name`)
+  if (!URL.canParse(url)) return criticalResult(`dial tcp: address ${address}: invalid host name`)
   return withProbeTimeout(dependencies, probeTimeoutMs(type), (limit) => {
     const socket = secure ? secureSocket(type, target, dependencies) : connect(target)
     socket.unref()
     const session = connectHttp2(url, { createConnection: () => socket })
     return new Promise<ProbeResult>((resolve) => {
-      const onLimit = () => resolve(critical(`dial tcp ${address}: context deadline exceeded`))
+      const onLimit = () => resolve(criticalResult(`dial tcp ${address}: context deadline exceeded`))
       limit.addEventListener('abort', onLimit, { once: true })
-      session.on('error', (error) => resolve(critical(formatDialError(address, error))))
-      session.on('close', () => resolve(critical(`dial tcp ${address}: EOF`)))
+      session.on('error', (error) => resolve(criticalResult(formatDialError(address, error))))
+      session.on('close', () => resolve(criticalResult(`dial tcp ${address}: EOF`)))
       session.on('connect', () => {
         if (socket instanceof tls.TLSSocket && socket.alpnProtocol !== 'h2') {
-          resolve(critical(`dial tcp ${address}: the server does not support HTTP/2`))
-        } else ask(session).then(resolve, (error: unknown) => resolve(critical(`${address}: ${messageOf(error)}`)))
+          resolve(criticalResult(`dial tcp ${address}: the server does not support HTTP/2`))
+        } else
+          ask(session).then(resolve, (error: unknown) => resolve(criticalResult(`${address}: ${messageOf(error)}`)))
       })
     }).finally(() => session.destroy())
   })

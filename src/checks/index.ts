@@ -2,14 +2,14 @@
  * checks/: the health check probes. A probe tests a service, script or container once, and uses Consul's wording in its
  * output.
  */
-export { type CheckKind, isProbed, kindOf, PROBES, type ProbedKind } from './kinds.ts'
+export { type CheckKind, checkKindOf, isProbedCheckKind, PROBES, type ProbedKind } from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'
 export {
+  checkOutputLimitBytes,
   DEFAULT_OUTPUT_BYTES,
-  isStatus,
+  isCheckStatus,
   MAX_TIMER_MS,
   NS_PER_MS,
-  outputBytesOf,
   type ProbeResult,
   truncateOutput,
 } from './results.ts'

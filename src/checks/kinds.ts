@@ -6,7 +6,7 @@ import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'
 import type { Probe } from './probe.ts'
-import { argsOf, probeOsService, probeScript } from './programs.ts'
+import { checkCommandArgs, probeOsService, probeScript } from './programs.ts'
 import { probeTcp } from './tcp.ts'
 import { probeUdp } from './udp.ts'
 
@@ -28,7 +28,7 @@ export type ProbedKind = keyof typeof PROBES
 export type CheckKind = ProbedKind | 'ttl' | 'alias'
 
 /** Whether the agent probes checks of this type. Probed checks need an interval. */
-export function isProbed(kind: CheckKind): kind is ProbedKind {
+export function isProbedCheckKind(kind: CheckKind): kind is ProbedKind {
   return kind !== 'ttl' && kind !== 'alias'
 }
 
@@ -36,7 +36,7 @@ export function isProbed(kind: CheckKind): kind is ProbedKind {
  * Returns a definition's check type. If the definition sets the fields of several types, the first type that this
  * function tests wins.
  */
-export function kindOf(type: AgentCheckType): CheckKind {
+export function checkKindOf(type: AgentCheckType): CheckKind {
   if (type.HTTP !== '') return 'http'
   if (type.TCP !== '') return 'tcp'
   if (type.UDP !== '') return 'udp'
@@ -44,6 +44,6 @@ export function kindOf(type: AgentCheckType): CheckKind {
   if (type.H2PING !== '') return 'h2ping'
   if (type.OSService !== '') return 'os_service'
   if (type.DockerContainerID !== '') return 'docker'
-  if (argsOf(type).length > 0) return 'script'
+  if (checkCommandArgs(type).length > 0) return 'script'
   return type.AliasNode !== '' || type.AliasService !== '' ? 'alias' : 'ttl'
 }

@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import { type Clock, codeOf, type LogFields, messageOf } from '#base'
 import type { AgentCheckType } from '#codec'
-import { secureContextOf, type TlsIdentity } from '#net'
+import { type TlsIdentity, toSecureContextOptions } from '#net'
 import { NS_PER_MS, type ProbeResult } from './results.ts'
 
 /** Default timeout of network probes. */
@@ -25,7 +25,7 @@ export interface ProbeDependencies {
   readonly warn: (message: string, fields: LogFields) => void
   /** Aborted when the check is removed. */
   readonly signal: AbortSignal
-  /** Maximum size of the check's output. See outputBytesOf(). */
+  /** Maximum size of the check's output. See checkOutputLimitBytes(). */
   readonly maxOutputBytes: number
   /** The agent's client certificate and CA, if `enable_agent_tls_for_checks` is set. */
   readonly identity?: TlsIdentity | undefined
@@ -78,6 +78,6 @@ export interface CheckTls extends SecureContextOptions {
 
 export function tlsOptions(type: AgentCheckType, host: string, identity: TlsIdentity | undefined): CheckTls {
   const name = type.TLSServerName || (isIP(host) === 0 ? host : '')
-  const own = identity ? secureContextOf(identity) : {}
+  const own = identity ? toSecureContextOptions(identity) : {}
   return { ...own, rejectUnauthorized: !type.TLSSkipVerify, ...(name === '' ? {} : { servername: name }) }
 }

@@ -7,13 +7,13 @@
 import { type ProgramExit, runProgram, TruncatingOutputBuffer } from '#base'
 import type { AgentCheckType } from '#codec'
 import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
-import { critical, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult, truncateOutput } from './results.ts'
+import { checkOutputLimitBytes, criticalResult, MAX_OUTPUT_BYTES, type ProbeResult, truncateOutput } from './results.ts'
 
 /** Environment variables with secrets of the agent or its user, which are not passed to check commands. */
 const SECRET_VARIABLE = /^(?:CONSUL|HANSE)_.*(?:TOKEN|AUTH|SECRET|KEY|PASSWORD)/i
 
 /** Returns a check's command and arguments. `ScriptArgs` is the legacy name of `Args`. */
-export function argsOf({ Args, ScriptArgs }: AgentCheckType): readonly string[] {
+export function checkCommandArgs({ Args, ScriptArgs }: AgentCheckType): readonly string[] {
   return Args !== null && Args.length > 0 ? Args : (ScriptArgs ?? [])
 }
 
@@ -21,19 +21,19 @@ export function argsOf({ Args, ScriptArgs }: AgentCheckType): readonly string[] 
  * Runs a script check. As for Nagios plugins, exit status 0 is passing, 1 is warning, and anything else is critical.
  */
 export const probeScript: Probe = async (type, dependencies) => {
-  const words = argsOf(type)
+  const words = checkCommandArgs(type)
   const { end, output, timedOutMs } = await run(words, type, dependencies)
   if (timedOutMs !== undefined) {
     dependencies.warn('script check timed out and was killed', { timeoutMs: timedOutMs })
-    return critical(withOutput(`Timed out (${timedOutMs} ms) running check`, output))
+    return criticalResult(withOutput(`Timed out (${timedOutMs} ms) running check`, output))
   }
-  if (end.kind === 'failure') return critical(`Cannot run ${JSON.stringify(words[0])}: ${end.reason}`)
-  if (end.kind === 'exit') return { status: statusOfExit(end.code), output }
+  if (end.kind === 'failure') return criticalResult(`Cannot run ${JSON.stringify(words[0])}: ${end.reason}`)
+  if (end.kind === 'exit') return { status: checkStatusFromExitCode(end.code), output }
   dependencies.warn('script check was killed by another process', { signal: end.signal })
-  return critical(withOutput(`The command was killed by ${end.signal}`, output))
+  return criticalResult(withOutput(`The command was killed by ${end.signal}`, output))
 }
 
-export function statusOfExit(code: number): ProbeResult['status'] {
+export function checkStatusFromExitCode(code: number): ProbeResult['status'] {
   return code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical'
 }
 
@@ -51,7 +51,7 @@ export const probeOsService: Probe = async (type, dependencies) => {
     const reason = end.kind === 'failure' ? end.reason : output || 'no response'
     return { status: 'warning', output: `Failed to query systemd for the service "${name}": ${reason}` }
   }
-  if (/^LoadState=not-found$/m.test(output)) return critical(`The service "${name}" does not exist`)
+  if (/^LoadState=not-found$/m.test(output)) return criticalResult(`The service "${name}" does not exist`)
   const runs = state === 'active' || state === 'reloading'
   return { status: runs ? 'passing' : 'critical', output: `The service "${name}" is ${state}` }
 }
@@ -69,7 +69,7 @@ function run(words: readonly string[], type: AgentCheckType, dependencies: Probe
   const env = Object.fromEntries(Object.entries(dependencies.env).filter(([name]) => !SECRET_VARIABLE.test(name)))
   return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
     const end = await runProgram({ words, env, stdout: printed, stderr: printed, signal, graceMs: 0 })
-    const output = truncateOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
+    const output = truncateOutput(printed.text, checkOutputLimitBytes(type, dependencies.maxOutputBytes), printed.total)
     return { end, output, timedOutMs: signal.aborted ? timeoutMs : undefined }
   })
 }

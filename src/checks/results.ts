@@ -10,11 +10,11 @@ export interface ProbeResult {
 }
 
 /** Whether a string is a valid check status. */
-export function isStatus(text: string): text is ProbeResult['status'] {
+export function isCheckStatus(text: string): text is ProbeResult['status'] {
   return text === 'passing' || text === 'warning' || text === 'critical'
 }
 
-export const critical = (output: string): ProbeResult => ({ status: 'critical', output })
+export const criticalResult = (output: string): ProbeResult => ({ status: 'critical', output })
 
 export const NS_PER_MS = 1e6
 /** The longest delay that Node's timers support. A longer delay overflows. */
@@ -29,7 +29,7 @@ export const MAX_OUTPUT_BYTES = 32_768
  *
  * @param agentBytes - `check_output_max_size`
  */
-export function outputBytesOf(type: AgentCheckType, agentBytes: number): number {
+export function checkOutputLimitBytes(type: AgentCheckType, agentBytes: number): number {
   const most = Math.min(agentBytes, MAX_OUTPUT_BYTES)
   return type.OutputMaxSize > 0 ? Math.min(type.OutputMaxSize, most) : most
 }

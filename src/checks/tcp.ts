@@ -5,12 +5,12 @@ import { connect } from 'node:net'
 import tls from 'node:tls'
 import { parseHostPort } from '#base'
 import { formatDialError, type Probe, probeTimeoutMs, tlsOptions, withProbeTimeout } from './probe.ts'
-import { critical, type ProbeResult } from './results.ts'
+import { criticalResult, type ProbeResult } from './results.ts'
 
 /** Connects to the check's port and immediately closes the connection. */
 export const probeTcp: Probe = (type, dependencies) => {
   const target = parseHostPort(type.TCP)
-  if (!target) return Promise.resolve(critical(`dial tcp: address ${type.TCP}: missing port in address`))
+  if (!target) return Promise.resolve(criticalResult(`dial tcp: address ${type.TCP}: missing port in address`))
   const dial = (limit: AbortSignal) =>
     new Promise<ProbeResult>((resolve) => {
       const finish = (result: ProbeResult) => {
@@ -18,7 +18,7 @@ export const probeTcp: Probe = (type, dependencies) => {
         socket.destroy()
         resolve(result)
       }
-      const onLimit = () => finish(critical(`dial tcp ${type.TCP}: i/o timeout`))
+      const onLimit = () => finish(criticalResult(`dial tcp ${type.TCP}: i/o timeout`))
       limit.addEventListener('abort', onLimit, { once: true })
       const socket = type.TCPUseTLS
         ? tls.connect({ ...target, ...tlsOptions(type, target.host, dependencies.identity) })
@@ -26,8 +26,8 @@ export const probeTcp: Probe = (type, dependencies) => {
       socket.unref()
       const event = type.TCPUseTLS ? 'secureConnect' : 'connect'
       socket.on(event, () => finish({ status: 'passing', output: `TCP connect ${type.TCP}: Success` }))
-      socket.on('error', (error) => finish(critical(formatDialError(type.TCP, error))))
-      socket.on('close', () => finish(critical(`dial tcp ${type.TCP}: EOF`)))
+      socket.on('error', (error) => finish(criticalResult(formatDialError(type.TCP, error))))
+      socket.on('close', () => finish(criticalResult(`dial tcp ${type.TCP}: EOF`)))
     })
   return withProbeTimeout(dependencies, probeTimeoutMs(type), dial)
 }

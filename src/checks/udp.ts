@@ -6,12 +6,12 @@ import { lookup } from 'node:dns/promises'
 import { codeOf, messageOf, parseHostPort } from '#base'
 import { udpRequest } from '#net'
 import { type Probe, probeTimeoutMs, withProbeTimeout } from './probe.ts'
-import { critical, type ProbeResult } from './results.ts'
+import { criticalResult, type ProbeResult } from './results.ts'
 
 /** Sends the datagram and waits for a response or an ICMP error until the check's timeout. */
 export const probeUdp: Probe = async (type, dependencies) => {
   const target = parseHostPort(type.UDP)
-  if (!target) return critical(`dial udp: address ${type.UDP}: missing port in address`)
+  if (!target) return criticalResult(`dial udp: address ${type.UDP}: missing port in address`)
   const timeoutMs = probeTimeoutMs(type)
   return withProbeTimeout(dependencies, timeoutMs, async (limit) => {
     try {
@@ -21,7 +21,7 @@ export const probeUdp: Probe = async (type, dependencies) => {
       return { status: 'passing', output: `UDP connect ${type.UDP}: ${how}` } satisfies ProbeResult
     } catch (error) {
       const reason = codeOf(error) === 'ECONNREFUSED' ? 'connection refused' : messageOf(error)
-      return critical(`read udp ${type.UDP}: ${reason}`)
+      return criticalResult(`read udp ${type.UDP}: ${reason}`)
     }
   })
 }

@@ -23,75 +23,88 @@ export class AgentApi {
   /**
    * Sends a GET request and decodes the response.
    *
-   * @param doing - error prefix, such as "Error retrieving members"
+   * @param errorPrefix - error prefix, such as "Error retrieving members"
    * @throws REQUEST_FAILED
    */
-  get<T>(doing: string, question: ApiResource<T>, query: Query = {}): Promise<T> {
-    return this.#withErrorPrefix(doing, () => this.#client.get(question, { query, signal: this.#signal }))
+  get<T>(errorPrefix: string, resource: ApiResource<T>, query: Query = {}): Promise<T> {
+    return this.#withErrorPrefix(errorPrefix, () => this.#client.get(resource, { query, signal: this.#signal }))
   }
 
   /** Like `get()`, but also returns whether the results were filtered by ACLs. @throws REQUEST_FAILED */
   getFiltered<T>(
-    doing: string,
-    question: ApiResource<T>,
+    errorPrefix: string,
+    resource: ApiResource<T>,
   ): Promise<{ readonly value: T; readonly isFiltered: boolean }> {
-    return this.#withErrorPrefix(doing, async () => {
-      const response = await this.#client.expect('GET', question.path, { signal: this.#signal })
+    return this.#withErrorPrefix(errorPrefix, async () => {
+      const response = await this.#client.expect('GET', resource.path, { signal: this.#signal })
       const isFiltered = response.headers['x-consul-results-filtered-by-acls'] === 'true'
-      return { value: this.#client.decode(question, response), isFiltered }
+      return { value: this.#client.decode(resource, response), isFiltered }
     })
   }
 
   /** Like `get()`, but returns undefined if the object does not exist. @throws REQUEST_FAILED */
-  find<T>(doing: string, question: ApiResource<T>, query: Query = {}): Promise<T | undefined> {
-    return this.#withErrorPrefix(doing, () => this.#client.find(question, { query, signal: this.#signal }))
+  find<T>(errorPrefix: string, resource: ApiResource<T>, query: Query = {}): Promise<T | undefined> {
+    return this.#withErrorPrefix(errorPrefix, () => this.#client.find(resource, { query, signal: this.#signal }))
   }
 
   /** Sends a write request and returns the object as written. @throws REQUEST_FAILED */
-  write<T>(doing: string, method: string, question: ApiResource<T>, body: unknown, query: Query = {}): Promise<T> {
-    return this.#withErrorPrefix(doing, () =>
-      this.#client.send(method, question, { query, body, signal: this.#signal }),
+  write<T>(
+    errorPrefix: string,
+    method: string,
+    resource: ApiResource<T>,
+    body: unknown,
+    query: Query = {},
+  ): Promise<T> {
+    return this.#withErrorPrefix(errorPrefix, () =>
+      this.#client.send(method, resource, { query, body, signal: this.#signal }),
     )
   }
 
   /** Sends a request and fails unless the status is 200. @throws REQUEST_FAILED */
-  send(doing: string, method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
-    return this.#withErrorPrefix(doing, () => this.#client.expect(method, path, { ...options, signal: this.#signal }))
+  send(errorPrefix: string, method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
+    return this.#withErrorPrefix(errorPrefix, () =>
+      this.#client.expect(method, path, { ...options, signal: this.#signal }),
+    )
   }
 
   /** Sends a GET request and returns the raw response for status 200 or 404. @throws REQUEST_FAILED */
-  getRaw(doing: string, path: string, query: Query): Promise<ClientResponse> {
-    return this.#withErrorPrefix(doing, () => this.#client.getAllowingNotFound(path, { query, signal: this.#signal }))
+  getRaw(errorPrefix: string, path: string, query: Query): Promise<ClientResponse> {
+    return this.#withErrorPrefix(errorPrefix, () =>
+      this.#client.getAllowingNotFound(path, { query, signal: this.#signal }),
+    )
   }
 
   /**
    * Sends a GET request for a large response, and returns its X-Consul-Index and its body as a stream. @throws
    * REQUEST_FAILED
    */
-  async open(doing: string, path: string): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
-    return this.#withErrorPrefix(doing, () => this.#client.open('GET', path, { signal: this.#signal }))
+  async open(
+    errorPrefix: string,
+    path: string,
+  ): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
+    return this.#withErrorPrefix(errorPrefix, () => this.#client.open('GET', path, { signal: this.#signal }))
   }
 
   /** Yields the chunks of an unbounded streaming response. @throws REQUEST_FAILED */
-  async *stream(doing: string, path: string, query: Query): AsyncGenerator<Buffer> {
+  async *stream(errorPrefix: string, path: string, query: Query): AsyncGenerator<Buffer> {
     try {
       yield* this.#client.stream('GET', path, { query, signal: this.#signal })
     } catch (error) {
-      throw this.#failure(doing, error)
+      throw this.#failure(errorPrefix, error)
     }
   }
 
-  async #withErrorPrefix<T>(doing: string, request: () => Promise<T>): Promise<T> {
+  async #withErrorPrefix<T>(errorPrefix: string, request: () => Promise<T>): Promise<T> {
     try {
       return await request()
     } catch (error) {
-      throw this.#failure(doing, error)
+      throw this.#failure(errorPrefix, error)
     }
   }
 
-  #failure(doing: string, error: unknown): HanseError {
+  #failure(errorPrefix: string, error: unknown): HanseError {
     const hint = error instanceof HanseError ? (error.hint ?? '') : ''
-    return cliError('REQUEST_FAILED', { doing, reason: messageOf(error), hint }, error)
+    return cliError('REQUEST_FAILED', { doing: errorPrefix, reason: messageOf(error), hint }, error)
   }
 }
 

@@ -4,7 +4,6 @@
 import { flushCompileCache } from 'node:module'
 import type { Agent, AuditLogConfig, LoadedConfig } from '#agent'
 import {
-  aborted,
   CONSUL_VERSION,
   HANSE_VERSION,
   LogSink,
@@ -12,12 +11,13 @@ import {
   surviveUncaughtErrors,
   systemClock,
   systemRandom,
+  waitForAbort,
 } from '#base'
-import { limitedLogger } from '#net'
+import { rateLimitedLogger } from '#net'
 import type { Command, CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 import { LogFile } from './log-file.ts'
-import { logOutput } from './log-output.ts'
+import { createLogWriter } from './log-output.ts'
 import { writePidFile } from './pid-file.ts'
 import { isInterruption } from './signals.ts'
 
@@ -38,7 +38,7 @@ async function serve(
 ): Promise<number> {
   const { watchFiles: followFiles, loadConfig, startAgent } = await import('#agent')
   const log = logSink.logger('agent')
-  const failures = limitedLogger(log)
+  const failures = rateLimitedLogger(log)
   surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: true })
   let running: Agent | undefined
   let isReloadDue = false
@@ -58,19 +58,19 @@ async function serve(
     log.warn('automatic reload paused because a file became empty; use SIGHUP or `hanse reload` to load it anyway', {
       files: paths.join(','),
     })
-  const following = config.autoReload ? followFiles(files, systemClock, { changed: reload, emptied }) : undefined
+  const fileWatch = config.autoReload ? followFiles(files, systemClock, { changed: reload, emptied }) : undefined
   const load = () => loadConfig({ args })
   const endReloads = () => {
     process.off('SIGHUP', reload)
-    following?.cancel()
+    fileWatch?.cancel()
   }
   print(`==> Starting Hanse agent ${HANSE_VERSION} (Consul ${CONSUL_VERSION})`)
   const openAuditLog = ({ file, rotation }: AuditLogConfig) =>
     file === '-'
-      ? { write: logOutput(stdout), close() {} }
+      ? { write: createLogWriter(stdout), close() {} }
       : withFile(file, () => new LogFile(file, rotation, systemClock))
   const started = startAgent(
-    { config, reloadConfig: () => following?.read(load) ?? load() },
+    { config, reloadConfig: () => fileWatch?.read(load) ?? load() },
     { logSink, clock: systemClock, random: systemRandom, signal, openAuditLog },
   )
   // An interrupt while waiting for the datacenter's other servers is not a failure.
@@ -92,7 +92,7 @@ async function serve(
   print(`        Client Addr: HTTP ${agent.ports.http.join(' ')} DNS ${agent.ports.dns.join(' ')}`)
   print(`       Cluster Addr: ${agent.core.rpcAddress}`)
   print(`  Gossip Encryption: ${agent.core.gossip.lan.encrypted}`)
-  await Promise.race([agent.stopped, aborted(signal)])
+  await Promise.race([agent.stopped, waitForAbort(signal)])
   endReloads()
   process.off('SIGUSR1', dumpMetrics)
   if (signal.aborted) log.info(`${messageOf(signal.reason)}: ${config.leaveOnTerminate ? 'leaving' : 'stopping'}`)
@@ -113,7 +113,7 @@ SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and 
   rawArgs: true,
   async run(context) {
     const { args, warn, stdout } = context
-    const toOutput = logOutput(stdout)
+    const toOutput = createLogWriter(stdout)
     const { loadConfig } = await import('#agent')
     const loaded = loadConfig({ args })
     const { config, warnings } = loaded

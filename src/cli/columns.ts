@@ -3,7 +3,7 @@
  */
 
 /** Formats rows as aligned columns. @param gutter - number of spaces between columns */
-export function columns(rows: readonly (readonly string[])[], gutter = 2): string {
+export function formatColumns(rows: readonly (readonly string[])[], gutter = 2): string {
   const widths: number[] = []
   for (const row of rows)
     for (const [index, cell] of row.entries()) widths[index] = Math.max(widths[index] ?? 0, cell.length)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { closestMatch, HanseError, seededRandom } from '#base'
-import { type Command, checkArgs, type FlagSpecs, parseFlags } from './command.ts'
+import { type Command, checkArgumentCount, type FlagSpecs, parseFlags } from './command.ts'
 
 const SPECS: FlagSpecs = {
   name: { kind: 'string', help: 'a text' },
@@ -78,13 +78,16 @@ test('Flags.pairs() and choice() reject invalid pairs and choices', () => {
   assert.throws(() => given.choice('name', ['pretty', 'json']), refused('FLAG_VALUE', /pretty or json/))
 })
 
-test('checkArgs() validates the number of arguments', () => {
+test('checkArgumentCount() validates the number of arguments', () => {
   const command: Command = { name: 'x', flags: {}, run: async () => 0 }
-  checkArgs(command, [])
-  assert.throws(() => checkArgs(command, ['a']), refused('ARGUMENT_COUNT', /takes no arguments, but got 1/))
+  checkArgumentCount(command, [])
+  assert.throws(() => checkArgumentCount(command, ['a']), refused('ARGUMENT_COUNT', /takes no arguments, but got 1/))
   const several: Command = { ...command, args: [1, Number.POSITIVE_INFINITY] }
-  checkArgs(several, ['a', 'b', 'c'])
-  assert.throws(() => checkArgs(several, []), refused('ARGUMENT_COUNT', /takes 1 or more arguments, but got 0/))
+  checkArgumentCount(several, ['a', 'b', 'c'])
+  assert.throws(
+    () => checkArgumentCount(several, []),
+    refused('ARGUMENT_COUNT', /takes 1 or more arguments, but got 0/),
+  )
 })
 
 test('closestMatch() matches typos and prefixes, but not unrelated words', () => {

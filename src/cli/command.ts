@@ -183,7 +183,7 @@ const boolText = (value: string): string => (/^(true|1|t)$/i.test(value) ? 'true
  *
  * @throws ARGUMENT_COUNT if there are too few or too many
  */
-export function checkArgs(command: Command, args: readonly string[]): void {
+export function checkArgumentCount(command: Command, args: readonly string[]): void {
   const [least, most] = command.args ?? [0, 0]
   if (args.length >= least && args.length <= most) return
   const wanted = most === Number.POSITIVE_INFINITY ? `${least} or more` : least === most ? least : `${least} to ${most}`

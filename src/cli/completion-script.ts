@@ -41,8 +41,8 @@ function completionPointsOf(commands: readonly CommandWithSummary[]): readonly C
 }
 
 /** Renders the branches of a shell `case` statement. Each branch sets `next` and `flags`. */
-function cases(places: readonly CompletionPoint[]): string {
-  return places
+function cases(points: readonly CompletionPoint[]): string {
+  return points
     .map(({ words, next, flags }) => `    '${words}') next='${next.join(' ')}' flags='${flags.join(' ')}' ;;`)
     .join('\n')
 }
@@ -53,7 +53,7 @@ function cases(places: readonly CompletionPoint[]): string {
  * The script takes the longest prefix of the command line that names a known command, and treats the remaining words as
  * arguments.
  */
-function bash(places: readonly CompletionPoint[]): string {
+function bash(points: readonly CompletionPoint[]): string {
   return `_hanse() {
   local current=\${COMP_WORDS[COMP_CWORD]} command='' word next='' flags=''
   _hanse_place ''
@@ -70,27 +70,27 @@ function bash(places: readonly CompletionPoint[]): string {
 }
 _hanse_place() {
   case $1 in
-${cases(places)}
+${cases(points)}
   esac
 }
 complete -o default -F _hanse hanse
 `
 }
 
-function zsh(places: readonly CompletionPoint[]): string {
+function zsh(points: readonly CompletionPoint[]): string {
   return `#compdef hanse
 autoload -U +X bashcompinit && bashcompinit
-${bash(places)}`
+${bash(points)}`
 }
 
 /**
  * Renders the fish script. Each completion has a condition that fish evaluates: the command line must contain the
  * completion's parent command and no further subcommand.
  */
-function fish(commands: readonly CommandWithSummary[], places: readonly CompletionPoint[]): string {
+function fish(commands: readonly CommandWithSummary[], points: readonly CompletionPoint[]): string {
   const quoted = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
   const summaries = new Map(commands.map(({ name, summary }) => [name, summary]))
-  const offers = places.flatMap(({ words, next }) =>
+  const offers = points.flatMap(({ words, next }) =>
     next.map((word) => {
       const about = summaries.get(words === '' ? word : `${words} ${word}`)
       const description = about === undefined ? '' : ` -d ${quoted(about)}`
@@ -117,7 +117,7 @@ ${[...offers, ...flags].join('\n')}
 
 /** Returns the completion script for a shell. @param commands - all commands, already loaded */
 export function completionScript(shell: Shell, commands: readonly CommandWithSummary[]): string {
-  const places = completionPointsOf(commands)
-  if (shell === 'fish') return fish(commands, places)
-  return shell === 'zsh' ? zsh(places) : bash(places)
+  const points = completionPointsOf(commands)
+  if (shell === 'fish') return fish(commands, points)
+  return shell === 'zsh' ? zsh(points) : bash(points)
 }

@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { codeOf, formatDuration, messageOf, sleep, systemClock } from '#base'
 import { AGENT_SELF, FEDERATION_STATUS, MEMBERS, type Query } from '#client'
-import { tarOf } from '#snapshot'
+import { streamTarArchive } from '#snapshot'
 import { type AgentApi, withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
 import type { Command, CommandContext, Flags } from './command.ts'
@@ -160,7 +160,7 @@ class Capture {
   async once(agent: AgentApi): Promise<void> {
     for (const [target, questions] of Object.entries(STATIC_TARGETS)) {
       for (const { file, path, query = {} } of questions) {
-        await this.#into(target, file, async (write) => {
+        await this.#captureToFile(target, file, async (write) => {
           await write((await agent.send(`Error capturing ${target}`, 'GET', path, { query })).body)
         })
       }
@@ -169,7 +169,7 @@ class Capture {
 
   /** Writes one JSON line per metrics sample. The first sample is taken immediately. */
   metrics(signal: AbortSignal): Promise<void> {
-    return this.#into('metrics', 'metrics.json', async (write) => {
+    return this.#captureToFile('metrics', 'metrics.json', async (write) => {
       await withAgent(this.#context, async (agent) => {
         do {
           const { body } = await agent.send('Error capturing metrics', 'GET', '/v1/agent/metrics')
@@ -182,7 +182,7 @@ class Capture {
   }
 
   log(agent: AgentApi): Promise<void> {
-    return this.#into('logs', 'agent.log', async (write) => {
+    return this.#captureToFile('logs', 'agent.log', async (write) => {
       let left = MAX_LOG_BYTES
       for await (const chunk of agent.stream('Error capturing logs', '/v1/agent/monitor', { loglevel: 'debug' })) {
         left -= chunk.length
@@ -210,7 +210,7 @@ class Capture {
     return join(this.#plan.directory, name)
   }
 
-  async #into(target: string, name: string, run: (write: (bytes: Buffer) => Promise<void>) => Promise<void>) {
+  async #captureToFile(target: string, name: string, run: (write: (bytes: Buffer) => Promise<void>) => Promise<void>) {
     if (!this.#plan.targets.includes(target)) return
     const file = await open(this.#path(name), 'wx', OWNER_ONLY.file)
     this.files.push(name)
@@ -238,7 +238,7 @@ async function archive({ directory }: Plan, path: string, names: readonly string
   })
   try {
     const target = createWriteStream(path, { flags: 'wx', mode: OWNER_ONLY.file })
-    await pipeline(Readable.from(tarOf(files, Math.floor(wallMs / MS_PER_S))), createGzip(), target)
+    await pipeline(Readable.from(streamTarArchive(files, Math.floor(wallMs / MS_PER_S))), createGzip(), target)
   } catch (error) {
     throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
   }

@@ -1,7 +1,7 @@
 /**
  * `hanse event`: sends a user event to every agent of a datacenter.
  */
-import { segment } from '#client'
+import { encodePathSegment } from '#client'
 import { string, struct } from '#codec'
 import { withAgent } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
@@ -31,7 +31,7 @@ export const command: Command = {
     if (name === '') throw cliError('ARGUMENTS', { message: 'Event name must be specified' })
     return withAgent(context, async (agent) => {
       const query = { node: flags.string('node'), service: flags.string('service'), tag: flags.string('tag') }
-      const path = `/v1/event/fire/${segment(name)}`
+      const path = `/v1/event/fire/${encodePathSegment(name)}`
       const { ID } = await agent.write('Error firing event', 'PUT', { path, kind: Fired }, args[0] ?? '', query)
       print(`Event ID: ${ID}`)
       return 0

@@ -1,7 +1,7 @@
 /**
  * `hanse force-leave`: marks a failed member as left, or removes it from the member list.
  */
-import { segment } from '#client'
+import { encodePathSegment } from '#client'
 import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
@@ -20,7 +20,7 @@ rejoins automatically.`,
   run(context) {
     const { flags, args } = context
     return withAgent(context, async (agent) => {
-      await agent.send('Error force leaving', 'PUT', `/v1/agent/force-leave/${segment(args[0] ?? '')}`, {
+      await agent.send('Error force leaving', 'PUT', `/v1/agent/force-leave/${encodePathSegment(args[0] ?? '')}`, {
         query: { prune: flags.bool('prune') ? '1' : undefined, wan: flags.bool('wan') ? '1' : undefined },
       })
       return 0

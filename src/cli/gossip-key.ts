@@ -8,7 +8,7 @@ import { messageOf } from '#base'
  * Compares a configured key with the keyring in a data directory. @returns a warning, or undefined if the key will be
  * used
  */
-export async function unusedKeyWarning(
+export async function ignoredGossipKeyWarning(
   dataDir: string | undefined,
   key: string | undefined,
 ): Promise<string | undefined> {

@@ -1,7 +1,7 @@
 /**
  * Renders the help output: the command list, and the usage and flags of a single command.
  */
-import { columns } from './columns.ts'
+import { formatColumns } from './columns.ts'
 import type { Command } from './command.ts'
 import { COMMANDS } from './commands.ts'
 
@@ -10,12 +10,12 @@ import { COMMANDS } from './commands.ts'
  *
  * @param group - the first word of a command group, such as "catalog", or '' for all commands
  */
-export function overview(group: string): string {
+export function formatCommandList(group: string): string {
   const names = Object.keys(COMMANDS).filter((name) => group === '' || name.startsWith(`${group} `))
   const rows = names.sort().map((name) => [`    ${name}`, COMMANDS[name]?.summary ?? ''])
   const head =
     group === '' ? 'Usage: hanse [-version] [-help] <command> [args]' : `Usage: hanse ${group} <subcommand> [args]`
-  return `${head}\n\nCommands:\n${columns(rows, 4)}\n`
+  return `${head}\n\nCommands:\n${formatColumns(rows, 4)}\n`
 }
 
 export function commandDescription({ name, help }: Command): string {
@@ -29,5 +29,5 @@ export function commandHelp(command: Command): string {
   const usage = `Usage: hanse ${command.name}${rows.length > 0 ? ' [options]' : ''}${command.usage ? ` ${command.usage}` : ''}`
   const exits = Object.entries(command.exits ?? {}).map(([status, says]) => `  ${status}: ${says}`)
   const statuses = exits.length > 0 ? `\nExit statuses:\n${exits.join('\n')}\n` : ''
-  return `${usage}\n\n${commandDescription(command)}\n${rows.length > 0 ? `\nOptions:\n${columns(rows, 4)}\n` : ''}${statuses}`
+  return `${usage}\n\n${commandDescription(command)}\n${rows.length > 0 ? `\nOptions:\n${formatColumns(rows, 4)}\n` : ''}${statuses}`
 }

@@ -2,7 +2,7 @@
  * `hanse join`: makes the agent join the gossip pool of other agents.
  */
 import { messageOf } from '#base'
-import { segment } from '#client'
+import { encodePathSegment } from '#client'
 import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
@@ -20,7 +20,12 @@ export const command: Command = {
       for (const address of args) {
         const options = { query: { wan: flags.bool('wan') ? '1' : undefined } }
         try {
-          await agent.send(`Error joining address '${address}'`, 'PUT', `/v1/agent/join/${segment(address)}`, options)
+          await agent.send(
+            `Error joining address '${address}'`,
+            'PUT',
+            `/v1/agent/join/${encodePathSegment(address)}`,
+            options,
+          )
           joined++
         } catch (error) {
           signal.throwIfAborted()

@@ -44,7 +44,7 @@ export class LossyLineWriter {
 }
 
 /** Returns a function that writes log lines to standard output and never throws. */
-export function logOutput(stdout: Writable): (line: string) => void {
+export function createLogWriter(stdout: Writable): (line: string) => void {
   const file = fileOf(stdout)
   // Bypass Node's file stream, which closes permanently on the first error.
   if (file !== undefined) {

@@ -2,17 +2,17 @@
  * `hanse maint`: shows or sets maintenance mode, which removes the node or a service from service discovery.
  */
 
-import { mapOf, segment } from '#client'
+import { encodePathSegment, nonNullMap } from '#client'
 import { HealthCheck } from '#codec'
 import { type AgentApi, withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
-import { columns } from './columns.ts'
+import { formatColumns } from './columns.ts'
 import type { Command, CommandContext, Flags } from './command.ts'
 import { cliError } from './errors.ts'
 
 const NODE_CHECK = '_node_maintenance'
 const SERVICE_CHECK = '_service_maintenance:'
-const CHECKS = { path: '/v1/agent/checks', kind: mapOf(HealthCheck) } as const
+const CHECKS = { path: '/v1/agent/checks', kind: nonNullMap(HealthCheck) } as const
 
 async function show(agent: AgentApi, context: CommandContext): Promise<number> {
   const checks = Object.values(await agent.get('Error getting checks', CHECKS))
@@ -20,7 +20,7 @@ async function show(agent: AgentApi, context: CommandContext): Promise<number> {
     const node = CheckID === NODE_CHECK
     if (!node && !CheckID.startsWith(SERVICE_CHECK)) continue
     const rows = [node ? ['  Name:', Node] : ['  ID:', ServiceID], ['  Reason:', Notes]]
-    context.print(`${node ? 'Node' : 'Service'}:\n${columns(rows, 1)}\n`)
+    context.print(`${node ? 'Node' : 'Service'}:\n${formatColumns(rows, 1)}\n`)
   }
   return 0
 }
@@ -43,7 +43,7 @@ async function change(agent: AgentApi, { flags, print }: CommandContext): Promis
     await agent.send('Error changing node maintenance', 'PUT', '/v1/agent/maintenance', { query })
     print(`Node ${state}`)
   } else {
-    const path = `/v1/agent/service/maintenance/${segment(service)}`
+    const path = `/v1/agent/service/maintenance/${encodePathSegment(service)}`
     await agent.send('Error changing service maintenance', 'PUT', path, { query })
     print(`Service ${state} for "${service}"`)
   }

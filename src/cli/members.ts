@@ -5,7 +5,7 @@ import { formatHostPort } from '#base'
 import { MEMBERS, type Member } from '#client'
 import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
-import { columns } from './columns.ts'
+import { formatColumns } from './columns.ts'
 import type { Command, Flags } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -64,7 +64,7 @@ function standard(rows: readonly Row[]): string {
     const build = (tags.build ?? '').split(':')[0] ?? ''
     return [name, address, status, type, build, tags.vsn ?? '', tags.dc ?? '', partition, segment]
   })
-  return columns([head, ...cells])
+  return formatColumns([head, ...cells])
 }
 
 function detailed(rows: readonly Row[]): string {
@@ -72,7 +72,7 @@ function detailed(rows: readonly Row[]): string {
     const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`)
     return [name, address, status, pairs.sort(order).join(',')]
   })
-  return columns([['Node', 'Address', 'Status', 'Tags'], ...cells])
+  return formatColumns([['Node', 'Address', 'Status', 'Tags'], ...cells])
 }
 
 /** @throws FLAG_VALUE if the value is not a valid regular expression */

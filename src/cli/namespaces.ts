@@ -7,9 +7,9 @@ import {
   foldCase,
   isNamespaceName,
   namespaceWildcard,
+  parseNamespaceWildcard,
   qualifiedName,
   splitQualifiedName,
-  wildcardNamespace,
 } from '#base'
 import { INTENTIONS, SERVICES } from '#client'
 import type { AgentApi } from './agent-api.ts'
@@ -25,7 +25,7 @@ export const NAMESPACE_FLAG: FlagSpecs = {
 }
 
 /** Returns the value of -namespace in lower case, or undefined if it is not set. @throws ARGUMENTS */
-export function namespaceOf(flags: Flags): string | undefined {
+export function parseNamespaceFlag(flags: Flags): string | undefined {
   const namespace = flags.string('namespace')
   if (!namespace) return undefined
   if (isNamespaceName(namespace)) return namespace.toLowerCase()
@@ -42,9 +42,9 @@ export const nameWithNamespace = (namespace: string, name: string): string =>
  * Removes the namespace prefix from a qualified name: `prod_api` becomes `api`. Returns undefined if the name is in a
  * different namespace. If `namespace` is undefined, returns the name unchanged.
  */
-export function nameInNamespace(namespace: string | undefined, qualified: string): string | undefined {
+export function stripNamespacePrefix(namespace: string | undefined, qualified: string): string | undefined {
   if (namespace === undefined) return qualified
-  if (wildcardNamespace(qualified) === namespace) return '*'
+  if (parseNamespaceWildcard(qualified) === namespace) return '*'
   const split = splitQualifiedName(qualified)
   return qualified !== '*' && split.namespace.toLowerCase() === namespace ? split.name : undefined
 }
@@ -53,7 +53,7 @@ export function nameInNamespace(namespace: string | undefined, qualified: string
  * Converts `[default/]<namespace>/<service>` to a qualified name; the optional `default/` is Consul's partition.
  * Returns an argument of any other form unchanged.
  */
-function translated(argument: string): string {
+function toQualifiedName(argument: string): string {
   const [, namespace = '', name = ''] = /^(?:default\/)?([^/]+)\/([^/]+)$/.exec(argument) ?? []
   if (namespace === '*' && name === '*') return '*'
   return isNamespaceName(namespace) ? nameWithNamespace(namespace.toLowerCase(), name) : argument
@@ -67,19 +67,22 @@ function translated(argument: string): string {
  *   compatibility, unless an existing intention uses the `default` namespace's wildcard.
  * @throws REQUEST_FAILED
  */
-export async function serviceArguments(
+export async function resolveServiceArguments(
   agent: AgentApi,
-  doing: string,
+  errorPrefix: string,
   args: readonly string[],
   creates = false,
 ): Promise<readonly string[]> {
-  if (args.every((each) => translated(each) === each)) return args
-  const [services, intentions] = await Promise.all([agent.get(doing, SERVICES), agent.get(doing, INTENTIONS)])
+  if (args.every((each) => toQualifiedName(each) === each)) return args
+  const [services, intentions] = await Promise.all([
+    agent.get(errorPrefix, SERVICES),
+    agent.get(errorPrefix, INTENTIONS),
+  ])
   const ends = intentions.flatMap(({ SourceName, DestinationName }) => [SourceName, DestinationName])
   const known = new Set([...Object.keys(services), ...ends].map(foldCase))
   return args.map((argument) => {
     if (known.has(foldCase(argument))) return argument
-    const name = translated(argument)
+    const name = toQualifiedName(argument)
     return name === namespaceWildcard(DEFAULT_NAMESPACE) && !creates && !known.has(name) ? '*' : name
   })
 }

@@ -30,7 +30,7 @@ export function rejectExistingFiles({ cert, key }: PemPaths): void {
 }
 
 /** Writes a certificate file and its key file, either both or neither. @throws FILE_EXISTS, FILE_UNWRITABLE */
-export function writePair(paths: PemPaths, pair: PemPair): void {
+export function writeCertificateAndKey(paths: PemPaths, pair: PemPair): void {
   writeNew(paths.cert, pair.certPem, CERTIFICATE_MODE)
   try {
     writeNew(paths.key, pair.keyPem, KEY_MODE)

@@ -5,10 +5,10 @@
  */
 import type { Writable } from 'node:stream'
 import { closestMatch, codeOf, escapeControlCharacters, HanseError, messageOf } from '#base'
-import { type Command, type CommandIo, checkArgs, parseFlags } from './command.ts'
+import { type Command, type CommandIo, checkArgumentCount, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
-import { commandHelp, overview } from './help.ts'
+import { commandHelp, formatCommandList } from './help.ts'
 import { OutputClosed } from './output.ts'
 import { installSignalHandlers, isInterruption } from './signals.ts'
 
@@ -38,7 +38,7 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
   const print = linesTo(io.stdout)
   const first = words[0] ?? ''
   if (words.length === 0) {
-    print(overview(''))
+    print(formatCommandList(''))
     return STATUS_UNKNOWN
   }
   if (first === 'help' || isHelp(first)) return help(words.slice(1), print)
@@ -54,7 +54,7 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
   const { flags, args } = command.rawArgs
     ? { ...parseFlags([], {}), args: found.rest }
     : parseFlags(found.rest, command.flags, command)
-  if (!command.rawArgs) checkArgs(command, args)
+  if (!command.rawArgs) checkArgumentCount(command, args)
   return command.run({
     ...io,
     flags,
@@ -73,7 +73,7 @@ async function help(words: readonly string[], print: (line: string) => void): Pr
   const asked = words.filter((word) => !word.startsWith('-'))
   const found = find(asked)
   if (found) print(commandHelp(await load(found.name)))
-  else if (asked.length === 0) print(overview(''))
+  else if (asked.length === 0) print(formatCommandList(''))
   else return withoutCommand([...asked, '-h'], print)
   return 0
 }
@@ -90,7 +90,7 @@ function withoutCommand(words: readonly string[], print: (line: string) => void)
   const group = below(length)
   const word = words[length] ?? '-'
   if (length > 0 && word.startsWith('-')) {
-    print(overview(group.trimEnd()))
+    print(formatCommandList(group.trimEnd()))
     return words.some(isHelp) ? 0 : 1
   }
   const known = names

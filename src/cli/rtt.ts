@@ -1,7 +1,7 @@
 /**
  * `hanse rtt`: the round-trip time between two nodes, estimated from their network coordinates.
  */
-import { AGENT_SELF, listOf } from '#client'
+import { AGENT_SELF, nonNullList } from '#client'
 import { type Coordinate, DatacenterMap, NodeCoordinate } from '#codec'
 import { type AgentApi, withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
@@ -10,8 +10,8 @@ import { cliError } from './errors.ts'
 
 const ERROR_PREFIX = 'Error getting coordinates'
 const MS_PER_S = 1000
-const NODES = { path: '/v1/coordinate/nodes', kind: listOf(NodeCoordinate) } as const
-const DATACENTERS = { path: '/v1/coordinate/datacenters', kind: listOf(DatacenterMap) } as const
+const NODES = { path: '/v1/coordinate/nodes', kind: nonNullList(NodeCoordinate) } as const
+const DATACENTERS = { path: '/v1/coordinate/datacenters', kind: nonNullList(DatacenterMap) } as const
 
 interface Named {
   readonly name: string
@@ -70,8 +70,8 @@ export const command: Command = {
       const all = await coordinates(agent, wan)
       const [a, b] = [coordinateOf(all, first, wan), coordinateOf(all, second, wan)]
       // Imported lazily, because `rtt` is the only command that needs the gossip module.
-      const { coordinateDistanceS } = await import('#gossip')
-      const seconds = coordinateDistanceS({ ...a, Vec: a.Vec ?? [] }, { ...b, Vec: b.Vec ?? [] })
+      const { coordinateDistanceSeconds } = await import('#gossip')
+      const seconds = coordinateDistanceSeconds({ ...a, Vec: a.Vec ?? [] }, { ...b, Vec: b.Vec ?? [] })
       const kind = wan ? 'WAN' : 'LAN'
       print(`Estimated ${first} <-> ${second} rtt: ${(seconds * MS_PER_S).toFixed(3)} ms (using ${kind} coordinates)`)
       return 0

@@ -3,9 +3,9 @@
  */
 import { existsSync } from 'node:fs'
 import { HanseError, messageOf, systemClock } from '#base'
-import { type Command, checkArgs, parseFlags } from './command.ts'
+import { type Command, checkArgumentCount, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
-import { unusedKeyWarning } from './gossip-key.ts'
+import { ignoredGossipKeyWarning } from './gossip-key.ts'
 
 const SERVICES_ONLY_HINT =
   'These files contain only services and checks: register them with `hanse services register`, or validate the whole configuration directory'
@@ -30,7 +30,7 @@ configured ports are free and the configured directories are writable.`,
     // Use the agent's loader, so that this command accepts the same files as the agent. The loader is imported only
     // when needed.
     const {
-      checkNotConsulData,
+      rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
       containsOnlyDefinitions: holdDefinitionsOnly,
       loadConfig,
@@ -43,14 +43,14 @@ configured ports are free and the configured directories are writable.`,
       words.filter((word) => !isOwn(word)),
       existsSync,
     )
-    if (flags.length === 0) checkArgs(command, paths)
+    if (flags.length === 0) checkArgumentCount(command, paths)
     try {
       const { config, warnings } = loadConfig({ paths, args: flags })
       readNamedFiles(config, systemClock)
-      const ofConsul = checkNotConsulData(config)
+      const ofConsul = rejectConsulDataDirectory(config)
       await checkPrograms(config, signal)
       const { dataDir, encrypt, disableKeyringFile } = config
-      const unused = disableKeyringFile ? undefined : await unusedKeyWarning(dataDir, encrypt)
+      const unused = disableKeyringFile ? undefined : await ignoredGossipKeyWarning(dataDir, encrypt)
       for (const warning of [...warnings, ofConsul, unused]) if (warning !== undefined) warn(warning)
     } catch (error) {
       const isPart = flags.length === 0 && isReadable(() => holdDefinitionsOnly(paths))

@@ -2,7 +2,7 @@
  * `hanse version`: prints the compatible Consul version, the Hanse version and the protocol versions.
  */
 import { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from '#base'
-import { goJson } from '#codec'
+import { encodeGoJson } from '#codec'
 import type { Command } from './command.ts'
 
 const JSON_INDENT = '   '
@@ -16,7 +16,7 @@ export const command: Command = {
     if (flags.choice('format', ['pretty', 'json']) === 'json') {
       const RPC = { Default: current, Min: min, Max: max }
       const json = { Version: CONSUL_VERSION, Revision: '', Prerelease: '', BuildDate: BUILD_DATE, RPC }
-      print(goJson({ ...json, Hanse: HANSE_VERSION }, { indent: JSON_INDENT }))
+      print(encodeGoJson({ ...json, Hanse: HANSE_VERSION }, { indent: JSON_INDENT }))
       return 0
     }
     print(`Consul v${CONSUL_VERSION}`)

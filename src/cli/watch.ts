@@ -1,10 +1,10 @@
 /**
  * `hanse watch`: prints the result of a query once, or runs a handler each time the result changes.
  */
-import { aborted, systemClock, systemRandom } from '#base'
+import { systemClock, systemRandom, waitForAbort } from '#base'
 import type { SendQuery } from '#client'
-import { goJson } from '#codec'
-import { queryOnce, runHandler, runWatch, WATCH_TYPES, watchError, watchQueryOf } from '#watch'
+import { encodeGoJson } from '#codec'
+import { queryOnce, runScriptWatchHandler, runWatch, WATCH_TYPES, watchError, watchQueryOf } from '#watch'
 import { withAgent } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
@@ -58,7 +58,7 @@ export const command: Command = {
     return withAgent(context, async (agent) => {
       const ask: SendQuery = (path, query) => agent.getRaw(ERROR_PREFIX, path, query)
       if (args.length === 0) {
-        print(goJson(await queryOnce(ask, question), { indent: '    ' }))
+        print(encodeGoJson(await queryOnce(ask, question), { indent: '    ' }))
         return 0
       }
       const handler = { words: args, shell: !flags.has('shell') || flags.bool('shell') }
@@ -66,7 +66,7 @@ export const command: Command = {
       const end = AbortSignal.any([signal, failure.signal])
       // A failing handler stops the watch. Scripts rely on this to make `hanse watch` exit.
       const handle = async (answer: string, index: string) => {
-        const reason = await runHandler(handler, { text: answer, index }, context)
+        const reason = await runScriptWatchHandler(handler, { text: answer, index }, context)
         if (reason !== undefined) failure.abort(watchError('WATCH_HANDLER_FAILED', { reason }))
       }
       const onRecovery = () => warn('The agent is responding again')
@@ -76,7 +76,7 @@ export const command: Command = {
       })
       // After a handler failure, do not wait for the pending blocking query, which may last minutes. Closing the client
       // cancels it.
-      await Promise.race([watching, aborted(failure.signal)])
+      await Promise.race([watching, waitForAbort(failure.signal)])
       if (failure.signal.aborted) throw failure.signal.reason
       return 0
     })

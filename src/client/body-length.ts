@@ -13,7 +13,7 @@ const FRAMING = new Set(['content-length', 'transfer-encoding'])
  * Returns the headers with the correct Content-Length. User-supplied framing headers are dropped, because they may be
  * wrong.
  */
-export function withBodyLength(headers: RequestHeaders, body: string): Record<string, string | string[]> {
+export function withContentLength(headers: RequestHeaders, body: string): Record<string, string | string[]> {
   const others = Object.entries(headers).filter(([name]) => !FRAMING.has(name.toLowerCase()))
   const all: Record<string, string | string[]> = Object.fromEntries(others)
   if (body !== '') all['content-length'] = String(Buffer.byteLength(body))

@@ -9,7 +9,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { test } from 'node:test'
 import { codeOf, messageOf } from '#base'
 import { DirEntry, list, string } from '#codec'
-import { AGENT_SELF, HttpClient, KEYRING, listOf, MEMBERS, SERVICES } from './index.ts'
+import { AGENT_SELF, HttpClient, KEYRING, MEMBERS, nonNullList, SERVICES } from './index.ts'
 
 type Handler = (request: http.IncomingMessage, response: http.ServerResponse) => void
 
@@ -110,7 +110,7 @@ test('get() tolerates responses from other versions, and names a field that it c
       const { Config, Stats } = await client.get(AGENT_SELF)
       assert.deepEqual([Config.Datacenter, Config.NodeName, Stats], ['dc1', '', {}])
       assert.deepEqual(await client.get(MEMBERS), [])
-      const [entry] = await client.get({ path: '/v1/kv/a', kind: listOf(DirEntry) })
+      const [entry] = await client.get({ path: '/v1/kv/a', kind: nonNullList(DirEntry) })
       assert.equal(entry?.Flags, 2n ** 64n - 1n)
       const refused = (text: string) => (error: unknown) =>
         codeOf(error) === 'API_ANSWER_SHAPE' && messageOf(error).endsWith(`: unexpected response: ${text}`)
@@ -124,7 +124,7 @@ test('find() distinguishes a missing object from an unknown path', async () => {
   await withServer(
     (request, response) => response.writeHead(404).end(request.url?.startsWith('/v1/kv/') ? '' : 'Invalid URL path'),
     async (client) => {
-      const kind = listOf(DirEntry)
+      const kind = nonNullList(DirEntry)
       assert.equal(await client.find({ path: '/v1/kv/a', kind }), undefined)
       await assert.rejects(client.find({ path: '/v2/kv/a', kind }), /404 \(Invalid URL path\)/)
     },

@@ -3,7 +3,7 @@
  */
 
 export { type BlockingQuery, blockingResponses, type SendQuery, watchValues } from './blocking-query.ts'
-export { type RequestHeaders, withBodyLength } from './body-length.ts'
+export { type RequestHeaders, withContentLength } from './body-length.ts'
 export { clientError } from './errors.ts'
 export {
   type ClientResponse,
@@ -17,5 +17,5 @@ export {
 export { LoginClient, type LoginOptions } from './login-client.ts'
 export * from './resources.ts'
 export * from './response-schemas.ts'
-export { ROTATION, rotationIdOf } from './rotation.ts'
+export { deriveRotationId, ROTATION_STATUS } from './rotation.ts'
 export { watchWithRetry } from './watch-with-retry.ts'

@@ -25,9 +25,9 @@ import {
   CallDiagnosis,
   ExplainedChain,
   FederationStatus,
-  listOf,
   Member,
-  mapOf,
+  nonNullList,
+  nonNullMap,
 } from './response-schemas.ts'
 
 /** An API resource: its percent-encoded path, starting with "/v1/", and the schema of a successful response. */
@@ -37,7 +37,7 @@ export interface ApiResource<T> {
 }
 
 /** Percent-encodes one path segment, so that a slash in a name does not start a new segment. */
-export function segment(text: string): string {
+export function encodePathSegment(text: string): string {
   return encodeURIComponent(text)
 }
 
@@ -45,27 +45,27 @@ export function segment(text: string): string {
 export const AGENT_SELF: ApiResource<AgentSelf> = { path: '/v1/agent/self', kind: AgentSelf }
 
 /** The members of the LAN pool. With `?wan`, the servers of all datacenters. */
-export const MEMBERS: ApiResource<readonly Member[]> = { path: '/v1/agent/members', kind: listOf(Member) }
+export const MEMBERS: ApiResource<readonly Member[]> = { path: '/v1/agent/members', kind: nonNullList(Member) }
 
 /** A datacenter's service names, each with the tags of its instances. */
-export const SERVICES = { path: '/v1/catalog/services', kind: mapOf(list(string)) } as const
+export const SERVICES = { path: '/v1/catalog/services', kind: nonNullMap(list(string)) } as const
 
 /** The instances of a service, regardless of health. */
-export const instancesOf = (service: string): ApiResource<readonly ServiceNode[]> => ({
-  path: `/v1/catalog/service/${segment(service)}`,
-  kind: listOf(ServiceNode),
+export const serviceInstancesResource = (service: string): ApiResource<readonly ServiceNode[]> => ({
+  path: `/v1/catalog/service/${encodePathSegment(service)}`,
+  kind: nonNullList(ServiceNode),
 })
 
 /** The instances of a service with their checks. `passing` limits them to healthy instances. */
-export const healthOf = (service: string): ApiResource<readonly CheckServiceNode[]> => ({
-  path: `/v1/health/service/${segment(service)}`,
-  kind: listOf(CheckServiceNode),
+export const serviceHealthResource = (service: string): ApiResource<readonly CheckServiceNode[]> => ({
+  path: `/v1/health/service/${encodePathSegment(service)}`,
+  kind: nonNullList(CheckServiceNode),
 })
 
 /** All intentions of the mesh. */
 export const INTENTIONS: ApiResource<readonly Intention[]> = {
   path: '/v1/connect/intentions',
-  kind: listOf(Intention),
+  kind: nonNullList(Intention),
 }
 
 /** The federation status. Only Hanse servers support it. */
@@ -81,8 +81,8 @@ export const CALL_DIAGNOSIS: ApiResource<CallDiagnosis> = {
 }
 
 /** An explanation of a service's discovery chain, optionally for one `source`. Only Hanse servers support it. */
-export const explainedChainOf = (service: string): ApiResource<ExplainedChain> => ({
-  path: `/v1/internal/troubleshoot/chain/${segment(service)}`,
+export const chainExplanationResource = (service: string): ApiResource<ExplainedChain> => ({
+  path: `/v1/internal/troubleshoot/chain/${encodePathSegment(service)}`,
   kind: ExplainedChain,
 })
 
@@ -95,35 +95,35 @@ export const TRAFFIC: ApiResource<TrafficSummary> = { path: '/v1/internal/traffi
 /** The gossip keys of every pool. */
 export const KEYRING: ApiResource<readonly KeyringResponse[]> = {
   path: '/v1/operator/keyring',
-  kind: listOf(KeyringResponse),
+  kind: nonNullList(KeyringResponse),
 }
 
 /** The login endpoint. Send it with POST; the response is the new token. */
 export const LOGIN: ApiResource<ACLToken> = { path: '/v1/acl/login', kind: ACLToken }
 
 /** The ACL token that the request is made with. */
-export const OWN_TOKEN: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
+export const ACL_TOKEN_SELF: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
 
 /** An ACL policy by name. */
-export const policyNamed = (name: string): ApiResource<ACLPolicy> => ({
-  path: `/v1/acl/policy/name/${segment(name)}`,
+export const aclPolicyResource = (name: string): ApiResource<ACLPolicy> => ({
+  path: `/v1/acl/policy/name/${encodePathSegment(name)}`,
   kind: ACLPolicy,
 })
 
 /** An ACL role by name. */
-export const roleNamed = (name: string): ApiResource<ACLRole> => ({
-  path: `/v1/acl/role/name/${segment(name)}`,
+export const aclRoleResource = (name: string): ApiResource<ACLRole> => ({
+  path: `/v1/acl/role/name/${encodePathSegment(name)}`,
   kind: ACLRole,
 })
 
 /** An auth method by name. */
-export const authMethodNamed = (name: string): ApiResource<ACLAuthMethod> => ({
-  path: `/v1/acl/auth-method/${segment(name)}`,
+export const authMethodResource = (name: string): ApiResource<ACLAuthMethod> => ({
+  path: `/v1/acl/auth-method/${encodePathSegment(name)}`,
   kind: ACLAuthMethod,
 })
 
 /** The ACL binding rules. `?authmethod=` limits them to one auth method. */
 export const BINDING_RULES: ApiResource<readonly ACLBindingRule[]> = {
   path: '/v1/acl/binding-rules',
-  kind: listOf(ACLBindingRule),
+  kind: nonNullList(ACLBindingRule),
 }

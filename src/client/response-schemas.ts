@@ -4,7 +4,7 @@
  * The response may come from another Hanse version or from a Consul agent, so unknown fields are skipped, and missing
  * or null fields are read as empty.
  */
-import { bool, float, int, type Kind, list, map, Protection, pointer, string, struct, uint } from '#codec'
+import { bool, float, int, type Kind, list, map, pointer, SecurityFeatureStatus, string, struct, uint } from '#codec'
 
 /** Wraps a schema so that null, which Go writes for an empty collection, is read as `empty()`. */
 function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
@@ -17,23 +17,23 @@ function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
 }
 
 /** A list schema that never yields null. */
-export const listOf = <T>(item: Kind<T>): Kind<readonly T[]> => emptyForNull(list(item), () => [])
+export const nonNullList = <T>(item: Kind<T>): Kind<readonly T[]> => emptyForNull(list(item), () => [])
 
 /** A map schema that never yields null. */
-export const mapOf = <T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> => emptyForNull(map(item), () => ({}))
+export const nonNullMap = <T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> => emptyForNull(map(item), () => ({}))
 
 /** The fields of /v1/agent/self that clients use. */
 export const AgentSelf = struct('Self', {
   Config: struct('Config', { Datacenter: string, PrimaryDatacenter: string, NodeName: string, Version: string }),
-  Stats: mapOf(mapOf(string)),
-  Member: struct('SelfMember', { Tags: mapOf(string) }),
+  Stats: nonNullMap(nonNullMap(string)),
+  Member: struct('SelfMember', { Tags: nonNullMap(string) }),
   /** The xDS ports for Envoy; 0 or less means that a port is disabled. */
   xDS: struct('xDS', { Port: int, Ports: struct('Ports', { Plaintext: int, TLS: int }) }),
 })
 export type AgentSelf = ReturnType<typeof AgentSelf.of>
 
 /** A member of a gossip pool. The status is 1 alive, 2 leaving, 3 left, 4 failed. */
-export const Member = struct('Member', { Name: string, Addr: string, Port: int, Tags: mapOf(string), Status: int })
+export const Member = struct('Member', { Name: string, Addr: string, Port: int, Tags: nonNullMap(string), Status: int })
 export type Member = ReturnType<typeof Member.of>
 
 const Problem = struct('Problem', { Code: string, Message: string, Hint: string })
@@ -44,7 +44,7 @@ const ReplicationType = struct('ReplicationType', {
   LastSuccess: string,
   LastError: string,
   LagSeconds: float,
-  Unreadable: listOf(string),
+  Unreadable: nonNullList(string),
 })
 
 /** The status of one federated datacenter, as seen by the responding server. */
@@ -54,12 +54,12 @@ export const DatacenterStatus = struct('Datacenter', {
   Local: bool,
   State: string,
   Since: string,
-  Gateways: listOf(Gateway),
+  Gateways: nonNullList(Gateway),
   Gossip: struct('Gossip', { Alive: int, Failed: int, Left: int }),
   RPC: struct('RPC', { OK: bool, LastSuccessSeconds: pointer(float), LastError: string, Since: string }),
   /** Replication status by data type; null if nothing is replicated from this datacenter. */
   Replication: map(ReplicationType),
-  Problems: listOf(Problem),
+  Problems: nonNullList(Problem),
 })
 export type DatacenterStatus = ReturnType<typeof DatacenterStatus.of>
 
@@ -77,16 +77,16 @@ export const CertificateStatus = struct('Certificate', {
 export type CertificateStatus = ReturnType<typeof CertificateStatus.of>
 
 const history = {
-  Traffic: mapOf(struct('Traffic', { Connections: int, SentPerSecond: int, ReceivedPerSecond: int })),
-  Changes: listOf(struct('Change', { At: string, Code: string, Message: string })),
+  Traffic: nonNullMap(struct('Traffic', { Connections: int, SentPerSecond: int, ReceivedPerSecond: int })),
+  Changes: nonNullList(struct('Change', { At: string, Code: string, Message: string })),
   ChangesSince: string,
 }
 /**
  * The mesh gateway traffic and the recent federation status changes that a datacenter's leader has recorded: the wire
- * form of `History` in federation/.
+ * form of `FederationHistoryReply` in federation/.
  */
-export const History = struct('History', history)
-export type History = ReturnType<typeof History.of>
+export const FederationHistoryReply = struct('History', history)
+export type FederationHistoryReply = ReturnType<typeof FederationHistoryReply.of>
 
 /** The federation as seen by one server: the wire form of `FederationStatus` in federation/. */
 export const FederationStatus = struct('FederationStatus', {
@@ -95,10 +95,10 @@ export const FederationStatus = struct('FederationStatus', {
   Domain: string,
   Node: string,
   GossipEncrypted: bool,
-  Datacenters: listOf(DatacenterStatus),
-  Certificates: listOf(CertificateStatus),
-  Problems: listOf(Problem),
-  Protections: listOf(Protection),
+  Datacenters: nonNullList(DatacenterStatus),
+  Certificates: nonNullList(CertificateStatus),
+  Problems: nonNullList(Problem),
+  Protections: nonNullList(SecurityFeatureStatus),
   ...history,
 })
 export type FederationStatus = ReturnType<typeof FederationStatus.of>
@@ -108,7 +108,7 @@ export const AutopilotState = struct('AutopilotState', {
   Healthy: bool,
   FailureTolerance: int,
   OptimisticFailureTolerance: int,
-  Servers: mapOf(
+  Servers: nonNullMap(
     struct('AutopilotServer', {
       ID: string,
       Name: string,
@@ -120,12 +120,12 @@ export const AutopilotState = struct('AutopilotState', {
       LastIndex: uint,
       Healthy: bool,
       Status: string,
-      Meta: mapOf(string),
+      Meta: nonNullMap(string),
       NodeType: string,
     }),
   ),
   Leader: string,
-  Voters: listOf(string),
+  Voters: nonNullList(string),
 })
 export type AutopilotState = ReturnType<typeof AutopilotState.of>
 
@@ -138,7 +138,7 @@ export const CallDiagnosis = struct('CallDiagnosis', {
   Verdict: string,
   Text: string,
   /** `State`: "works", "warning", "broken" or "unknown". */
-  Hops: listOf(struct('Hop', { Name: string, State: string, Text: string, Hint: string, Command: string })),
+  Hops: nonNullList(struct('Hop', { Name: string, State: string, Text: string, Hint: string, Command: string })),
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 
@@ -146,6 +146,6 @@ export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 export const ExplainedChain = struct('ExplainedChain', {
   Service: string,
   Datacenter: string,
-  Lines: listOf(struct('Line', { Depth: int, Text: string, Source: string })),
+  Lines: nonNullList(struct('Line', { Depth: int, Text: string, Source: string })),
 })
 export type ExplainedChain = ReturnType<typeof ExplainedChain.of>

@@ -4,7 +4,7 @@
  * stored.
  */
 import { isUtf8 } from 'node:buffer'
-import { textError } from './hcl/hcl-errors.ts'
+import { documentParseError } from './hcl/hcl-errors.ts'
 
 const LINE_END = 0x0a
 const NUL = 0
@@ -29,7 +29,7 @@ export function decodeFileText(bytes: Uint8Array, file: string): string {
     if (end === bytes.length || !isUtf8(part) || part.includes(NUL)) break
     start = end + 1
   }
-  throw textError('TEXT_ENCODING', { file, line })
+  throw documentParseError('TEXT_ENCODING', { file, line })
 }
 
 /**
@@ -46,6 +46,6 @@ function decoded(bytes: Uint8Array, file: string, encoding: string): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    throw textError('TEXT_ENCODING', { file, line: 1 })
+    throw documentParseError('TEXT_ENCODING', { file, line: 1 })
   }
 }

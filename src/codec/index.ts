@@ -8,7 +8,7 @@ export { compileRegex } from './bexpr/bexpr-regex.ts'
 export { codecError } from './errors.ts'
 export { decodeFileText, decodePemFileText } from './file-text.ts'
 export { parseHcl } from './hcl/hcl.ts'
-export { goJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
+export { encodeGoJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
 export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
 export { compressLzw, decompressLzw } from './lzw.ts'
 export {
@@ -24,7 +24,7 @@ export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileCapturingRegex } from './regex/regex-groups.ts'
-export { downgradeDatacenterIntentions, withLegacyForm } from './schema/legacy-form.ts'
+export { downgradeDatacenterIntentions, withFieldDowngrades } from './schema/legacy-form.ts'
 export { downgradeNamespaceIntentions } from './schema/namespace-downgrade.ts'
 export {
   any,
@@ -69,7 +69,7 @@ export * from './shapes/config-entries-gateways.ts'
 export * from './shapes/config-entries-intentions.ts'
 export * from './shapes/config-entries-resolved.ts'
 export * from './shapes/config-entries-routing.ts'
-export type { ReadProblems } from './shapes/config-entry-fields.ts'
+export type { DecodeProblems } from './shapes/config-entry-fields.ts'
 export * from './shapes/connect.ts'
 export * from './shapes/coordinate.ts'
 export * from './shapes/dataplane.ts'
@@ -114,15 +114,15 @@ export {
 export { asTrustAnchor } from './x509/x509-anchor.ts'
 export { distinguishedName, EMPTY_NAME } from './x509/x509-build.ts'
 export { checkTlsIdentity } from './x509/x509-check.ts'
-export { chainProblem, maxPathLength } from './x509/x509-constraints.ts'
+export { findCertChainProblem, maxPathLength } from './x509/x509-constraints.ts'
 export {
+  createSigner,
+  encodeMeshSubject,
   issueMeshCertificate,
   issueSelfSigned,
   meshKeyIdentifier,
-  meshName,
   type Signer,
   serialBytes,
-  signerFrom,
   signerFromPem,
 } from './x509/x509-issue.ts'
 export {

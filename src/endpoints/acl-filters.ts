@@ -22,7 +22,7 @@ export function canReadCheck({ allows }: SharedPermissions, check: HealthCheck):
 }
 
 /** Returns whether the token may see a `CheckServiceNode`. */
-export function canReadCheckedInstance(permissions: SharedPermissions, { Node, Service }: CheckServiceNode): boolean {
+export function canReadCheckServiceNode(permissions: SharedPermissions, { Node, Service }: CheckServiceNode): boolean {
   return canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
 }
 
@@ -62,7 +62,7 @@ export function visibleInstances<R extends { readonly Nodes: readonly CheckServi
   reply: R,
   permissions: SharedPermissions,
 ): FilteredReply<R> {
-  const { items, filtered } = filterVisible(reply.Nodes, (instance) => canReadCheckedInstance(permissions, instance))
+  const { items, filtered } = filterVisible(reply.Nodes, (instance) => canReadCheckServiceNode(permissions, instance))
   return { reply: filtered ? { ...reply, Nodes: items } : reply, filtered }
 }
 

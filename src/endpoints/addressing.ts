@@ -64,6 +64,6 @@ export function datacenterOf(args: object): string {
 }
 
 /** Returns the RPC service of a method name: `Catalog.ListNodes` → `Catalog`. */
-export function serviceOf(method: string): string {
+export function rpcServiceName(method: string): string {
   return method.slice(0, Math.max(0, method.lastIndexOf('.')))
 }

@@ -5,13 +5,13 @@
  * (`ConnectCA.SignIntermediate@dc2`), and the leader accepts that suffix from the servers of its own datacenter only.
  */
 import { foldCase } from '#base'
-import type { WireContext } from './endpoints-options.ts'
+import type { RpcCallerContext } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
 
 const SEPARATOR = '@'
 
 /** Returns the method name with which a follower forwards another datacenter's call. */
-export function methodOnBehalfOf(method: string, datacenter: string): string {
+export function appendCallerDatacenter(method: string, datacenter: string): string {
   return `${method}${SEPARATOR}${datacenter}`
 }
 
@@ -25,7 +25,7 @@ export function operationNameOf(method: string): string {
  * Returns the context of the original caller.
  * @throws SERVERS_ONLY if anyone but a server of this datacenter claims to forward a call
  */
-export function originalCaller(method: string, context: WireContext, datacenter: string): WireContext {
+export function originalCaller(method: string, context: RpcCallerContext, datacenter: string): RpcCallerContext {
   const operation = operationNameOf(method)
   if (operation === method) return context
   if (!context.isServerOf?.(datacenter)) {

@@ -19,7 +19,7 @@ interface Deadline {
 }
 
 /** Tracks when each item last changed and reports the expired items. */
-export class Deadlines {
+export class ExpiryTracker {
   #known = new Map<string, Deadline>()
 
   /**

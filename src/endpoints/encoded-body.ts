@@ -5,7 +5,7 @@
 import type { Kind, Struct } from '#codec'
 
 /** Returns a struct schema that encodes its values with the schema `kind`. `fields` lists the value's field names. */
-export function encodedAs<T extends object>(
+export function structWithCustomEncoding<T extends object>(
   kind: Kind<T>,
   fields: Readonly<Record<keyof T & string, true>>,
 ): Struct<T> {
@@ -13,8 +13,8 @@ export function encodedAs<T extends object>(
   return { ...kind, fields: Object.fromEntries(names), of: (given) => ({ ...kind.zero(), ...given }) }
 }
 
-/** The fields of QueryMeta, for `encodedAs`. */
-export const META_FIELDS = {
+/** The fields of QueryMeta, for `structWithCustomEncoding`. */
+export const QUERY_META_FIELDS = {
   Index: true,
   LastContact: true,
   KnownLeader: true,

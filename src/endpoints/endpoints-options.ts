@@ -65,7 +65,7 @@ export interface CallOptions {
   readonly callerDatacenter?: string | undefined
 }
 
-export interface WireContext {
+export interface RpcCallerContext {
   readonly signal?: AbortSignal | undefined
   readonly remote: string
   readonly client?: string

@@ -10,29 +10,29 @@ import { messageOf } from '#base'
 import type { CachedResult } from '#cache'
 import { clientKeyOf, type WaiterSlots } from '#cache'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
-import { LimitedLog, UnknownMethodError } from '#net'
+import { RateLimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
-import { exposureGuard } from './acl/exposure.ts'
+import { createCompromiseCutoffGuard } from './acl/exposure.ts'
 import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { withAclPreconditions } from './acl-preconditions.ts'
-import { datacenterOf, isLookupBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
+import { datacenterOf, isLookupBySecret, rpcServiceName, tokenOf, withToken } from './addressing.ts'
 import { AuditedCalls } from './audit/audited-calls.ts'
 import { operationNameOf, originalCaller } from './caller-datacenter.ts'
 import { distancesFrom } from './catalog/distances.ts'
-import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-options.ts'
+import type { CallOptions, EndpointsOptions, RpcCallerContext } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
 import { type ForwardableOperation, Forwarder } from './forwarder.ts'
-import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './freshness.ts'
+import { ALWAYS_FRESH, catchUpWithStore, type LeaderContact, withLeaderContact } from './freshness.ts'
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
-import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
-import { withLivePrimary } from './live-primary.ts'
+import { DEFAULT_MIN_SESSION_TTL_MS } from './kv/session.ts'
+import { withPrimaryDatacenterGetter } from './live-primary.ts'
 import { LocalReads } from './local-reads.ts'
-import { delegatingCredential, filterDelegatedReply } from './members/delegation.ts'
-import { MemberAccess } from './members/member-access.ts'
+import { filterDelegatedReply, memberCredentialForForwarding } from './members/delegation.ts'
+import { MemberAccessControl } from './members/member-access.ts'
 import { isDelegatedWrite } from './members/member-rights.ts'
-import { limitedToMember } from './members/member-writes.ts'
-import { RequestPermissions } from './members/request-permissions.ts'
+import { withMemberWriteLimits } from './members/member-writes.ts'
+import { RequestPermissionResolver } from './members/request-permissions.ts'
 import type {
   AnyOperation,
   CallContext,
@@ -71,8 +71,8 @@ export class Endpoints {
   readonly snapshots: Snapshots
   readonly #primaryVerifier: PrimaryVerifier
   readonly #tokens: TokenResolver
-  readonly #members: MemberAccess
-  readonly #permissions: RequestPermissions
+  readonly #members: MemberAccessControl
+  readonly #permissions: RequestPermissionResolver
   readonly #forwarder: Forwarder
   readonly #facts: AuthorizationContext
   readonly #site: RoutingContext
@@ -94,17 +94,17 @@ export class Endpoints {
     this.#options = options
     this.acl = options.acl ?? NO_ACLS
     this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
-    this.#site = withLivePrimary(options, { datacenter: this.datacenter, facts: this.#facts })
+    this.#site = withPrimaryDatacenterGetter(options, { datacenter: this.datacenter, facts: this.#facts })
     const waits = options.waits ?? DEFAULT_QUERY_TIMEOUTS
     this.#forwarder = new Forwarder(options.router, waits, options.metrics)
     this.#primaryVerifier = new PrimaryVerifier(
-      withLivePrimary(options, {
+      withPrimaryDatacenterGetter(options, {
         ...options,
         fetchRoots: (own: boolean) => this.#forwarder.fetchRoots(options.primaryDatacenter, own),
       }),
     )
     this.#tokens = new TokenResolver(
-      withLivePrimary(options, {
+      withPrimaryDatacenterGetter(options, {
         ...options,
         acl: this.acl,
         fetchFromPrimary: (secret: string, wasGood: boolean) =>
@@ -113,8 +113,8 @@ export class Endpoints {
         isPrimaryReachable: () => this.#forwarder.isReachable(options.primaryDatacenter),
       }),
     )
-    this.#members = new MemberAccess({ state: options.state, clock: options.clock, site: this.#site })
-    this.#permissions = new RequestPermissions(this.#tokens, this.#members, this.datacenter)
+    this.#members = new MemberAccessControl({ state: options.state, clock: options.clock, site: this.#site })
+    this.#permissions = new RequestPermissionResolver(this.#tokens, this.#members, this.datacenter)
     this.snapshots = new Snapshots({
       ...options,
       log: options.log.named('snapshot'),
@@ -131,7 +131,7 @@ export class Endpoints {
     })
     const served = [...allOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
-    this.#services = new Set(served.map(({ name }) => serviceOf(name)))
+    this.#services = new Set(served.map(({ name }) => rpcServiceName(name)))
     const { datacenter, state, router, ports, clock, random, log } = options
     const context: ReadContext = {
       datacenter,
@@ -145,9 +145,9 @@ export class Endpoints {
       distancesFrom: (source) => distancesFrom(state, datacenter, source),
     }
     const { acl, maxValueBytes } = this
-    const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_TTL_MS
+    const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_SESSION_TTL_MS
     const permissionsOf = (token: string) => this.permissionsOf(token)
-    const logs = { log, limitedLog: new LimitedLog(log, clock) }
+    const logs = { log, limitedLog: new RateLimitedLog(log, clock) }
     this.#shared = {
       ...context,
       ...logs,
@@ -290,10 +290,10 @@ export class Endpoints {
    * @throws UnknownMethodError and codec errors, after which the stream must be closed; otherwise the operation's
    *   error, whose message is sent unchanged
    */
-  async handle(method: string, body: Buffer, context: WireContext): Promise<Buffer> {
+  async handle(method: string, body: Buffer, context: RpcCallerContext): Promise<Buffer> {
     const operation = this.#operations.get(operationNameOf(method))
     if (operation === undefined) {
-      throw new UnknownMethodError(method, this.#services.has(serviceOf(method)) ? 'method' : 'service')
+      throw new UnknownMethodError(method, this.#services.has(rpcServiceName(method)) ? 'method' : 'service')
     }
     this.#options.metrics.count('consul.rpc.request')
     const options = {
@@ -345,7 +345,7 @@ export class Endpoints {
   async #handleRead<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
-    options: CallOptions & WireContext,
+    options: CallOptions & RpcCallerContext,
   ): Promise<Buffer> {
     authorizeServerOnlyCall(operation, args, options, this)
     const target = forwardingTarget(operation, args, this.#site)
@@ -360,7 +360,7 @@ export class Endpoints {
   async #handleOther<A extends RoutedArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
-    options: CallOptions & WireContext,
+    options: CallOptions & RpcCallerContext,
   ): Promise<Buffer> {
     authorizeServerOnlyCall(operation, args, options, this)
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
@@ -380,7 +380,7 @@ export class Endpoints {
     const currentPermissions = () => this.#permissions.resolve(operation, args, options)
     for (let isRetry = false; ; isRetry = true) {
       const isAclWrite = operation.access === 'write' && operation.name.startsWith('ACL.')
-      const guard = isAclWrite ? exposureGuard(this.#options.state) : undefined
+      const guard = isAclWrite ? createCompromiseCutoffGuard(this.#options.state) : undefined
       const known = currentPermissions()
       let permissions = known instanceof Promise ? await known : known
       operation.authorize?.(args, permissions, this.#facts)
@@ -393,7 +393,7 @@ export class Endpoints {
         const context = this.#callContext(options, permissions, currentPermissions, isRetry)
         const member = isDelegatedWrite(operation.name) ? permissions.member : undefined
         const fenced = this.#writesGlobalData(operation, args) && withWriteFence(context.state, this.datacenter)
-        const limited = member ? limitedToMember(fenced || context.state, member) : fenced
+        const limited = member ? withMemberWriteLimits(fenced || context.state, member) : fenced
         const state = guard ? guard(limited || context.state) : limited
         return await operation.run(state ? { ...context, state } : context, args)
       } catch (error) {
@@ -425,7 +425,7 @@ export class Endpoints {
 
   #catchUp(): Promise<void> {
     const { state, clock, ports } = this.#options
-    return catchUp({ state, clock, freshness: ports.freshness }, QueryOptions.of())
+    return catchUpWithStore({ state, clock, freshness: ports.freshness }, QueryOptions.of())
   }
 
   /** Returns whether a local call would be forwarded to the primary only because a record is missing locally. */
@@ -565,7 +565,7 @@ export class Endpoints {
    */
   #delegatingCredential({ name }: { readonly name: string }, args: object, datacenter: string): string | undefined {
     if (datacenter !== this.primaryDatacenter || !this.#tokens.isLocal(tokenOf(args))) return undefined
-    return delegatingCredential(name, args, this.#facts)
+    return memberCredentialForForwarding(name, args, this.#facts)
   }
 
   /**
@@ -573,7 +573,7 @@ export class Endpoints {
    * joined by invitation, it gets a signed assertion instead of the token's secret.
    */
   #forwardedToken(token: string, datacenter: string): string {
-    return this.#members.presentable(this.#tokens.forwarded(token), datacenter)
+    return this.#members.tokenOrAssertionFor(this.#tokens.forwarded(token), datacenter)
   }
 
   /**

@@ -20,7 +20,7 @@ import { netError } from '#net'
 import { remoteErrorCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
-import type { DatacenterField, RemoteTarget, WireCall } from './operation.ts'
+import type { DatacenterField, RemoteTarget, RpcMethodSchema } from './operation.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
@@ -30,12 +30,12 @@ import { forwardedArgsAndTimeout, type QueryTimeouts } from './timeouts.ts'
 const HOP_PREFIX = 'rpc error making call: '
 
 /** The RPC call that resolves a token in the primary when the token is not stored locally. */
-const TOKEN_READ_CALL: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
+const TOKEN_READ_CALL: RpcMethodSchema<ACLTokenGetRequest, ACLTokenResponse> = {
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
   reply: ACLTokenResponse,
 }
-const CA_ROOTS_CALL: WireCall<DCSpecificRequest, IndexedCARoots> = {
+const CA_ROOTS_CALL: RpcMethodSchema<DCSpecificRequest, IndexedCARoots> = {
   name: 'ConnectCA.Roots',
   args: DCSpecificRequest,
   reply: IndexedCARoots,
@@ -124,7 +124,7 @@ export class Forwarder {
   }
 
   async call<A, R>(
-    { name, args: shape, reply }: WireCall<A, R>,
+    { name, args: shape, reply }: RpcMethodSchema<A, R>,
     args: A,
     { replyLimits, ...to }: RemoteTarget & Pick<ForwardRequest, 'own'>,
     signal?: AbortSignal,

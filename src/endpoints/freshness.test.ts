@@ -8,7 +8,7 @@ import { codeOf, ManualClock } from '#base'
 import { QueryMeta } from '#codec'
 import {
   ALWAYS_FRESH,
-  catchUp,
+  catchUpWithStore,
   DEFAULT_STALENESS_MS,
   freshEnough,
   leaderContactOf,
@@ -53,19 +53,19 @@ test('a default read waits for the store until it counts as unresponsive; consis
   const silent = Promise.withResolvers<number>()
   const state = { consistent: () => silent.promise }
   let answered = false
-  const waiting = catchUp({ state, clock, freshness: aged(LATE) }, MODE).then(() => {
+  const waiting = catchUpWithStore({ state, clock, freshness: aged(LATE) }, MODE).then(() => {
     answered = true
   })
   await Promise.resolve()
   assert.equal(answered, false)
   clock.advance(STORE_UNRESPONSIVE_MS - LATE)
   await waiting
-  await catchUp({ state, clock, freshness: aged(STORE_UNRESPONSIVE_MS) }, MODE)
-  const strict = catchUp({ state, clock, freshness: aged(1e9) }, { ...MODE, RequireConsistent: true })
-  const bounded = catchUp({ state, clock, freshness: aged(1e9) }, { ...STALE, MaxStaleDuration: 1e9 })
+  await catchUpWithStore({ state, clock, freshness: aged(STORE_UNRESPONSIVE_MS) }, MODE)
+  const strict = catchUpWithStore({ state, clock, freshness: aged(1e9) }, { ...MODE, RequireConsistent: true })
+  const bounded = catchUpWithStore({ state, clock, freshness: aged(1e9) }, { ...STALE, MaxStaleDuration: 1e9 })
   silent.reject(new Error('nobody answers'))
   for (const each of [strict, bounded]) {
     await assert.rejects(each, (error) => codeOf(error) === 'NO_CLUSTER_LEADER')
   }
-  await catchUp({ state, clock, freshness: aged(LATE) }, MODE)
+  await catchUpWithStore({ state, clock, freshness: aged(LATE) }, MODE)
 })

@@ -41,7 +41,7 @@ export function freshEnough(freshness: Freshness | undefined, mode: Mode): boole
  *
  * @throws NO_CLUSTER_LEADER if the store does not respond and the consistency mode allows no fallback
  */
-export async function catchUp(
+export async function catchUpWithStore(
   {
     state,
     freshness,

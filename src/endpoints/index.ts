@@ -6,17 +6,17 @@
 export * as acl from './acl/acl.ts'
 export { readInBatches } from './acl/batch-reads.ts'
 export { seedAcls } from './acl/bootstrap.ts'
-export { barConfiguredToken } from './acl/configured-tokens.ts'
+export { denylistConfiguredToken } from './acl/configured-tokens.ts'
 export {
-  clearExposure,
-  exposureCutoff,
-  exposureGuard,
-  isExposedLogin,
-  isExposedMethod,
-  isExposedToken,
+  authMethodPredatesCompromiseCutoff,
+  clearCompromiseCutoff,
+  createCompromiseCutoffGuard,
+  createPrivilegedTokenChecker,
+  isLoginDeniedAfterCompromise,
   isPrivilegedPolicy,
-  markExposure,
-  privilegeTest,
+  readCompromiseCutoff,
+  recordCompromiseCutoff,
+  tokenPredatesCompromiseCutoff,
 } from './acl/exposure.ts'
 export { reapExpiredTokens } from './acl/reaper.ts'
 export { type AclPort, allowsWithoutIntention, type DownPolicy, NO_ACLS } from './acl-port.ts'
@@ -25,10 +25,15 @@ export * as autoEncrypt from './ca/auto-encrypt.ts'
 export * as connectCa from './ca/connect-ca.ts'
 export * as catalog from './catalog/catalog.ts'
 export * as coordinate from './catalog/coordinate.ts'
-export { DeniedAddresses } from './catalog/denied-addresses.ts'
+export { DeniedDestinationResolver } from './catalog/denied-addresses.ts'
 export { gatewayLinks } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
-export { portNamesOf, recordOfVirtualIps, recordsByService, remoteRecordsOf } from './catalog/kubernetes-virtual-ips.ts'
+export {
+  findKubernetesServiceForVirtualIps,
+  kubernetesServicesByMeshName,
+  namedPortUpstreamIds,
+  remoteKubernetesServices,
+} from './catalog/kubernetes-virtual-ips.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
   type AliasTarget,
@@ -38,7 +43,11 @@ export {
   type Registration,
   requireServiceWrite,
 } from './catalog/registration-acl.ts'
-export { clusterSetService, clusterSetServices, deleteStateRetainingExports } from './catalog/service-imports.ts'
+export {
+  clusterSetService,
+  clusterSetServices,
+  deleteFederationStateRetainingExports,
+} from './catalog/service-imports.ts'
 export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { usageOf } from './catalog/usage.ts'
@@ -62,8 +71,12 @@ export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
 export { expireSessions } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
-export { withLivePrimary } from './live-primary.ts'
-export { MEMBER_CREDENTIAL, REPLICATION_TOKEN, storedReplicationSecret } from './members/member-secrets.ts'
+export { withPrimaryDatacenterGetter } from './live-primary.ts'
+export {
+  MEMBER_CREDENTIAL_SECRET_NAME,
+  REPLICATION_TOKEN_SECRET_NAME,
+  storedReplicationSecret,
+} from './members/member-secrets.ts'
 export type { AnyOperation, CallContext, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { ANY_DATACENTER, callOperation, writeOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
@@ -72,13 +85,13 @@ export { followPrimary } from './operator/followed-primary.ts'
 export {
   describeDataAtRisk,
   hasOriginalAndMigratedAclObjects,
+  hasReplicatedFromPrimary,
   isSamePrimaryAsBefore,
   knownPrimary,
   matchesPrimary,
   NO_REPLICATED_PRIMARY,
   type PrimaryFingerprint,
   primaryFingerprintOf,
-  wasReplicated,
 } from './operator/known-primary.ts'
 export * as operator from './operator/operator.ts'
 export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/own-data.ts'
@@ -99,11 +112,11 @@ export type {
 export * as preparedQuery from './queries/prepared-query.ts'
 export { findQuery } from './queries/query-lookup.ts'
 export { recoveryPermissions } from './recovery.ts'
-export { filtered } from './selection.ts'
+export { applyFilterExpression } from './selection.ts'
 export { serveSnapshot } from './snapshot/snapshot-stream.ts'
 export type { Snapshots } from './snapshot/snapshots.ts'
 export { DEFAULT_QUERY_TIMEOUTS, type QueryTimeouts } from './timeouts.ts'
 export { expandTokenLinks } from './token-resolver.ts'
-export { TrafficQueries } from './traffic/query-state.ts'
+export { TrafficQueryState } from './traffic/query-state.ts'
 export * as traffic from './traffic/traffic.ts'
-export { WRITE_FENCE } from './write-fence.ts'
+export { WRITE_FENCE_KEY } from './write-fence.ts'

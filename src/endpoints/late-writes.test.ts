@@ -16,7 +16,7 @@ import {
   ServiceVirtualIp,
   TxnOp,
 } from '#codec'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
 import { authMethodDelete, authMethodSet, bindingRuleSet } from './acl/auth-methods.ts'
 import { seedAcls } from './acl/bootstrap.ts'
@@ -50,7 +50,7 @@ async function twoServers(
   t: TestContext,
   { datacenter = 'dc1', prepare }: Setting = {},
 ): Promise<{ first: Datacenter; late: Datacenter }> {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const acl = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true } as const
   const names = [...new Set(['dc1', datacenter])]
   const one = await federation(names, { engines: { [datacenter]: inner }, acl })

@@ -9,7 +9,7 @@ interface HasPrimary {
 }
 
 /** Returns a copy of `fields` with a `primaryDatacenter` getter that reads the current value from `source`. */
-export function withLivePrimary<T extends object>(source: HasPrimary, fields: T): T & HasPrimary {
+export function withPrimaryDatacenterGetter<T extends object>(source: HasPrimary, fields: T): T & HasPrimary {
   return {
     ...fields,
     get primaryDatacenter() {

@@ -19,8 +19,8 @@ import type { QueryMeta } from '#codec'
 import type { State } from '#state'
 import { authorizingToken } from './addressing.ts'
 import type { CallOptions } from './endpoints-options.ts'
-import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
-import type { RequestPermissions } from './members/request-permissions.ts'
+import { catchUpWithStore, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
+import type { RequestPermissionResolver } from './members/request-permissions.ts'
 import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
 import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import type { Ports } from './ports.ts'
@@ -35,7 +35,7 @@ export interface LocalReadsDependencies {
   readonly metrics: Metrics
   readonly limits?: Partial<QueryCacheLimits>
   readonly waits: QueryTimeouts
-  readonly permissions: RequestPermissions
+  readonly permissions: RequestPermissionResolver
   readonly facts: AuthorizationContext
   readonly context: ReadContext
 }
@@ -97,7 +97,7 @@ export class LocalReads {
     if (!this.isFreshEnough(args)) {
       // Authorize first, so that a denied request causes no round trip to the store.
       this.#authorizedQuery(operation, args, permissions)
-      await catchUp({ state, clock, freshness: ports.freshness }, args)
+      await catchUpWithStore({ state, clock, freshness: ports.freshness }, args)
       // Resolve the token again. After catching up, the tables may show that the token was deleted, that the requested
       // object now exists, or that the object has a different owner.
       permissions = await requests.resolve(operation, args, options)

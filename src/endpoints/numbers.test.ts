@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { QUERY_CACHE_LIMITS } from '#cache'
 import { assertSays } from '../../test/support/pages.ts'
 import { DEFAULT_MAX_VALUE_BYTES, MAX_CONFIGURABLE_VALUE_BYTES } from './kv/kvs.ts'
-import { DEFAULT_MIN_TTL_MS, MAX_TTL_MS } from './kv/session.ts'
+import { DEFAULT_MIN_SESSION_TTL_MS, MAX_SESSION_TTL_MS } from './kv/session.ts'
 import { MAX_TXN_OPERATIONS } from './kv/txn.ts'
 import { MAX_REMOTE_BLOCKING_QUERIES } from './remote-blocking-queries.ts'
 import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
@@ -19,7 +19,7 @@ test('the limits page lists the limits of operations', () => {
     ['| Pending blocking queries |', count(QUERY_CACHE_LIMITS.parkedWaiters)],
     ['| Pending blocking queries per remote', count(MAX_REMOTE_BLOCKING_QUERIES)],
     ['| Transaction', `${MAX_TXN_OPERATIONS} operations`],
-    ['| Session', `${DEFAULT_MIN_TTL_MS / 1000} s to ${MAX_TTL_MS / HOUR_MS} h`],
+    ['| Session', `${DEFAULT_MIN_SESSION_TTL_MS / 1000} s to ${MAX_SESSION_TTL_MS / HOUR_MS} h`],
     ['| Concurrent snapshot saves', count(MAX_CONCURRENT_SNAPSHOTS)],
   ])
 })

@@ -18,7 +18,7 @@ import type {
   QuerySource,
   Struct,
 } from '#codec'
-import type { LimitedLog } from '#net'
+import type { RateLimitedLog } from '#net'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './acl-preconditions.ts'
@@ -162,7 +162,7 @@ export interface CallContext extends ReadContext {
   readonly metrics: Metrics
   readonly log: Logger
   /** Rate-limited logger for warnings that a client can trigger on every request. */
-  readonly limitedLog: LimitedLog
+  readonly limitedLog: RateLimitedLog
   /** Minimum session TTL. */
   readonly minSessionTtlMs: number
   /** Maximum size of a KV value, in bytes. */
@@ -194,7 +194,7 @@ export interface CallContext extends ReadContext {
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
    * router's errors
    */
-  callRemote<A, R>(wire: WireCall<A, R>, args: A, to: RemoteTarget): Promise<R>
+  callRemote<A, R>(wire: RpcMethodSchema<A, R>, args: A, to: RemoteTarget): Promise<R>
 }
 
 /**
@@ -207,7 +207,7 @@ export interface RemoteTarget extends Pick<ForwardRequest, 'datacenter' | 'timeo
 }
 
 /** The method name and schemas needed to call an operation remotely. */
-export interface WireCall<A, R> {
+export interface RpcMethodSchema<A, R> {
   readonly name: string
   readonly args: Kind<A>
   readonly reply: Kind<R>

@@ -137,7 +137,7 @@ export const allOperations: readonly AnyOperation[] = [
   operator.autopilotSetConfiguration,
   operator.serverHealth,
   operator.autopilotState,
-  proxies.listAll,
+  proxies.listDatacenterProxies,
   proxies.listLocalProxies,
   preparedQuery.apply,
   preparedQuery.execute,

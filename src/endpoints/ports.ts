@@ -16,7 +16,7 @@ import type {
 } from '#codec'
 import type { KeyOperations } from '#gossip'
 import type { TrafficStore } from '#traffic'
-import type { TrafficQueries } from './traffic/query-state.ts'
+import type { TrafficQueryState } from './traffic/query-state.ts'
 
 /** The target datacenter and protocol of a stream. */
 export interface StreamRequest {
@@ -178,7 +178,7 @@ export interface ConnectedProxy {
 export type IntentionFeature = 'callerDatacenters' | 'namespaceWildcards'
 
 /** The servers and datacenters that lack, or may lack, support for an intention feature. */
-export interface SourceDatacenterSupport {
+export interface IntentionFeatureSupport {
   /** The servers that do not support the feature. */
   readonly unaware: readonly FederatedServer[]
   /** The requested datacenters in which no server has been discovered yet. */
@@ -218,7 +218,7 @@ export interface Ports {
   /**
    * Reports the servers that do not support an intention feature. If unset, all servers support every feature.
    */
-  readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => SourceDatacenterSupport
+  readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
   readonly keyring: KeyringPort
   /** Fires user events. If unset, the operation fails. */
   readonly events?: EventPort
@@ -227,7 +227,7 @@ export interface Ports {
   /** The traffic that this server's proxies have reported. Unset if collection is disabled. */
   readonly traffic?: TrafficStore | undefined
   /** The queues and recent results of traffic queries. If unset, those queries fail. */
-  readonly trafficQueries?: TrafficQueries
+  readonly trafficQueries?: TrafficQueryState
   /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
   leaderAddress(): string
   /** Returns the "ip:port" of every server in the datacenter. */

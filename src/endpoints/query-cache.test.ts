@@ -8,10 +8,10 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
 import {
   type CacheableQuery,
-  type ChangeOptions,
   QUERY_CACHE_LIMITS,
   QueryCache,
   type QueryCacheLimits,
+  type WaitForChangeOptions,
   waitForChange,
 } from '#cache'
 import { QueryMeta } from '#codec'
@@ -83,7 +83,7 @@ const next = (
   answers: QueryCache,
   question: CacheableQuery<QueryMeta>,
   minIndex: number,
-  options: Partial<ChangeOptions>,
+  options: Partial<WaitForChangeOptions>,
 ) => waitForChange(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
 
 test('get() returns the same result until the data changes, then a new result', () => {

@@ -6,7 +6,7 @@
  * datacenter, which are shared fairly between clients.
  */
 import { createHash } from 'node:crypto'
-import { type Metrics, untilAborted } from '#base'
+import { type Metrics, raceWithAbort } from '#base'
 import { cacheError, WaiterSlots } from '#cache'
 
 /**
@@ -92,7 +92,7 @@ export class RemoteBlockingQueries {
   ): Promise<Buffer> {
     shared.waiting++
     try {
-      return await untilAborted(shared.response, signal)
+      return await raceWithAbort(shared.response, signal)
     } catch (error) {
       throw signal.aborted ? cacheError('REQUEST_CANCELLED', { operation }, signal.reason) : error
     } finally {

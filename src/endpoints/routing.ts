@@ -7,7 +7,7 @@
 import { foldCase, messageOf } from '#base'
 import { netError } from '#net'
 import { datacenterOf, type RoutingFields, remoteErrorCode } from './addressing.ts'
-import { methodOnBehalfOf } from './caller-datacenter.ts'
+import { appendCallerDatacenter } from './caller-datacenter.ts'
 import { endpointError } from './errors.ts'
 import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
 import type { AuthorizationContext } from './permissions.ts'
@@ -123,7 +123,7 @@ export function createLeaderForwarder(
       servers.callLeader(method, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     try {
       if (!isOtherDatacenter(callerDatacenter, datacenter)) return await call(name)
-      return await call(methodOnBehalfOf(name, callerDatacenter)).catch((error: unknown) => {
+      return await call(appendCallerDatacenter(name, callerDatacenter)).catch((error: unknown) => {
         // Retry without the `@<datacenter>` suffix. A leader that runs an earlier release neither recognizes nor needs
         // it.
         if (netError.is(error, 'RPC_REMOTE') && messageOf(error).startsWith("rpc: can't find ")) return call(name)

@@ -32,7 +32,7 @@ export function createTagMatcher(query: TagQuery): (tags: readonly string[] | nu
 }
 
 /** Applies a filter expression. @throws HanseError FILTER_INVALID, with Consul's text */
-export function filtered<T>(items: readonly T[], text: string, fields: FilterFields): readonly T[] {
+export function applyFilterExpression<T>(items: readonly T[], text: string, fields: FilterFields): readonly T[] {
   if (text === '') return items
   return items.filter(compileFilter(text, fields))
 }

@@ -28,7 +28,7 @@ import {
   Session,
   TxnReadRequest,
 } from '#codec'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
 import { login } from './acl/login.ts'
 import * as connectCa from './ca/connect-ca.ts'
@@ -51,7 +51,7 @@ let engine: Engine
 let first: Federation
 
 before(async () => {
-  engine = await openMemory()
+  engine = await openMemoryStore()
   first = await federation(['dc1'], { acl, engine })
   await first.of('dc1').state.write((tx) => {
     const Rules = 'service_prefix "" { policy = "read" intentions = "read" }'

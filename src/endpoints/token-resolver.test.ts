@@ -26,7 +26,7 @@ import type { AclPort } from './acl-port.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as kvs from './kv/kvs.ts'
 import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
-import { UNKNOWN_TOKEN_LIMITS } from './token-resolver.ts'
+import { UNKNOWN_TOKEN_LOOKUP_LIMITS } from './token-resolver.ts'
 
 const POLICY = 'dddddddd-0000-4000-8000-00000000000d'
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
@@ -312,7 +312,7 @@ test('the down policy never applies while the primary responds, however many unk
       const dc2 = all.of('dc2')
       const [known, fresh] = [await putToken(all.of('dc1'), 1), await putToken(all.of('dc1'), 2)]
       await nodes(dc2, known)
-      const made = Array.from({ length: 2 * UNKNOWN_TOKEN_LIMITS.running }, (_, n) => `made-up-${n}`)
+      const made = Array.from({ length: 2 * UNKNOWN_TOKEN_LOOKUP_LIMITS.running }, (_, n) => `made-up-${n}`)
       const refused = made.map((token) => assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' }))
       // Valid tokens succeed: the previously seen token immediately, the new token after queueing.
       await Promise.all([nodes(dc2, known), nodes(dc2, fresh), ...refused])

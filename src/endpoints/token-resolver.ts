@@ -31,11 +31,11 @@ import {
   parseAssertion,
   policiesForDatacenter,
 } from '#acl'
-import { type Clock, type Logger, messageOf, networkOf } from '#base'
+import { type Clock, clientNetworkKey, type Logger, messageOf } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { podPoliciesOf } from './acl/pod-permissions.ts'
-import { findPresentedToken, rejectForeignAssertion } from './acl/presented-token.ts'
+import { findPresentedToken, rejectAssertionForOtherDatacenter } from './acl/presented-token.ts'
 import { type AclPort, hasTokenReplication } from './acl-port.ts'
 import { aclPreconditionsOf } from './acl-preconditions.ts'
 import { endpointError } from './errors.ts'
@@ -46,12 +46,12 @@ import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_RESOLVED_TOKENS = 8192
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
-export const UNKNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
+export const UNKNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
 /**
  * Limits on running and queued lookups of previously valid tokens in the primary. The cache size bounds the number of
  * such tokens.
  */
-const KNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
+const KNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
 /** Longer secrets are rejected: a token is a UUID, an assertion or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
@@ -103,8 +103,8 @@ export class TokenResolver {
   /** Cached permissions in LRU order, least recently used first. */
   readonly #resolved = new Map<string, Resolved>()
   readonly #inFlight = new Map<string, Promise<AclPermissions>>()
-  readonly #known = new FairSemaphore(KNOWN_TOKEN_LIMITS, tooManyLookupsError)
-  readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LIMITS, tooManyLookupsError)
+  readonly #known = new FairSemaphore(KNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
+  readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
   #lastKey = 0
   #isDown = false
   #probe: Promise<boolean> | undefined
@@ -151,7 +151,7 @@ export class TokenResolver {
     const inFlight = this.#inFlight.get(secret)
     if (inFlight !== undefined) return inFlight
     const turns = this.wasGood(secret) ? this.#known : this.#unknown
-    const turn = turns.run(networkOf(remoteAddress), () => this.#resolveInPrimary(secret))
+    const turn = turns.run(clientNetworkKey(remoteAddress), () => this.#resolveInPrimary(secret))
     const lookup = turn.finally(() => this.#inFlight.delete(secret))
     this.#inFlight.set(secret, lookup)
     return lookup
@@ -210,7 +210,7 @@ export class TokenResolver {
   }
 
   #fromTables(secret: string): AclPermissions | undefined {
-    rejectForeignAssertion(secret, this.#options.datacenter)
+    rejectAssertionForOtherDatacenter(secret, this.#options.datacenter)
     const { value, watch } = this.#find(secret)
     if (value === undefined) {
       if (secret === ANONYMOUS_SECRET) return this.#anonymousFallback(watch)

@@ -8,7 +8,7 @@ import { ACLPolicy, ACLPolicySetRequest, ACLToken, ACLTokenSetRequest } from '#c
 import * as acl from './acl/acl.ts'
 import { seedAcls } from './acl/bootstrap.ts'
 import { federation } from './testing/datacenters-fixture.ts'
-import { WRITE_FENCE } from './write-fence.ts'
+import { WRITE_FENCE_KEY } from './write-fence.ts'
 
 const Token = 'aaaaaaaa-1111-4000-8000-00000000000a'
 
@@ -23,12 +23,12 @@ test('the write fence stops global writes, and lets local tokens through', async
   const token = (Local: boolean) =>
     endpoints.call(acl.tokenSet, ACLTokenSetRequest.of({ Token, Create: true, ACLToken: ACLToken.of({ Local }) }))
 
-  await state.write((tx) => tx.putTrustSecret(WRITE_FENCE, 'up'))
+  await state.write((tx) => tx.putTrustSecret(WRITE_FENCE_KEY, 'up'))
   await assert.rejects(policy(), { code: 'PRIMARY_CHANGING' })
   await assert.rejects(token(false), { code: 'PRIMARY_CHANGING' })
   assert.equal((await token(true)).Local, true)
 
-  await state.write((tx) => tx.deleteTrustSecret(WRITE_FENCE))
+  await state.write((tx) => tx.deleteTrustSecret(WRITE_FENCE_KEY))
   assert.equal((await policy()).Name, 'late')
   assert.equal((await token(false)).Local, false)
 })

@@ -13,11 +13,11 @@ import { endpointError } from './errors.ts'
  * The key of the write fence in the trust secrets table. Global writes are blocked while this record exists. Its value
  * identifies who set the fence.
  */
-export const WRITE_FENCE = 'write-fence'
+export const WRITE_FENCE_KEY = 'write-fence'
 
 /** Rejects a write of global data while the write fence is set. @throws HanseError PRIMARY_CHANGING */
 export function requireNoWriteFence(tx: Pick<ReadTx, 'trustSecrets'>, datacenter: string): void {
-  if (tx.trustSecrets.get(WRITE_FENCE) !== undefined) throw endpointError('PRIMARY_CHANGING', { datacenter })
+  if (tx.trustSecrets.get(WRITE_FENCE_KEY) !== undefined) throw endpointError('PRIMARY_CHANGING', { datacenter })
 }
 
 /** Wraps the state so that writes fail while the write fence is set. Used for operations that write global data. */

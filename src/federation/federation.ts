@@ -23,9 +23,9 @@ import { FederationHistory } from './status/history.ts'
 import type { FederationProblem, FederationStatus } from './status/status.ts'
 import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
 import { addSecretsCheck } from './trust/kubernetes/secrets-check.ts'
-import { addMembership } from './trust/members/membership.ts'
+import { setUpMemberManagement } from './trust/members/membership.ts'
 import { currentProtections, lostEvictionProblems } from './trust/members/status.ts'
-import { addPromotion } from './trust/promotion/promotions.ts'
+import { setUpPromotion } from './trust/promotion/promotions.ts'
 import { TrustRuntime } from './trust/trust-runtime.ts'
 import type { LocalServers } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
@@ -128,7 +128,7 @@ export class Federation {
         log: dependencies.log.named('trust'),
       },
     )
-    addMembership(this.trust, { gate: link.gate, restrictWan: dependencies.restrictWan })
+    setUpMemberManagement(this.trust, { gate: link.gate, restrictWan: dependencies.restrictWan })
     addSecretsCheck(this.trust)
     this.#replicators = new Replicators(options, {
       ...dependencies,
@@ -136,7 +136,7 @@ export class Federation {
       ...link,
       requireFederationStates: () => this.#requireFederationStates(),
     })
-    addPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability })
+    setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability })
     this.statusOperation = statusOperation(options.nodeName, () => this.#status())
     const others = () => this.router.datacenters().filter((name) => name !== options.datacenter)
     this.#history = new FederationHistory({ ...dependencies, datacenters: others })
@@ -194,7 +194,7 @@ export class Federation {
    * request.
    * @throws STATUS_OF_CONSUL
    */
-  requireStatusOf(datacenter: string): void {
+  requireStatusSupport(datacenter: string): void {
     requireHanseServers(datacenter, this.router.servers(datacenter), 'STATUS_OF_CONSUL')
   }
 
@@ -202,7 +202,7 @@ export class Federation {
    * Rejects a request for the proxies of a datacenter whose servers cannot list them.
    * @throws PROXIES_OF_CONSUL
    */
-  requireProxiesOf(datacenter: string): void {
+  requireProxyListSupport(datacenter: string): void {
     requireHanseServers(datacenter, this.router.servers(datacenter), 'PROXIES_OF_CONSUL')
   }
 
@@ -462,7 +462,7 @@ export class Federation {
     if (event.type === 'member-failed' || event.type === 'member-leave') {
       for (const member of event.members) {
         const server = asServer(member)
-        if (server && server.datacenter !== this.#options.datacenter) void this.router.lost(server)
+        if (server && server.datacenter !== this.#options.datacenter) void this.router.handleFailedServer(server)
       }
     }
     if (event.type !== 'member-join' && event.type !== 'member-update') return

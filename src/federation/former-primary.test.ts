@@ -107,7 +107,7 @@ test('a secondary that was temporarily the primary has local data when it is dem
   await dc1.state.write((tx) => putAuthority(tx, intermediate))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
   await identity.check(rootsOf(TRUST_DOMAIN))
-  await new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc1.state }).forget()
+  await new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc1.state }).recordNoPrimary()
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
 })
 
@@ -125,7 +125,10 @@ test('a primary that restores a snapshot from its time as a secondary still has 
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER, EndIsNoted: true })
   const records: KeyValueRecord[] = []
   const { index } = await dc1.state.dump((some) => void records.push(...some))
-  const end = await new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc1.state }).forget()
+  const end = await new PrimaryIdentity(
+    { primaryDatacenter: 'dc1' },
+    { ...dependencies, state: dc1.state },
+  ).recordNoPrimary()
   await dc1.state.restore(
     (async function* () {
       yield records

@@ -15,7 +15,7 @@ export { type FederationSecret, parseFederationSecret, renderFederationSecret } 
 export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { federationSettings } from './secret/server-settings.ts'
 export type { CertificateStatus, DatacenterStatus, FederationProblem, FederationStatus } from './status/status.ts'
-export { choosePrimary, type NamedPrimary, storedPrimary } from './trust/effective-primary.ts'
+export { choosePrimary, type PrimaryLocation, storedPrimary } from './trust/effective-primary.ts'
 export { membershipError } from './trust/errors.ts'
 export { serverCertificatesOf } from './trust/identity/stored-identity.ts'
 export { WanIdentity } from './trust/identity/wan-identity.ts'
@@ -26,14 +26,14 @@ export { MAX_REDEEM_BYTES, REDEEM_METHOD } from './trust/join/redeem-operation.t
 export { secretsCheckOperation, secretsStatusOperation } from './trust/kubernetes/secrets-check.ts'
 export { authorizeMember, memberOperation } from './trust/member-authorization.ts'
 export { listMembers } from './trust/members/list.ts'
-export { connectMeshCa, memberFacts } from './trust/mesh-ca/mesh-identity.ts'
-export type { RotationRun, RotationStep, StagedRotation } from './trust/staged-rotation.ts'
+export { connectMeshCa, createMemberTrustView } from './trust/mesh-ca/mesh-identity.ts'
+export type { RotationStep, RotationStepContext, StagedRotation } from './trust/staged-rotation.ts'
 export {
-  decideExposedOperation,
-  listExposedOperation,
+  listExposedCredentialsOperation,
   replicationTokenOperation,
+  reviewExposedCredentialsOperation,
 } from './trust/tokens/token-operations.ts'
-export { addTokenTrust, adoptReplicationToken, tokenProblems } from './trust/tokens/token-trust.ts'
+export { overrideStoredReplicationToken, setUpTokenRotation, tokenProblems } from './trust/tokens/token-trust.ts'
 export type { TrustCore } from './trust/trust-core.ts'
 export { LocalServers } from './wan/local-servers.ts'
 export {

@@ -18,7 +18,7 @@ import {
 } from '#codec'
 import { connectCa, Endpoints, type ForwardRequest, internal, NO_ACLS, type Router } from '#endpoints'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { createReplicators, dependencies, tokenReplicationAcl } from './replication/testing/replication-fixture.ts'
 
@@ -63,7 +63,7 @@ const nowhere = async () => assert.fail('no gossip here')
 
 test('a secondary replicates everything from the minimal primary, and the tokens are valid', async (context) => {
   const base = { ...dependencies, random: seededRandom(1) }
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
   const { asked, router } = recordedPrimary()
   const copied = { worked: 0, failed: 0 }

@@ -5,10 +5,10 @@
 import type { Duplex } from 'node:stream'
 import { Worker } from 'node:worker_threads'
 import { messageOf, silentLogger, systemClock } from '#base'
-import { LimitedLog } from '#net'
+import { RateLimitedLog } from '#net'
 import type { Gossip, GossipOptions, PoolName, WanCarrier } from './api.ts'
 import { gossipError } from './errors.ts'
-import { PoolMirror } from './pool/pool-mirror.ts'
+import { GossipPoolHandle } from './pool/pool-handle.ts'
 import {
   copyForThread,
   type FromThread,
@@ -51,7 +51,7 @@ class ThreadClient {
   readonly #options: GossipOptions
   readonly #worker: Worker
   readonly #pending = new Map<number, Pending>()
-  readonly #mirrors = new Map<PoolName, PoolMirror>()
+  readonly #mirrors = new Map<PoolName, GossipPoolHandle>()
   readonly #streams: WanStreams
   readonly #carrier: WanCarrier | undefined
   #nextId = 1
@@ -59,7 +59,7 @@ class ThreadClient {
   #onStopped: () => void = () => {}
   #stopping = false
   readonly #ended = Promise.withResolvers<string | undefined>()
-  readonly #warnings = new Map<PoolName, LimitedLog>()
+  readonly #warnings = new Map<PoolName, RateLimitedLog>()
 
   constructor(options: GossipOptions) {
     this.#options = options
@@ -88,7 +88,7 @@ class ThreadClient {
 
   #ready(message: FromThread & { kind: 'ready' }): Gossip {
     const mirror = (name: PoolName, facts: typeof message.lan) => {
-      const made = new PoolMirror(name, facts, (request) => this.#call(name, request))
+      const made = new GossipPoolHandle(name, facts, (request) => this.#call(name, request))
       this.#mirrors.set(name, made)
       return made
     }
@@ -121,7 +121,7 @@ class ThreadClient {
       log[level](message, fields)
       return
     }
-    const limited = this.#warnings.get(pool) ?? new LimitedLog(log, systemClock, MAX_WARNINGS)
+    const limited = this.#warnings.get(pool) ?? new RateLimitedLog(log, systemClock, MAX_WARNINGS)
     this.#warnings.set(pool, limited)
     limited[level](`${message} ${fields.node} ${fields.address}`, message, fields)
   }

@@ -7,12 +7,12 @@ import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import {
-  collectWhenIdle,
+  collectGarbageWhenIdle,
   createCidrMatcher,
+  currentThreadHeap,
   formatHostPort,
   HanseError,
   messageOf,
-  ownHeap,
   surviveUncaughtErrors,
   systemClock,
   systemRandom,
@@ -20,7 +20,7 @@ import {
 import type { PoolName, PoolOptions } from './api.ts'
 import { gossipError } from './errors.ts'
 import { advertiseAddress } from './pool/advertise.ts'
-import { keyringPathIn, loadKeyring, saveKeyring } from './pool/keyring-file.ts'
+import { keyringFilePath, loadKeyring, saveKeyring } from './pool/keyring-file.ts'
 import { KnownMembersFile } from './pool/known-members-file.ts'
 import { Pool } from './pool/pool.ts'
 import { gossipTiming } from './pool/timing.ts'
@@ -80,8 +80,8 @@ class GossipThread {
       this.#post({ kind: 'ready', lan: lanFacts, wan: wanFacts })
       systemClock.every(STATS_INTERVAL_MS, () => this.#postStats())
       if (wan) systemClock.every(DUPLICATE_CHECK_INTERVAL_MS, () => this.#reportDuplicateDatacenter())
-      const heap = ownHeap()
-      if (heap) collectWhenIdle(heap, systemClock)
+      const heap = currentThreadHeap()
+      if (heap) collectGarbageWhenIdle(heap, systemClock)
     } catch (thrown) {
       await this.#stopPools()
       this.#post({ kind: 'startFailed', error: toErrorMessage(thrown) })
@@ -92,7 +92,7 @@ class GossipThread {
   async #openPool(name: PoolName, localName: string, options: PoolOptions): Promise<BoundPoolInfo> {
     const { datacenter, nodeId, dataDir, disableKeyringFile } = this.#options
     const membersPath = dataDir && join(dataDir, 'serf', `${name === 'lan' ? 'local' : 'remote'}.snapshot`)
-    const keyringPath = disableKeyringFile || !dataDir ? undefined : keyringPathIn(dataDir, name)
+    const keyringPath = disableKeyringFile || !dataDir ? undefined : keyringFilePath(dataDir, name)
     const onError = (thrown: unknown) => this.#log(name, 'failed to write gossip files', thrown)
     const { keyring, knownMembers } = await this.#openFiles(name, keyringPath, membersPath, onError)
     const earlier = new Map(knownMembers?.state.alive)

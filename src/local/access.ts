@@ -9,7 +9,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { codeOf, systemRandom, uuid } from '#base'
 import type { HttpClient } from '#client'
-import { filesOf } from './datacenter-files.ts'
+import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import type { DatacenterPlan } from './plan.ts'
 
@@ -37,7 +37,7 @@ const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 /** Returns the SecretID from the token file of `owner`, or undefined if there is no file yet. */
 export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | undefined {
   try {
-    return readFileSync(filesOf(plan).token(owner), 'utf8').trim()
+    return readFileSync(datacenterFilePaths(plan).token(owner), 'utf8').trim()
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return undefined
     throw error
@@ -52,7 +52,7 @@ function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
   const held = readToken(plan, owner)
   if (held !== undefined && held !== '') return held
   const secret = uuid(systemRandom)
-  writeFileSync(filesOf(plan).token(owner), `${secret}\n`, { mode: 0o600 })
+  writeFileSync(datacenterFilePaths(plan).token(owner), `${secret}\n`, { mode: 0o600 })
   return secret
 }
 
@@ -60,10 +60,15 @@ function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
  * Creates an object unless it already exists. @throws UP_REFUSED. The error omits the request body, which may contain a
  * secret.
  */
-async function createIfMissing(client: HttpClient, path: string, body: object, there: RegExp): Promise<void> {
+async function createIfMissing(
+  client: HttpClient,
+  path: string,
+  body: object,
+  alreadyExistsPattern: RegExp,
+): Promise<void> {
   const answer = await client.request('PUT', path, { body })
   const text = answer.body.toString('utf8')
-  if (answer.status !== 200 && !there.test(text)) {
+  if (answer.status !== 200 && !alreadyExistsPattern.test(text)) {
     throw localError('UP_REFUSED', { path, statusCode: answer.status, reason: text.trim() })
   }
 }
@@ -74,7 +79,7 @@ async function createIfMissing(client: HttpClient, path: string, body: object, t
  * @param client - a client for the primary, without a token
  * @returns the SecretID
  */
-export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Promise<string> {
+export async function bootstrapAcls(client: HttpClient, primary: DatacenterPlan): Promise<string> {
   const secret = secretOf(primary, 'bootstrap')
   await createIfMissing(client, '/v1/acl/bootstrap', { BootstrapSecret: secret }, ALREADY_BOOTSTRAPPED)
   return secret

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { certificatesFromPem, createCertificate, summarizeCertificate } from '#codec'
-import { filesOf, newPrimarySetupData, renewCertificate, setUp } from './datacenter-files.ts'
+import { datacenterFilePaths, newPrimarySetupData, renewCertificate, writeDatacenterFiles } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 
 const DAY_MS = 86_400_000
@@ -21,9 +21,9 @@ test('renewCertificate() reissues an expiring certificate from the same CA, and 
   const [made] = datacenters
   assert.ok(made)
   const plan = { ...made, directory: root }
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   const material = newPrimarySetupData('dc1', safeguards)
-  setUp(plan, material, 'etcd')
+  writeDatacenterFiles(plan, material, 'etcd')
 
   const fresh = readFileSync(files.cert, 'utf8')
   renewCertificate(plan)

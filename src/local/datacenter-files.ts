@@ -27,7 +27,7 @@ const DOMAIN = 'consul'
 const environment = { clock: systemClock, random: systemRandom }
 
 /** Returns the paths of the files in a datacenter's directory. */
-export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
+export function datacenterFilePaths({ directory }: Pick<DatacenterPlan, 'directory'>) {
   return {
     caCert: join(directory, 'ca.pem'),
     caKey: join(directory, 'ca-key.pem'),
@@ -107,18 +107,18 @@ export function secondarySetupData(secret: FederationSecret): DatacenterSetupDat
 
 /** Whether the datacenter was set up by an earlier run, in which case its files are reused. */
 export function isSetUp(plan: DatacenterPlan): boolean {
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   const configs = serversOf(plan).map((_, position) => files.server(position).config)
   return [files.caCert, files.caKey, files.cert, files.key, ...configs].every((path) => existsSync(path))
 }
 
 export function readCa(plan: DatacenterPlan): PemPair {
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   return { certPem: readFileSync(files.caCert, 'utf8'), keyPem: readFileSync(files.caKey, 'utf8') }
 }
 
 function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   const certificate = createCertificate(
     {
       ca,
@@ -141,15 +141,15 @@ function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
  * expires soon.
  */
 export function renewCertificate(plan: DatacenterPlan): void {
-  const { cert } = filesOf(plan)
+  const { cert } = datacenterFilePaths(plan)
   const [certificate] = certificatesFromPem(readFileSync(cert, 'utf8'), cert)
   const endsMs = certificate === undefined ? 0 : summarizeCertificate(certificate).notAfterMs
   if (endsMs - systemClock.wallMs() < RENEWAL_DAYS * DAY_MS) makeCertificate(plan, readCa(plan))
 }
 
 /** Writes the certificates and server configuration files. */
-export function setUp(plan: DatacenterPlan, material: DatacenterSetupData, etcd: string): void {
-  const files = filesOf(plan)
+export function writeDatacenterFiles(plan: DatacenterPlan, material: DatacenterSetupData, etcd: string): void {
+  const files = datacenterFilePaths(plan)
   writeFileSync(files.caCert, material.ca.certPem, { mode: 0o644 })
   writeSecret(files.caKey, material.ca.keyPem)
   makeCertificate(plan, material.ca)
@@ -162,7 +162,7 @@ export function setUp(plan: DatacenterPlan, material: DatacenterSetupData, etcd:
 /** Rewrites string values in each server's configuration file, preserving the user's other edits. */
 function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) => string): void {
   for (const position of serversOf(plan).keys()) {
-    const { config } = filesOf(plan).server(position)
+    const { config } = datacenterFilePaths(plan).server(position)
     const held = readFileSync(config, 'utf8')
     // Edit the configuration as text, without parsing it, so that the server reports any syntax error with the line
     // number.
@@ -206,7 +206,7 @@ export function serverConfig(
   { plan, server, position, etcd }: ServerPosition,
   material: DatacenterSetupData,
 ): Readonly<Record<string, unknown>> {
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   const { ports, node } = server
   const all = serversOf(plan)
   const { gossipKey, acls, replicationToken, primaryDatacenter, primaryGateways } = material

@@ -6,8 +6,8 @@
  */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { aborted, Metrics, silentLogger, sleep, systemClock, systemRandom, uuid } from '#base'
-import { HttpClient, healthOf } from '#client'
+import { Metrics, silentLogger, sleep, systemClock, systemRandom, uuid, waitForAbort } from '#base'
+import { HttpClient, serviceHealthResource } from '#client'
 import { CONFIG_GRACE_PERIODS_MS, reportSidecarTraffic, Sidecar, watchSidecarConfig } from '#proxy'
 import { freePorts } from './free-ports.ts'
 import type { DatacenterPlan, LocalPlan } from './plan.ts'
@@ -39,7 +39,7 @@ export interface DemoRoute {
 }
 
 /** Returns a random duration with an exponential distribution. */
-export const randomMs = (meanMs: number): number => -Math.log(1 - systemRandom.float()) * meanMs
+export const exponentialDelayMs = (meanMs: number): number => -Math.log(1 - systemRandom.float()) * meanMs
 
 export class DemoShop {
   readonly #plan: LocalPlan
@@ -66,7 +66,7 @@ export class DemoShop {
     for (const name of names) {
       const client = this.#clientOf(this.#datacenterOf(name))
       const options = { query: { passing: true }, signal: this.#signal }
-      while ((await client.get(healthOf(`${name}-sidecar-proxy`), options)).length === 0) {
+      while ((await client.get(serviceHealthResource(`${name}-sidecar-proxy`), options)).length === 0) {
         await sleep(systemClock, POLL_MS, this.#signal)
       }
     }
@@ -129,10 +129,12 @@ export class DemoShop {
     // error.
     const server = createServer({ keepAliveTimeout: 0 }, (_, response) => {
       const status = systemRandom.float() < errorShare ? 500 : 200
-      systemClock.after(latencyMs / 2 + randomMs(latencyMs / 2), () => response.writeHead(status).end(`${name}\n`))
+      systemClock.after(latencyMs / 2 + exponentialDelayMs(latencyMs / 2), () =>
+        response.writeHead(status).end(`${name}\n`),
+      )
     })
     await once(server.listen(port, LOOPBACK), 'listening')
-    this.#running.push(aborted(this.#signal).then(() => server.close().closeAllConnections()))
+    this.#running.push(waitForAbort(this.#signal).then(() => server.close().closeAllConnections()))
   }
 
   async #runSidecar(id: string, client: HttpClient): Promise<void> {

@@ -3,7 +3,7 @@
  */
 import { messageOf, sleep, systemClock } from '#base'
 import { HttpClient } from '#client'
-import { type DemoRoute, DemoShop, randomMs } from './demo-shop.ts'
+import { type DemoRoute, DemoShop, exponentialDelayMs } from './demo-shop.ts'
 import type { DatacenterPlan, LocalPlan } from './plan.ts'
 
 const CALL_TIMEOUT_MS = 3_000
@@ -40,7 +40,7 @@ async function keepCalling({ port, perSecond }: DemoRoute, signal: AbortSignal):
   while (!signal.aborted) {
     // Ignore errors. Some demo calls fail on purpose, so that the traffic metrics include failures.
     await client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
-    await sleep(systemClock, randomMs(1000 / perSecond), signal).catch(() => undefined)
+    await sleep(systemClock, exponentialDelayMs(1000 / perSecond), signal).catch(() => undefined)
   }
   client.close()
 }

@@ -4,11 +4,11 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { messageOf, sleep, systemClock } from '#base'
-import { HttpClient, healthOf, INTENTIONS, MEMBERS, SERVICES } from '#client'
+import { HttpClient, INTENTIONS, MEMBERS, SERVICES, serviceHealthResource } from '#client'
 import { string } from '#codec'
 import { exportFederationSecret, parseFederationSecret, renderFederationSecret } from '#federation'
 import {
-  bootstrap,
+  bootstrapAcls,
   describeTokenLoss,
   makeToken,
   readToken,
@@ -19,15 +19,15 @@ import {
 } from './access.ts'
 import {
   type DatacenterSetupData,
+  datacenterFilePaths,
   etcdBinary,
-  filesOf,
   isSetUp,
   newPrimarySetupData,
   readCa,
   renewCertificate,
   replaceReplicationToken,
   secondarySetupData,
-  setUp,
+  writeDatacenterFiles,
 } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import {
@@ -38,7 +38,7 @@ import {
   serversOf,
   upstreamDatacenterOf,
 } from './plan.ts'
-import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
+import { envWithTokenFile, HANSE_EXECUTABLE, type LocalProcess, startProcess } from './processes.ts'
 import { isDataDeleted, markSeeded, seededDatacenters } from './seeding.ts'
 
 /** Delay before restarting a server that exited, in a datacenter with several servers. */
@@ -123,7 +123,7 @@ export class FederationRun {
     const resumed = isSetUp(primary)
     const etcd = etcdBinary(this.#options.env)
     for (const plan of this.#options.plan.datacenters.filter(isSetUp)) renewCertificate(plan)
-    if (!resumed) setUp(primary, newPrimarySetupData(primary.name, this.#options.plan), etcd)
+    if (!resumed) writeDatacenterFiles(primary, newPrimarySetupData(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)
     if (!this.#seeded.has(primary)) {
@@ -135,7 +135,7 @@ export class FederationRun {
     await Promise.all(
       secondaries.map(async (plan) => {
         if (isSetUp(plan)) this.#updateReplicationToken(plan, primary, secret)
-        else setUp(plan, this.#importSecret(plan, secret), etcd)
+        else writeDatacenterFiles(plan, this.#importSecret(plan, secret), etcd)
         this.#options.progress(`${plan.name}: starting, with the federation secret of ${primary.name}`)
         await this.#startDatacenter(plan)
       }),
@@ -163,7 +163,7 @@ export class FederationRun {
    * keep serving meanwhile.
    */
   #startRestartableServer(plan: DatacenterPlan, position: number): void {
-    const { name, config } = filesOf(plan).server(position)
+    const { name, config } = datacenterFilePaths(plan).server(position)
     const process = this.#start(plan, name, ['agent', '-config-file', config])
     this.#restartable.add(process)
     process.failed.catch(async (error: unknown) => {
@@ -178,7 +178,7 @@ export class FederationRun {
 
   async #startServer(plan: DatacenterPlan): Promise<void> {
     for (const [position] of serversOf(plan).entries()) {
-      const { name, config, data } = filesOf(plan).server(position)
+      const { name, config, data } = datacenterFilePaths(plan).server(position)
       mkdirSync(data, { recursive: true, mode: 0o700 })
       if (plan.others.length > 0) this.#startRestartableServer(plan, position)
       else this.#start(plan, name, ['agent', '-config-file', config])
@@ -191,7 +191,7 @@ export class FederationRun {
   /** Waits until a server reports a leader. */
   #waitForLeader(plan: DatacenterPlan, server: ServerPlan): Promise<void> {
     return this.#withClient(server, undefined, (client) =>
-      this.#until(`${server.node} of ${plan.name}`, async () => {
+      this.#retryStep(`${server.node} of ${plan.name}`, async () => {
         const leader = await client.get({ path: '/v1/status/leader', kind: string })
         if (leader === '') throw new Error('no leader yet')
       }),
@@ -209,14 +209,14 @@ export class FederationRun {
       if (this.#seeded.has(plan) && isDue('bootstrap')) {
         const { effect, remedy } = describeTokenLoss('bootstrap')
         throw localError('UP_REVOKED', {
-          path: filesOf(plan).token('bootstrap'),
+          path: datacenterFilePaths(plan).token('bootstrap'),
           reason: `the file is missing or empty, and ${effect}`,
           remedy,
         })
       }
       if (isDue('bootstrap')) {
         await this.#withClient(plan, undefined, (client) =>
-          this.#until(`the ACL bootstrap in ${name}`, () => bootstrap(client, plan)),
+          this.#retryStep(`the ACL bootstrap in ${name}`, () => bootstrapAcls(client, plan)),
         )
       }
       this.#managementToken = readToken(plan, 'bootstrap')
@@ -227,10 +227,10 @@ export class FederationRun {
     // federation secret may have been revoked since.
     const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
     await this.#withClient(plan, token, (client) =>
-      this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
+      this.#retryStep(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
     )
     if (due.includes('dns') || this.#emptied.has(plan))
-      await this.#until(`the DNS token in ${name}`, () => setDnsToken(this.client(plan), plan))
+      await this.#retryStep(`the DNS token in ${name}`, () => setDnsToken(this.client(plan), plan))
     this.#options.progress(`${name}: ACLs deny by default, and each process has its own token`)
   }
 
@@ -244,11 +244,11 @@ export class FederationRun {
       const token = readToken(plan, owner)
       if (!token) continue
       const how = await this.#withClient(primary, token, (client) =>
-        this.#until(`the ${owner} token of ${plan.name}`, () => tokenRevocationReason(client)),
+        this.#retryStep(`the ${owner} token of ${plan.name}`, () => tokenRevocationReason(client)),
       )
       if (how === undefined) continue
       const { effect, remedy } = describeTokenLoss(owner)
-      const path = filesOf(plan).token(owner)
+      const path = datacenterFilePaths(plan).token(owner)
       const reason = `${how}, and ${effect}`
       // A revoked replication or DNS token causes only a warning. The servers persist these two tokens, so the user may
       // already have replaced the revoked token through the API.
@@ -267,7 +267,7 @@ export class FederationRun {
   }
 
   #replicationToken(plan: DatacenterPlan): string | undefined {
-    const { secret } = filesOf(plan)
+    const { secret } = datacenterFilePaths(plan)
     return parseFederationSecret(readFileSync(secret, 'utf8'), secret).replicationToken
   }
 
@@ -284,14 +284,16 @@ export class FederationRun {
     // registration.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#withClient(plan, readToken(plan, 'demo-service'), (client) =>
-      this.#until(`the registration of hello-${name}`, () =>
+      this.#retryStep(`the registration of hello-${name}`, () =>
         client.expect('PUT', '/v1/agent/service/register', { body: this.#demoService(plan) }),
       ),
     )
     if (plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
-    await this.#until(`the demo service of ${name}`, () => this.#passing(plan, `hello-${name}`))
+    await this.#retryStep(`the demo service of ${name}`, () => this.#requirePassingInstances(plan, `hello-${name}`))
     const gateways = gatewayServersOf(plan).length
-    await this.#until(`the mesh gateway of ${name}`, () => this.#passing(plan, 'mesh-gateway', gateways))
+    await this.#retryStep(`the mesh gateway of ${name}`, () =>
+      this.#requirePassingInstances(plan, 'mesh-gateway', gateways),
+    )
     const servers = serversOf(plan).length
     const what = servers === 1 ? 'server' : `${servers} servers`
     this.#options.progress(`${name}: ${what}, mesh gateway and demo service are up`)
@@ -345,16 +347,16 @@ export class FederationRun {
     }
   }
 
-  async #passing(plan: DatacenterPlan, service: string, instances = 1): Promise<void> {
-    const found = await this.client(plan).get(healthOf(service), { query: { passing: true } })
+  async #requirePassingInstances(plan: DatacenterPlan, service: string, instances = 1): Promise<void> {
+    const found = await this.client(plan).get(serviceHealthResource(service), { query: { passing: true } })
     if (found.length < instances) throw new Error(`no passing instance of "${service}" yet`)
   }
 
   /** Starts a Hanse process, with the token of `owner` if ACLs are enabled. */
   #start(plan: DatacenterPlan, name: string, args: readonly string[], owner?: TokenOwner): LocalProcess {
-    const file = owner === undefined || !this.#options.plan.acls ? undefined : filesOf(plan).token(owner)
-    const env = withToken(this.#options.env, file)
-    const process = this.#process(plan, name, HANSE, args, env)
+    const file = owner === undefined || !this.#options.plan.acls ? undefined : datacenterFilePaths(plan).token(owner)
+    const env = envWithTokenFile(this.#options.env, file)
+    const process = this.#process(plan, name, HANSE_EXECUTABLE, args, env)
     this.#processes.push(process)
     return process
   }
@@ -375,15 +377,21 @@ export class FederationRun {
     // An interrupted startup continues briefly in the background. The startup must not start more processes then,
     // because nothing would stop them.
     if (this.#stopping) throw new Error('the federation is being stopped')
-    return startProcess({ name: `${name} of ${plan.name}`, command, args, logFile: filesOf(plan).log(name), env })
+    return startProcess({
+      name: `${name} of ${plan.name}`,
+      command,
+      args,
+      logFile: datacenterFilePaths(plan).log(name),
+      env,
+    })
   }
 
   /** Exports the federation secret to a manifest file, as a secondary's operator would receive it. */
   async #exportSecret(primary: DatacenterPlan): Promise<string> {
-    const { secret } = filesOf(primary)
+    const { secret } = datacenterFilePaths(primary)
     const ca = readCa(primary)
     let manifest = ''
-    await this.#until(`the federation secret of ${primary.name}`, async () => {
+    await this.#retryStep(`the federation secret of ${primary.name}`, async () => {
       const replicationToken = this.#options.plan.acls ? readToken(primary, 'replication') : undefined
       const exported = await exportFederationSecret(this.client(primary), {
         ca: () => ({ caCert: ca.certPem, caKey: ca.keyPem }),
@@ -397,7 +405,7 @@ export class FederationRun {
   }
 
   #importSecret(plan: DatacenterPlan, manifest: string): DatacenterSetupData {
-    const { secret } = filesOf(plan)
+    const { secret } = datacenterFilePaths(plan)
     writeFileSync(secret, manifest, { mode: 0o600 })
     return secondarySetupData(parseFederationSecret(manifest, secret))
   }
@@ -435,13 +443,15 @@ export class FederationRun {
     const client = this.client(plan)
     for (const other of this.#options.plan.datacenters) {
       if (other.name === plan.name) continue
-      await this.#until(`${plan.name} to list the services of ${other.name}`, async () => {
+      await this.#retryStep(`${plan.name} to list the services of ${other.name}`, async () => {
         const services = await client.get(SERVICES, { query: { dc: other.name } })
         if (!(`hello-${other.name}` in services)) throw new Error('its demo service is not registered yet')
       })
     }
-    await this.#until(`the sidecar of ${plan.name}`, () => this.#passing(plan, sidecarOf(plan.name)))
-    await this.#until(`${plan.name} to see all servers alive`, async () => {
+    await this.#retryStep(`the sidecar of ${plan.name}`, () =>
+      this.#requirePassingInstances(plan, sidecarOf(plan.name)),
+    )
+    await this.#retryStep(`${plan.name} to see all servers alive`, async () => {
       const members = await client.get(MEMBERS, { query: { wan: 1 } })
       const alive = members.filter(({ Status }) => Status === 1)
       const servers = this.#options.plan.datacenters.flatMap(serversOf)
@@ -450,7 +460,7 @@ export class FederationRun {
     })
   }
 
-  async #until<T>(what: string, attempt: () => Promise<T>): Promise<T> {
+  async #retryStep<T>(what: string, attempt: () => Promise<T>): Promise<T> {
     const deadline = systemClock.nowMs() + STEP_TIMEOUT_MS
     const failed = this.anyFailed()
     for (;;) {

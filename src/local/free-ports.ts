@@ -59,7 +59,7 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 /** Fails if a port is in use. @throws UP_PORT_TAKEN */
-export async function requireFree(port: number, use: string): Promise<void> {
+export async function requireFreePort(port: number, use: string): Promise<void> {
   try {
     await close(await listen(port))
   } catch (error) {

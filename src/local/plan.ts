@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { codeOf, messageOf } from '#base'
 import { localError } from './errors.ts'
-import { freePorts, requireFree } from './free-ports.ts'
+import { freePorts, requireFreePort } from './free-ports.ts'
 
 /** A server's TCP ports, all on loopback. The Serf ports also use UDP. */
 export interface ServerPorts {
@@ -80,7 +80,12 @@ const SERVER_PORT_USES: readonly (keyof ServerPorts)[] = [
   'etcdPeer',
   'gateway',
 ]
-export const PORT_USES: readonly (keyof DatacenterPorts)[] = [...SERVER_PORT_USES, 'demo', 'sidecar', 'upstream']
+export const DATACENTER_PORT_NAMES: readonly (keyof DatacenterPorts)[] = [
+  ...SERVER_PORT_USES,
+  'demo',
+  'sidecar',
+  'upstream',
+]
 /** Maximum number of datacenters on one host. */
 export const MAX_DATACENTERS = 16
 /** Maximum number of servers per datacenter on one host. */
@@ -156,7 +161,7 @@ export async function makePlan(
   if (!Number.isInteger(servers) || servers < 1 || servers > MAX_SERVERS) {
     throw localError('UP_SERVERS', { value: servers, limit: MAX_SERVERS })
   }
-  const ofServers = PORT_USES.length + (servers - 1) * SERVER_PORT_USES.length
+  const ofServers = DATACENTER_PORT_NAMES.length + (servers - 1) * SERVER_PORT_USES.length
   const uses = ofServers + (envoy ? servers + 1 + MAX_GATEWAYS : 0)
   const step = Math.ceil(uses / BASE_PORT_STEP) * BASE_PORT_STEP
   const free = basePort === undefined ? await freePorts(names.length * uses) : undefined
@@ -167,7 +172,7 @@ export async function makePlan(
     )
     const others = Array.from({ length: servers - 1 }, (_, other) => ({
       node: nodeName(name, other + 1, servers),
-      ports: serverPortsFrom(numbers.slice(PORT_USES.length + other * SERVER_PORT_USES.length)),
+      ports: serverPortsFrom(numbers.slice(DATACENTER_PORT_NAMES.length + other * SERVER_PORT_USES.length)),
     }))
     return {
       name,
@@ -199,10 +204,11 @@ function nodeName(datacenter: string, position: number, servers: number): string
  */
 export async function requirePortsFree(plan: LocalPlan): Promise<void> {
   for (const { name, ports, others, envoy } of plan.datacenters) {
-    for (const port of [...(envoy?.grpc ?? []), ...(envoy?.admin ?? [])]) await requireFree(port, `envoy of ${name}`)
-    for (const use of PORT_USES) await requireFree(ports[use], `${use} of ${name}`)
+    for (const port of [...(envoy?.grpc ?? []), ...(envoy?.admin ?? [])])
+      await requireFreePort(port, `envoy of ${name}`)
+    for (const use of DATACENTER_PORT_NAMES) await requireFreePort(ports[use], `${use} of ${name}`)
     for (const other of others) {
-      for (const use of SERVER_PORT_USES) await requireFree(other.ports[use], `${use} of ${other.node} in ${name}`)
+      for (const use of SERVER_PORT_USES) await requireFreePort(other.ports[use], `${use} of ${other.node} in ${name}`)
     }
   }
 }
@@ -232,7 +238,7 @@ function isPlan(value: unknown): value is LocalPlan {
       (entry: DatacenterPlan | null) =>
         typeof entry?.name === 'string' &&
         typeof entry.node === 'string' &&
-        PORT_USES.every((use) => Number.isInteger(entry.ports?.[use])) &&
+        DATACENTER_PORT_NAMES.every((use) => Number.isInteger(entry.ports?.[use])) &&
         (entry.envoy === undefined || isEnvoyPorts(entry.envoy)) &&
         Array.isArray(entry.others) &&
         entry.others.every(

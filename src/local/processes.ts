@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { localError } from './errors.ts'
 
 /** Path of the `hanse` executable. */
-export const HANSE = fileURLToPath(new URL('../../bin/hanse', import.meta.url))
+export const HANSE_EXECUTABLE = fileURLToPath(new URL('../../bin/hanse', import.meta.url))
 /**
  * How long a process may take to stop before it is killed. The timeout is long, because a server's etcd member first
  * tries to transfer leadership.
@@ -38,7 +38,7 @@ export interface LocalProcess {
  * Returns a child's environment, with the path of the child's ACL token file if there is such a file. The token itself
  * is never put in the environment, and any token inherited from the user's environment is removed.
  */
-export function withToken(
+export function envWithTokenFile(
   env: Readonly<Record<string, string | undefined>>,
   tokenFile: string | undefined,
 ): Readonly<Record<string, string | undefined>> {

@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { filesOf } from './datacenter-files.ts'
+import { datacenterFilePaths } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 import { markSeeded, seededDatacenters } from './seeding.ts'
 
@@ -15,7 +15,7 @@ test('a federation is seeded again only if all of its data is currently gone', a
   t.after(() => rmSync(root, { recursive: true }))
   const safeguards = { acls: true, gossipEncryption: true }
   const { datacenters } = await makePlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
-  const [first = '', second = ''] = datacenters.map((plan) => filesOf(plan).server(0).data)
+  const [first = '', second = ''] = datacenters.map((plan) => datacenterFilePaths(plan).server(0).data)
   const seeded = () => seededDatacenters(datacenters).map(({ name }) => name)
   for (const plan of datacenters) {
     mkdirSync(plan.directory, { recursive: true })

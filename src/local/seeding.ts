@@ -3,12 +3,12 @@
  * missing was deleted by the user and must not be recreated.
  */
 import { existsSync, lstatSync, readFileSync, writeFileSync } from 'node:fs'
-import { filesOf } from './datacenter-files.ts'
+import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { type DatacenterPlan, serversOf } from './plan.ts'
 
 function isMarked(plan: DatacenterPlan): boolean {
-  const files = filesOf(plan)
+  const files = datacenterFilePaths(plan)
   // Earlier Hanse versions wrote no `seeded` marker. For their data directories, check for a file that those versions
   // created only after seeding.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
@@ -16,7 +16,7 @@ function isMarked(plan: DatacenterPlan): boolean {
 
 /** Records that the datacenter has been seeded. */
 export function markSeeded(plan: DatacenterPlan): void {
-  writeFileSync(filesOf(plan).seeded, '')
+  writeFileSync(datacenterFilePaths(plan).seeded, '')
 }
 
 /**
@@ -25,7 +25,7 @@ export function markSeeded(plan: DatacenterPlan): void {
  */
 export function isDataDeleted(plan: DatacenterPlan): boolean {
   return serversOf(plan).every((_, position) => {
-    const { config, data } = filesOf(plan).server(position)
+    const { config, data } = datacenterFilePaths(plan).server(position)
     if (lstatSync(data, { throwIfNoEntry: false })) return false
     return !existsSync(config) || readFileSync(config, 'utf8').includes(JSON.stringify(data))
   })

@@ -9,14 +9,14 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { aborted, systemClock } from '#base'
-import { inspectEtcd } from '#store'
-import { etcdBinary, filesOf, isSetUp, relocateConfigs } from './datacenter-files.ts'
+import { systemClock, waitForAbort } from '#base'
+import { inspectEtcdBinary } from '#store'
+import { datacenterFilePaths, etcdBinary, isSetUp, relocateConfigs } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { FederationRun } from './federation-run.ts'
 import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
-import { HANSE } from './processes.ts'
-import { verify } from './verification.ts'
+import { HANSE_EXECUTABLE } from './processes.ts'
+import { verifyFederation } from './verification.ts'
 
 const DEFAULT_DATACENTERS = 'dc1,dc2'
 /**
@@ -72,7 +72,7 @@ export async function up(options: UpOptions): Promise<number> {
 async function run(root: string, options: UpOptions): Promise<number> {
   const { print, signal } = options
   const plan = await planFor(root, options)
-  if (plan.datacenters.some((each) => each.others.length > 0)) await inspectEtcd(etcdBinary(options.env))
+  if (plan.datacenters.some((each) => each.others.length > 0)) await inspectEtcdBinary(etcdBinary(options.env))
   const startedMs = systemClock.nowMs()
   const seconds = () => ((systemClock.nowMs() - startedMs) / 1000).toFixed(1).padStart(5)
   const federation = new FederationRun({
@@ -80,7 +80,7 @@ async function run(root: string, options: UpOptions): Promise<number> {
     env: options.env,
     progress: (line) => print(`[${seconds()} s] ${line}`),
   })
-  const interrupted = aborted(signal).then(() => 'interrupted' as const)
+  const interrupted = waitForAbort(signal).then(() => 'interrupted' as const)
   const ended = new AbortController()
   let demo: Promise<void> | undefined
   try {
@@ -91,7 +91,7 @@ async function run(root: string, options: UpOptions): Promise<number> {
     const printUntilInterrupted = (line: string) => {
       if (!signal.aborted) print(line)
     }
-    const verified = await verify(plan, { env: options.env, tokenFile, signal, print: printUntilInterrupted })
+    const verified = await verifyFederation(plan, { env: options.env, tokenFile, signal, print: printUntilInterrupted })
     if (signal.aborted) return 1
     if (options.check) return verified ? 0 : 1
     showNext(plan, root, options)
@@ -153,7 +153,7 @@ async function planWithFreePorts(make: () => Promise<LocalPlan>, fixed: boolean)
 
 /** Returns the path of the management token file, for the user. */
 function tokenFileOf({ acls, datacenters: [primary] }: LocalPlan): string | undefined {
-  return acls && primary ? filesOf(primary).token('bootstrap') : undefined
+  return acls && primary ? datacenterFilePaths(primary).token('bootstrap') : undefined
 }
 
 function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
@@ -179,17 +179,17 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   if (tokenFile !== undefined) options.print(`  export CONSUL_HTTP_TOKEN_FILE=${tokenFile}   # management token`)
   const [primary, other] = plan.datacenters
   if (!primary || !other) return
-  options.print(`\n  ${HANSE} federation status`)
-  if (options.demoTraffic) options.print(`  ${HANSE} traffic`)
-  options.print(`  ${HANSE} services register my-service.json`)
-  options.print(`  ${HANSE} catalog nodes -datacenter ${other.name}`)
+  options.print(`\n  ${HANSE_EXECUTABLE} federation status`)
+  if (options.demoTraffic) options.print(`  ${HANSE_EXECUTABLE} traffic`)
+  options.print(`  ${HANSE_EXECUTABLE} services register my-service.json`)
+  options.print(`  ${HANSE_EXECUTABLE} catalog nodes -datacenter ${other.name}`)
   options.print(`  dig @127.0.0.1 -p ${primary.ports.dns} hello-${other.name}.service.${other.name}.consul SRV`)
   const kept =
     options.dataDir === undefined
       ? 'deleted on exit; use -data-dir to keep them'
       : 'kept; run the same command to resume'
   options.print(`\nFiles and logs: ${root} (${kept})`)
-  options.print(`Federation secret: ${filesOf(primary).secret}`)
+  options.print(`Federation secret: ${datacenterFilePaths(primary).secret}`)
   if (tokenFile !== undefined) options.print(`Bootstrap token: ${tokenFile} (management token; readable only by you)`)
   options.print('\nCtrl-C stops everything.')
 }

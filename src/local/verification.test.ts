@@ -8,7 +8,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { filesOf } from './datacenter-files.ts'
+import { datacenterFilePaths } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 import { verifyCall } from './verification.ts'
 
@@ -40,6 +40,6 @@ for (const [when, status, words] of [
     assert.equal(await verifyCall(plan, at, options), false)
     assert.equal(methods.includes('DELETE'), false)
     assert.equal(methods.includes('POST'), status === 404)
-    assert.equal(existsSync(filesOf(at).denial), false, 'a later run would delete it')
+    assert.equal(existsSync(datacenterFilePaths(at).denial), false, 'a later run would delete it')
   })
 }

@@ -5,9 +5,9 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { messageOf, runProgram, sleep, systemClock, TruncatingOutputBuffer } from '#base'
 import { HttpClient } from '#client'
-import { filesOf } from './datacenter-files.ts'
+import { datacenterFilePaths } from './datacenter-files.ts'
 import { type DatacenterPlan, type LocalPlan, serversOf, upstreamDatacenterOf } from './plan.ts'
-import { HANSE, withToken } from './processes.ts'
+import { envWithTokenFile, HANSE_EXECUTABLE } from './processes.ts'
 
 /** How long an intention change may take to be enforced in the other datacenter. */
 const INTENTION_PROPAGATION_MS = 15_000
@@ -41,8 +41,8 @@ async function command(plan: DatacenterPlan, args: readonly string[], options: V
   const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
   const end = await runProgram({
-    words: [HANSE, ...args],
-    env: { ...withToken(options.env, options.tokenFile), CONSUL_HTTP_ADDR: `127.0.0.1:${plan.ports.http}` },
+    words: [HANSE_EXECUTABLE, ...args],
+    env: { ...envWithTokenFile(options.env, options.tokenFile), CONSUL_HTTP_ADDR: `127.0.0.1:${plan.ports.http}` },
     stdout: printed,
     stderr: printed,
     signal: AbortSignal.any([options.signal, timeout]),
@@ -58,7 +58,7 @@ async function command(plan: DatacenterPlan, args: readonly string[], options: V
  * Runs the verification from the federation guide: `members -wan`, and a cross-datacenter listing of each datacenter's
  * services.
  */
-export async function verify(plan: LocalPlan, options: VerifyOptions): Promise<boolean> {
+export async function verifyFederation(plan: LocalPlan, options: VerifyOptions): Promise<boolean> {
   const [primary, ...others] = plan.datacenters
   if (!primary) return false
   const steps: { readonly at: DatacenterPlan; readonly args: readonly string[]; readonly expect: readonly string[] }[] =
@@ -136,7 +136,7 @@ async function runAndPrint(
  */
 export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
   const pair = [`hello-${at.name}`, `hello-${upstreamDatacenterOf(plan, at).name}`]
-  const { denial } = filesOf(at)
+  const { denial } = datacenterFilePaths(at)
   const known = await command(at, ['intention', 'get', ...pair], options)
   if (known.code !== 0 && !NO_INTENTION.test(known.output)) {
     options.print(`\nNOT AS EXPECTED: failed to look up the intention from ${pair.join(' to ')}`)

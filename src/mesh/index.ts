@@ -2,12 +2,12 @@
  * mesh/: pure functions for config entries, intentions, discovery chains and proxy configs.
  */
 
-export { authorizeConnection, authorizeRequest, type CallerRules } from './calls/authorize.ts'
+export { type AuthorizationConfig, authorizeConnection, authorizeRequest } from './calls/authorize.ts'
 export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
 export { type DialAttempt, dialPlan, pickWeighted } from './calls/dial-plan.ts'
-export { type CallRequest, MAX_HEADER_VALUES, routeHeaderValues } from './calls/request-headers.ts'
+export { MAX_HEADER_VALUES, type MatchableRequest, routeHeaderValues } from './calls/request-headers.ts'
 export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } from './calls/request-normalization.ts'
-export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
+export { MAX_PERCENT_DECODE_PASSES, pathConditions } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
 export { isFullRegexMatch, type TextCondition } from './calls/text-match.ts'
 export { compileChain } from './chains/compile.ts'
@@ -17,7 +17,7 @@ export { BINDING_KINDS, bindApiGateway, hostnameCovers } from './entries/bind-ap
 export { checkDelete, checkWrite } from './entries/check-write.ts'
 export { decodeEntryJson, entryFromValue } from './entries/decode.ts'
 export { type EntryChange, EntrySet, type EntrySource } from './entries/entry-source.ts'
-export { newEnvoyProblem, newRegistrationProblem } from './entries/envoy/new-problems.ts'
+export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
 export { serviceNameProblem } from './entries/envoy/values.ts'
 export {
   headerNameProblem,
@@ -27,7 +27,7 @@ export {
   modifiedHeaderProblem,
   regexProblem,
 } from './entries/field-checks.ts'
-export { formatStringProblem, withoutDisclosure } from './entries/format-string.ts'
+export { disableSecretVariables, formatStringProblem } from './entries/format-string.ts'
 export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
@@ -36,18 +36,22 @@ export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
 export {
-  bytesPerHost,
+  estimateRouteBytesPerHost,
   kubernetesGatewayEnvoyProblem,
   kubernetesRouteEnvoyProblem,
 } from './gateway-api/envoy-problems.ts'
-export { isServedFromRecord, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
+export { isConfiguredByKubernetesGateway, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
 export {
   GATEWAY_API_LIMITS,
   gatewayApiKeyProblem,
   kubernetesGatewayProblem,
   kubernetesRouteProblem,
 } from './gateway-api/record-problems.ts'
-export { fittingRoutes, MAX_GATEWAY_BYTES, routeSizesIn } from './gateway-api/route-budget.ts'
+export {
+  createRouteSizeEstimator,
+  MAX_GATEWAY_ROUTE_BYTES,
+  selectRoutesWithinSizeLimit,
+} from './gateway-api/route-budget.ts'
 export * from './gateway-api/route-table.ts'
 export {
   isMissingBackend,
@@ -65,7 +69,7 @@ export {
 } from './intentions/edit.ts'
 export {
   type IntentionSuggestion,
-  type NeededCall,
+  type ServiceCall,
   type SuggestedEntry,
   type SuggestedSource,
   suggestIntentions,
@@ -85,26 +89,26 @@ export * from './kubernetes-services.ts'
 export {
   CLUSTER_SET_DOMAIN,
   clusterIdOf,
-  clusterSetAddressName,
+  clusterSetVirtualIpKey,
   exportIdOf,
   isEndpointAddress,
   isExportId,
   SERVICE_EXPORT_LIMITS,
   serviceExportProblem,
 } from './multi-cluster/exports.ts'
-export { mergeExports, type SourcedExport } from './multi-cluster/merge.ts'
+export { type ExportWithDatacenter, mergeExports } from './multi-cluster/merge.ts'
 export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,
   destinationSni,
   type EndpointSelection,
+  endpointSelectionSni,
   isL7Protocol,
   PREPARED_QUERY_PREFIX,
   parseServiceSpiffeId,
   parseUpstreamId,
   portSni,
   SIDECAR_RULES_CHECK_PREFIX,
-  selectionSni,
   serverSni,
   serviceHostName,
   servicePortName,
@@ -126,7 +130,7 @@ export {
 } from './proxy-config/build-mesh-gateway.ts'
 export { buildQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
-  type AdditionalInputs,
+  type AdditionalServiceInputs,
   buildSidecarConfig,
   type SidecarInputs,
   sidecarClusters,
@@ -137,10 +141,10 @@ export {
   type BuiltUpstream,
   buildChainClusters,
   buildUpstream,
+  buildUpstreamWithoutClusters,
   type ChainClusters,
   chainQuery,
   isWholeService,
-  upstreamOf,
 } from './proxy-config/build-upstream.ts'
 export { clusterSetPolicyOf } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
@@ -151,7 +155,7 @@ export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-bind
 export {
   clusterIpsOf,
   clusterSetRoutes,
-  explicitServicePort,
+  explicitUpstreamPortSettings,
   type ImplicitRoute,
   implicitRoutes,
 } from './proxy-config/implicit-routes.ts'
@@ -160,10 +164,10 @@ export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { ALIAS_SOURCE_DESCRIPTION, intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
 export {
+  instanceLocality,
+  localityPreferenceOf,
   localityWarnings,
-  placeOf,
-  proximityOf,
-  rankedClusters,
+  rankEndpointsByLocality,
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
 export { podHostName } from './proxy-config/pods.ts'

@@ -42,7 +42,7 @@ export interface EndpointSelection extends DestinationService {
 }
 
 /** The SNI `[<port>.port.][<host>.pod. | <subset>.]<service SNI>`. */
-export function selectionSni(trustDomain: string, { host, port, ...target }: EndpointSelection): string {
+export function endpointSelectionSni(trustDomain: string, { host, port, ...target }: EndpointSelection): string {
   const instances =
     host === '' ? serviceSni(trustDomain, target) : `${host}.pod.${serviceSni(trustDomain, { ...target, subset: '' })}`
   return port === '' ? instances : `${port}.port.${instances}`

@@ -7,7 +7,7 @@ export {
   NAMESPACE_SEPARATOR,
   type NamespacedName,
   namespaceWildcard,
+  parseNamespaceWildcard,
   qualifiedName,
   splitQualifiedName,
-  wildcardNamespace,
 } from '#base'

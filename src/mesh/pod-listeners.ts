@@ -37,7 +37,7 @@ export type PodListener = Infer<typeof PodListener>
 const isPort = (port: number): boolean => port >= 1 && port <= MAX_PORT
 
 /** Reads a list of listeners. A pod's author can edit the list, so invalid items are skipped. */
-export function podListenersOf(value: unknown): readonly PodListener[] {
+export function parsePodListeners(value: unknown): readonly PodListener[] {
   const listeners = (Array.isArray(value) ? value : []).slice(0, MAX_LISTENERS).flatMap((item) => {
     try {
       return [PodListener.fromJson(item, '', { unknownKeys: 'skip' })]

@@ -13,7 +13,7 @@ import {
   configEntryName,
   configEntryToJson,
   type ServiceIntentions as Entry,
-  goJson,
+  encodeGoJson,
   Intention,
   isConfigEntryKind,
   parseGoJson,
@@ -198,7 +198,7 @@ class Replay {
   }
 }
 
-const ok = (value: unknown): Answer => ({ status: 200, text: goJson(value) })
+const ok = (value: unknown): Answer => ({ status: 200, text: encodeGoJson(value) })
 
 function one(intention: Intention | undefined): Answer {
   if (intention === undefined) throw meshError('INTENTION_NOT_FOUND', {})

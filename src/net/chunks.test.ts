@@ -1,12 +1,12 @@
 /**
- * Tests how much memory `CollectedBytes` allocates and retains.
+ * Tests how much memory `ByteAccumulator` allocates and retains.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CollectedBytes, MAX_COALESCED_BYTES } from './chunks.ts'
+import { ByteAccumulator, MAX_COALESCED_BYTES } from './chunks.ts'
 
 function allocated(expected: number, ...chunks: readonly number[]): number {
-  const collected = new CollectedBytes()
+  const collected = new ByteAccumulator()
   for (const length of chunks) collected.add(Buffer.alloc(length), expected)
   return collected.bytes().buffer.byteLength
 }

@@ -23,10 +23,10 @@ const EMPTY = Buffer.alloc(0)
  * cannot be trusted. Large allocations are costly even if they are never written to, because V8 runs a full garbage
  * collection for about every 64 MB of buffers allocated.
  */
-const MAX_ADVANCE = 16
+const MAX_PREALLOCATION_FACTOR = 16
 
 /** A growing buffer. Data that arrives in a single chunk is not copied. */
-export class CollectedBytes {
+export class ByteAccumulator {
   #buffer: Buffer = EMPTY
   #length = 0
   #isClosed = false
@@ -53,7 +53,8 @@ export class CollectedBytes {
       this.#buffer = chunk
       this.#isOwn = false
     } else {
-      if (length > this.#buffer.length) this.#grow(Math.max(length, Math.min(expected, MAX_ADVANCE * length)))
+      if (length > this.#buffer.length)
+        this.#grow(Math.max(length, Math.min(expected, MAX_PREALLOCATION_FACTOR * length)))
       chunk.copy(this.#buffer, this.#length)
     }
     this.#length = length

@@ -12,13 +12,13 @@ import {
   createCertificate,
   createCertificateAuthority,
   EMPTY_NAME,
+  encodeMeshSubject,
   issueMeshCertificate,
   issueSelfSigned,
-  meshName,
   type Signer,
   signerFromPem,
 } from '#codec'
-import { isSignedByMeshCa, meshRootsIn } from './client-ca.ts'
+import { extractCaSubjectNames, isSignedByMeshCa } from './client-ca.ts'
 import { ServerPort } from './server-port.ts'
 import type { ConnectionInfo } from './server-port-options.ts'
 
@@ -37,7 +37,7 @@ const identity = {
 const rootKey = newKey()
 const root = {
   serial: 1n,
-  subject: meshName('mesh root'),
+  subject: encodeMeshSubject('mesh root'),
   publicKey: rootKey.publicKey,
   ...lifetime,
   use: { authority: true } as const,
@@ -131,7 +131,7 @@ test('ServerPort refuses all other mesh identities, and recognizes the mesh CA t
 
 test("ServerPort accepts a server whose certificate comes from an intermediate of the servers' CA", async () => {
   const { heard, dial } = await port()
-  const between = intermediate(meshName('between'), signerFromPem(ca.certPem, ca.keyPem, 'CA'))
+  const between = intermediate(encodeMeshSubject('between'), signerFromPem(ca.certPem, ca.keyPem, 'CA'))
   const server = leaf('https://s1.example', between)
   const stream = dial(3, { ...server, cert: server.cert + between.certPem })
   assert.equal(String((await once(stream, 'data'))[0]), 'heard')
@@ -143,16 +143,16 @@ test("ServerPort accepts a server whose certificate comes from an intermediate o
 })
 
 test("a CA that is both the servers' CA and a mesh root counts as the servers' CA", () => {
-  const roots = meshRootsIn(`${rootPem}${ca.certPem}`, ca.certPem)
+  const roots = extractCaSubjectNames(`${rootPem}${ca.certPem}`, ca.certPem)
   assert.equal(isSignedByMeshCa('CN=mesh root', roots), true)
   assert.equal(isSignedByMeshCa(new X509Certificate(ca.certPem).subject, roots), false)
 })
 
 test('ServerPort never takes the holder of a named intermediate for a server, however it spells its name', async () => {
   const { heard, refused, dial } = await port()
-  const between = intermediate(meshName('dc3.1798376400'), mesh)
+  const between = intermediate(encodeMeshSubject('dc3.1798376400'), mesh)
   for (const name of ['dc3.1798376400', ' DC3.1798376400 ']) {
-    const shown = leaf(SERVICE, { ...between, subject: meshName(name) })
+    const shown = leaf(SERVICE, { ...between, subject: encodeMeshSubject(name) })
     const stranger = dial(3, { ...shown, cert: shown.cert + between.certPem })
     stranger.resume()
     await once(stranger, 'close')

@@ -12,7 +12,7 @@ import { certificatesFromPem } from '#codec'
 /**
  * Subject names of the mesh root CAs and of the server TLS CAs, used to determine which CA issued a client certificate.
  */
-export interface MeshRoots {
+export interface CaSubjectNames {
   readonly mesh: ReadonlySet<string>
   readonly servers: ReadonlySet<string>
 }
@@ -31,13 +31,13 @@ const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFr
  *
  * @param serversCaPem - the servers' CA; a root that appears in both PEM texts counts as the servers' CA
  */
-export function meshRootsIn(meshCaPem: string, serversCaPem: string): MeshRoots {
+export function extractCaSubjectNames(meshCaPem: string, serversCaPem: string): CaSubjectNames {
   const servers = certificatesIn(serversCaPem).map(({ subject }) => subject)
   const mesh = certificatesIn(meshCaPem).map(({ subject }) => subject)
   return { mesh: new Set(mesh), servers: new Set(servers) }
 }
 
 /** Whether a TLS-verified certificate with this issuer was signed by the mesh CA. */
-export function isSignedByMeshCa(issuer: string | undefined, roots: MeshRoots): boolean {
+export function isSignedByMeshCa(issuer: string | undefined, roots: CaSubjectNames): boolean {
   return !issuer || (!roots.servers.has(issuer) && (roots.mesh.has(issuer) || GENERATION.test(issuer)))
 }

@@ -10,7 +10,7 @@ import { connect as connectTcp, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
 import { type Clock, codeOf, formatHostPort, HanseError, type HostPort, messageOf, systemClock } from '#base'
 import { netError } from './errors.ts'
-import { sharedContextOf, type TlsIdentity } from './tls-identity.ts'
+import { cachedSecureContext, type TlsIdentity } from './tls-identity.ts'
 
 export const DIAL_TIMEOUT_MS = 10_000
 /** Idle time before the first TCP keepalive probe. */
@@ -91,17 +91,17 @@ export async function dialTcp(options: DialOptions): Promise<Socket> {
 const dialTargetOf = ({ host, port }: HostPort): DialTarget => ({ address: formatHostPort(host, port), servername: '' })
 
 /** Converts a socket's connect error to the error that dialTcp() would throw. */
-export function tcpFailure(at: HostPort, error: Error): HanseError {
+export function toTcpDialError(at: HostPort, error: Error): HanseError {
   return requestFailure(error, dialTargetOf(at))
 }
 
 /** Creates the error that dialTcp() throws on timeout. */
-export function tcpTimeout(at: HostPort, timeoutMs: number): HanseError {
+export function tcpDialTimeoutError(at: HostPort, timeoutMs: number): HanseError {
   return netError('DIAL_TIMEOUT', { ...dialTargetOf(at), step: 'connection request', timeoutMs: Math.round(timeoutMs) })
 }
 
 /** Connects to a Unix socket. @throws the same errors as dialTcp() */
-export async function dialSocket(path: string, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
+export async function dialUnixSocket(path: string, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
   const socket = connectTcp({ path, allowHalfOpen: options.allowHalfOpen ?? false })
   return awaitConnected(
     socket,
@@ -172,7 +172,7 @@ function openTcp({ host, port, allowHalfOpen = false }: DialOptions): Socket {
 function startTls(socket: Socket, { identity, servername, verifyName, alpn }: DialTlsOptions): TLSSocket {
   try {
     const tls = connectTls({
-      secureContext: sharedContextOf(identity),
+      secureContext: cachedSecureContext(identity),
       socket,
       servername,
       ALPNProtocols: alpn === undefined ? [] : [alpn],
@@ -255,7 +255,7 @@ function toDialError(error: Error, step: string, where: DialTarget, socket: Sock
     return netError('DIAL_EXPIRED', { ...where, reason: 'its certificate is not valid yet' }, error)
   }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return nameMismatch(error, where)
-  const rejection = tlsRejection(error)
+  const rejection = tlsAlertFromError(error)
   if (rejection === 'no application protocol')
     return netError('DIAL_ALPN', { ...where, alpn: 'the protocol offered' }, error)
   const disagreement = rejection && MISMATCHED_SETTING_BY_ALERT.get(rejection)
@@ -281,7 +281,7 @@ function reachability(error: Error): string {
  * Returns the TLS alert that the peer sent, such as "unknown ca", or undefined if `error` is not an alert. With TLS
  * 1.3, a rejected client certificate surfaces only on the first read after an apparently successful handshake.
  */
-export function tlsRejection(error: unknown): string | undefined {
+export function tlsAlertFromError(error: unknown): string | undefined {
   const code = codeOf(error)
   const match = code ? /^ERR_SSL_(?:TLSV1|TLSV13|SSLV3|SSL\/TLS)_ALERT_(.+)$/.exec(code) : null
   return match?.[1]?.toLowerCase().replaceAll('_', ' ')

@@ -2,7 +2,7 @@
  * Splits the body of a gRPC request into its messages.
  */
 import type { ServerHttp2Stream } from 'node:http2'
-import type { CollectedBytes } from './chunks.ts'
+import type { ByteAccumulator } from './chunks.ts'
 import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
 
 /** Each message's prefix holds a compression flag and the length. */
@@ -15,9 +15,9 @@ export const PREFIX_BYTES = 5
  * @param received - the buffer for a partly received message; the caller must close this buffer when the gRPC call ends
  * @throws GrpcError for a message that is too large, compressed or truncated
  */
-export async function* messagesOf(
+export async function* readGrpcMessages(
   stream: ServerHttp2Stream,
-  received: CollectedBytes,
+  received: ByteAccumulator,
   maxBytes: number,
   onLength: (bytes: number) => void,
 ): AsyncGenerator<Buffer> {
@@ -39,7 +39,7 @@ export async function* messagesOf(
 export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
 
 /**
- * Calls `handle` for each message of a streamed request. This uses less memory than `messagesOf()`, whose stream
+ * Calls `handle` for each message of a streamed request. This uses less memory than `readGrpcMessages()`, whose stream
  * iterator retains each chunk until the next one arrives. If thousands of streams each send every few seconds, all of
  * those chunks would live long enough to be promoted to V8's old generation.
  *
@@ -47,7 +47,7 @@ export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
  */
 export function forEachMessage(
   stream: ServerHttp2Stream,
-  received: CollectedBytes,
+  received: ByteAccumulator,
   maxBytes: number,
   onLength: (bytes: number) => void,
   handle: MessageHandler,
@@ -102,15 +102,15 @@ export function forEachMessage(
 
 const truncated = () => new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was truncated')
 
-async function receive(chunks: AsyncIterator<Buffer>, received: CollectedBytes): Promise<boolean> {
+async function receive(chunks: AsyncIterator<Buffer>, received: ByteAccumulator): Promise<boolean> {
   const { value, done } = await chunks.next()
   if (!done) received.add(value)
   return !done
 }
 
-const lengthOf = (received: CollectedBytes): number => received.bytes().readUInt32BE(1)
+const lengthOf = (received: ByteAccumulator): number => received.bytes().readUInt32BE(1)
 
-function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes: number) => void): boolean {
+function hasMessage(received: ByteAccumulator, maxBytes: number, onLength: (bytes: number) => void): boolean {
   if (received.length < PREFIX_BYTES) return false
   const length = lengthOf(received)
   if (length > maxBytes) {
@@ -121,15 +121,15 @@ function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes
 }
 
 /** Removes and returns the first buffered message. */
-function takeMessage(received: CollectedBytes): Buffer {
+function takeMessage(received: ByteAccumulator): Buffer {
   const bytes = received.bytes()
   const end = PREFIX_BYTES + lengthOf(received)
   received.drop(end)
-  return onlyMessage(bytes.subarray(0, end))
+  return unframeSingleMessage(bytes.subarray(0, end))
 }
 
 /** Strips the gRPC length prefix. @throws GrpcError unless `bytes` is exactly one uncompressed message */
-export function onlyMessage(bytes: Buffer): Buffer {
+export function unframeSingleMessage(bytes: Buffer): Buffer {
   if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
     throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)
   }

@@ -11,12 +11,21 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, FairSlots, formatHostPort, type Logger, type Metrics, messageOf, networkOf, sleep } from '#base'
+import {
+  type Clock,
+  clientNetworkKey,
+  FairSlots,
+  formatHostPort,
+  type Logger,
+  type Metrics,
+  messageOf,
+  sleep,
+} from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
-import { LimitedLog } from './limited-log.ts'
+import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'
-import { clientAuthContextOf, secureContextOf, type TlsIdentity } from './tls-identity.ts'
+import { type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from './tls-identity.ts'
 import { listenOnSocket, type SocketFile } from './unix-socket.ts'
 
 /** Timeout for a connection's first call. */
@@ -85,7 +94,7 @@ interface RunningCall {
 /** Serves gRPC at any number of addresses. */
 export class GrpcPorts {
   readonly #options: GrpcPortsOptions
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
   readonly #servers = new Set<Server>()
   readonly #sockets = new Set<Socket>()
   /** An abort controller for each connection being served. */
@@ -101,7 +110,7 @@ export class GrpcPorts {
 
   constructor(options: GrpcPortsOptions) {
     this.#options = options
-    this.#log = new LimitedLog(options.log, options.clock)
+    this.#log = new RateLimitedLog(options.log, options.clock)
     this.#pending = new PendingConnections({
       timeoutMs: FIRST_CALL_TIMEOUT_MS,
       clock: options.clock,
@@ -171,7 +180,7 @@ export class GrpcPorts {
     if (this.#secure?.identity === identity && this.#secure.verifyIncoming === verifyIncoming)
       return this.#secure.server
     const server = createTlsServer({
-      ...(verifyIncoming ? clientAuthContextOf(identity) : secureContextOf(identity)),
+      ...(verifyIncoming ? toClientAuthContextOptions(identity) : toSecureContextOptions(identity)),
       requestCert: verifyIncoming,
       rejectUnauthorized: verifyIncoming,
       ALPNProtocols: ['h2'],
@@ -194,7 +203,7 @@ export class GrpcPorts {
     const connection = new AbortController()
     this.#served.add(connection)
     socket.once('close', () => this.#served.delete(connection))
-    const client = networkOf(socket.remoteAddress ?? '')
+    const client = clientNetworkKey(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
     const serve: GrpcHandler = (call) => {
       // Count background connections separately, because every Envoy worker thread keeps one open.
@@ -250,19 +259,19 @@ export class GrpcPorts {
         'this server has too many concurrent calls, try another server',
       )
       if (calls.heldBy(next.client) <= calls.heldBy(client) + 1) throw tooMany
-      calls.leave(next.client, next)
+      calls.release(next.client, next)
       next.end(tooMany)
     }
-    calls.take(client, running)
+    calls.acquire(client, running)
     const signal = AbortSignal.any([call.signal, ended.signal])
     const fresh: Buffer[] = []
     let responses: AsyncIterator<Buffer> | undefined
     try {
       responses = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
       // Avoid `yield*`, which would keep the last response in memory until the next one arrives.
-      while (await hasNext(responses, fresh)) yield fresh.pop()!
+      while (await pullNextResponse(responses, fresh)) yield fresh.pop()!
     } finally {
-      calls.leave(client, running)
+      calls.release(client, running)
       await responses?.return?.()
     }
   }
@@ -275,7 +284,7 @@ export class GrpcPorts {
 }
 
 /** Pushes the next response onto a list. @returns false if there are no more */
-async function hasNext(responses: AsyncIterator<Buffer>, fresh: Buffer[]): Promise<boolean> {
+async function pullNextResponse(responses: AsyncIterator<Buffer>, fresh: Buffer[]): Promise<boolean> {
   const { value, done } = await responses.next()
   if (!done) fresh.push(value)
   return !done

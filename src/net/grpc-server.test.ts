@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { aborted, ManualClock } from '#base'
+import { ManualClock, waitForAbort } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import {
   GRPC_STATUS,
@@ -101,7 +101,7 @@ test('a call is aborted when its client cancels it, and all calls are when the c
   const gone: string[] = []
   const handler: GrpcHandler = async function* ({ message, signal }) {
     yield message
-    await aborted(signal)
+    await waitForAbort(signal)
     gone.push(String(message))
   }
   const { call, socket } = await serving(handler)

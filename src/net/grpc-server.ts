@@ -18,9 +18,15 @@ import {
 } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import { type Clock, type Logger, type Metrics, messageOf, silentLogger, systemClock } from '#base'
-import { CollectedBytes } from './chunks.ts'
+import { ByteAccumulator } from './chunks.ts'
 import { netError } from './errors.ts'
-import { forEachMessage, type MessageHandler, messagesOf, onlyMessage, PREFIX_BYTES } from './grpc-messages.ts'
+import {
+  forEachMessage,
+  type MessageHandler,
+  PREFIX_BYTES,
+  readGrpcMessages,
+  unframeSingleMessage,
+} from './grpc-messages.ts'
 import { GRPC_STATUS, GrpcError, type GrpcStatus } from './grpc-status.ts'
 import type { RpcRemote } from './rpc-server.ts'
 
@@ -188,7 +194,7 @@ class GrpcConnection {
     ending?.addEventListener('abort', onEnd, { once: true })
     stream.once('close', () => ending?.removeEventListener('abort', onEnd))
     this.#options.metrics?.count('hanse.grpc.calls')
-    const received = new CollectedBytes()
+    const received = new ByteAccumulator()
     try {
       checkHeaders(headers)
       const isStreamed = this.#options.streamed?.has(path) ?? false
@@ -198,7 +204,7 @@ class GrpcConnection {
         path,
         message,
         messages: isStreamed
-          ? messagesOf(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes))
+          ? readGrpcMessages(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes))
           : only(message),
         forEachMessage: (handle) =>
           forEachMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
@@ -248,7 +254,7 @@ class GrpcConnection {
         `Incomplete requests are above the limit of ${incompleteBytes} bytes`,
       )
     }
-    const received = new CollectedBytes()
+    const received = new ByteAccumulator()
     const timer = this.#clock.after(requestTimeoutMs, () => stream.close(constants.NGHTTP2_CANCEL))
     try {
       hold(Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0))
@@ -263,7 +269,7 @@ class GrpcConnection {
       timer.cancel()
       this.#incompleteBytes -= held
     }
-    return onlyMessage(received.bytes())
+    return unframeSingleMessage(received.bytes())
   }
 }
 

@@ -9,7 +9,7 @@
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { netError } from './errors.ts'
-import { ValueScanner } from './rpc-framing.ts'
+import { MsgpackValueScanner } from './rpc-framing.ts'
 
 export const MAX_HEADER_BYTES = 65_536
 
@@ -28,7 +28,7 @@ export interface HeaderAndBody {
  */
 export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
   const chunks = stream.iterator({ destroyOnReturn: false })
-  const scanner = new ValueScanner()
+  const scanner = new MsgpackValueScanner()
   const parts: Buffer[] = []
   let length = 0
   for (;;) {

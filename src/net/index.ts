@@ -3,36 +3,36 @@
  * multiplexes these protocols.
  */
 
-export { CollectedBytes } from './chunks.ts'
+export { ByteAccumulator } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
 export {
   DIAL_TIMEOUT_MS,
   type DialOptions,
   dialPinnedTls,
-  dialSocket,
   dialTcp,
   dialTls,
+  dialUnixSocket,
   KEEPALIVE_DELAY_MS,
-  tcpFailure,
-  tcpTimeout,
+  tcpDialTimeoutError,
+  toTcpDialError,
 } from './dial.ts'
 export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
 export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
 export { discardRemainingInput, readHeader, writeHeader, writeWithHeader } from './header-and-body.ts'
-export { LimitedLog, limitedLogger } from './limited-log.ts'
+export { RateLimitedLog, rateLimitedLogger } from './limited-log.ts'
 export { listenError, listeningAddress, listenOn } from './listen.ts'
 export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
-export { MAX_PENDING_CONNECTIONS, PendingSlots } from './pending-slots.ts'
-export { RequestMemory } from './request-memory.ts'
+export { MAX_PENDING_CONNECTIONS, PendingConnectionLimiter } from './pending-slots.ts'
+export { RequestMemoryBudget } from './request-memory.ts'
 export { retireConnection } from './retirement.ts'
 export { RpcCaller } from './rpc-caller.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'
 export { FIRST_BYTE, ServerPort } from './server-port.ts'
 export {
-  type ClientAgents,
+  type AutoEncryptClientOptions,
   type ConnectionInfo,
   JOIN_ALPN,
   SERVER_PORT_LIMITS,
@@ -40,11 +40,11 @@ export {
 } from './server-port-options.ts'
 export {
   CIPHER_SUITES,
-  clientAuthContextOf,
+  cachedSecureContext,
   sameIdentity,
-  secureContextOf,
-  sharedContextOf,
   type TlsIdentity,
+  toClientAuthContextOptions,
+  toSecureContextOptions,
 } from './tls-identity.ts'
 export { type UdpRequestOptions, udpRequest } from './udp-request.ts'
 export { listenOnSocket, type SocketFile } from './unix-socket.ts'

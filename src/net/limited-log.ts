@@ -20,7 +20,7 @@ type Level = 'debug' | 'warn' | 'error'
  * Rate-limits warnings that remote clients can trigger. The next line logged for a rate-limit key reports how many
  * lines were suppressed.
  */
-export class LimitedLog {
+export class RateLimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
   readonly #maxSubjects: number
@@ -79,14 +79,14 @@ export class LimitedLog {
  * Returns a logger that writes each warning or error message at most once per interval. Use it in components whose
  * errors clients can trigger.
  */
-export function limitedLogger(log: Logger, clock: Clock = systemClock): Logger {
-  const limited = new LimitedLog(log, clock)
+export function rateLimitedLogger(log: Logger, clock: Clock = systemClock): Logger {
+  const limited = new RateLimitedLog(log, clock)
   return {
     trace: (message, fields) => log.trace(message, fields),
     debug: (message, fields) => log.debug(message, fields),
     info: (message, fields) => log.info(message, fields),
     warn: (message, fields) => limited.warn(message, message, fields),
     error: (message, fields) => limited.error(message, message, fields),
-    named: (part) => limitedLogger(log.named(part), clock),
+    named: (part) => rateLimitedLogger(log.named(part), clock),
   }
 }

@@ -5,8 +5,8 @@
  * pending-slots.ts).
  */
 import type { Socket } from 'node:net'
-import { type Clock, networkOf, type Timer } from '#base'
-import { type Pending, PendingSlots } from './pending-slots.ts'
+import { type Clock, clientNetworkKey, type Timer } from '#base'
+import { type PendingConnectionInfo, PendingConnectionLimiter } from './pending-slots.ts'
 
 /** The reason for closing a connection, as it appears in logs and metrics. */
 export type PendingCloseReason = 'no handshake in time' | 'too many connections without a handshake'
@@ -21,7 +21,7 @@ export interface PendingConnectionsOptions {
   readonly onRefused: (socket: Socket, reason: PendingCloseReason) => void
 }
 
-interface PendingConnection extends Pending {
+interface PendingConnection extends PendingConnectionInfo {
   /**
    * The socket. The field is cleared once the connection is established or closed, so that the large socket object can
    * be freed promptly. The PendingConnection itself may be garbage-collected only long after its removal from a Set.
@@ -34,13 +34,13 @@ interface PendingConnection extends Pending {
 /** Counts connections until they are established, and closes those that are too slow or over the limit. */
 export class PendingConnections {
   readonly #options: PendingConnectionsOptions
-  readonly #slots: PendingSlots<PendingConnection>
+  readonly #slots: PendingConnectionLimiter<PendingConnection>
   /** Keyed by local and remote address, which a TCP socket and its TLS socket share. */
   readonly #byAddressPair = new Map<string, PendingConnection>()
 
   constructor(options: PendingConnectionsOptions) {
     this.#options = options
-    this.#slots = new PendingSlots(options.limit)
+    this.#slots = new PendingConnectionLimiter(options.limit)
   }
 
   get count(): number {
@@ -52,7 +52,7 @@ export class PendingConnections {
     const { clock, timeoutMs } = this.#options
     const connection: PendingConnection = {
       socket,
-      network: networkOf(socket.remoteAddress ?? ''),
+      network: clientNetworkKey(socket.remoteAddress ?? ''),
       key: addressPairOf(socket),
       timer: clock.after(timeoutMs, () => this.#refuse(connection, 'no handshake in time')),
       sinceMs: clock.nowMs(),

@@ -16,13 +16,13 @@ const BURST_FACTOR = 16
 const GRACE_PERIOD_MS = 1_000
 
 /** A pending connection's source network and arrival time. */
-export interface Pending {
+export interface PendingConnectionInfo {
   readonly network: string
   readonly sinceMs: number
 }
 
 /** Counts pending connections and selects one to evict when there are too many. */
-export class PendingSlots<T extends Pending> {
+export class PendingConnectionLimiter<T extends PendingConnectionInfo> {
   readonly #limit: number
   readonly #slots: FairSlots<T>
 
@@ -40,11 +40,11 @@ export class PendingSlots<T extends Pending> {
    * evicted connection
    */
   take(connection: T): T | undefined {
-    return this.#slots.take(connection.network, connection) ?? this.#evictOverdue(connection.sinceMs)
+    return this.#slots.acquire(connection.network, connection) ?? this.#evictOverdue(connection.sinceMs)
   }
 
   leave(connection: T): void {
-    this.#slots.leave(connection.network, connection)
+    this.#slots.release(connection.network, connection)
   }
 
   /**

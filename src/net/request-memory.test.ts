@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { Metrics } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import { RequestMemory } from './request-memory.ts'
+import { RequestMemoryBudget } from './request-memory.ts'
 import { encodeRequestHeader, RpcMessageReader } from './rpc-framing.ts'
 import { type RpcHandler, serveRpcStream } from './rpc-server.ts'
 import { YamuxSession } from './yamux-session.ts'
@@ -26,7 +26,7 @@ function unfinished(bytes: number): Buffer {
 function memoryOf(limitBytes: number) {
   const metrics = new Metrics()
   const full = () => metrics.counters.get('hanse.server_port.memory_full')?.count ?? 0
-  return { memory: new RequestMemory({ limitBytes, metrics }), full }
+  return { memory: new RequestMemoryBudget({ limitBytes, metrics }), full }
 }
 
 async function answer(stream: Duplex): Promise<string> {

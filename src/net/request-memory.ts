@@ -21,7 +21,7 @@ export interface RequestMemoryOwner {
  * Counts the request bytes that a server holds. Above the limit, it closes the connection or stream that uses the most
  * memory.
  */
-export class RequestMemory {
+export class RequestMemoryBudget {
   readonly #bytes: SharedMemoryBudget<RequestMemoryOwner>
   readonly #metrics: Metrics | undefined
 

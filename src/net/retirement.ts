@@ -19,7 +19,7 @@ export function retireConnection(stream: Duplex): void {
  * Calls `listener` once when `retireConnection()` is called for the connection, or immediately if that has already
  * happened.
  */
-export function onRetired(stream: Duplex, listener: () => void): void {
+export function onConnectionRetired(stream: Duplex, listener: () => void): void {
   if (retired.has(stream)) listener()
   else listeners.set(stream, listener)
 }

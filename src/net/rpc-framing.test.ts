@@ -10,8 +10,8 @@ import {
   decodeRpcHeader,
   encodeRequestHeader,
   encodeResponseHeader,
+  MsgpackValueScanner,
   RpcMessageReader,
-  ValueScanner,
 } from './rpc-framing.ts'
 
 interface Call {
@@ -65,7 +65,7 @@ test('RpcMessageReader rejects an oversized body before it has fully arrived', (
   assert.ok(reader.pendingHeader?.equals(header))
 })
 
-test('ValueScanner agrees with MsgpackReader on every kind of value', () => {
+test('MsgpackValueScanner agrees with MsgpackReader on every kind of value', () => {
   const values = [
     'c0',
     'c3',
@@ -92,9 +92,9 @@ test('ValueScanner agrees with MsgpackReader on every kind of value', () => {
     const bytes = Buffer.from(`${hex}c0`, 'hex')
     const reader = new MsgpackReader(bytes)
     reader.skip()
-    assert.equal(new ValueScanner().scan(bytes, 0), reader.offset, hex)
+    assert.equal(new MsgpackValueScanner().scan(bytes, 0), reader.offset, hex)
   }
-  assert.throws(() => new ValueScanner().scan(Buffer.from('c1', 'hex'), 0), { code: 'RPC_MALFORMED' })
+  assert.throws(() => new MsgpackValueScanner().scan(Buffer.from('c1', 'hex'), 0), { code: 'RPC_MALFORMED' })
 })
 
 test('decodeRpcHeader() keeps 64-bit sequence numbers', () => {

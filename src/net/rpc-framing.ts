@@ -40,7 +40,7 @@ const LENGTH_CODES = new Map<number, { readonly size: number; readonly values: n
 ])
 
 /** Finds the end of one msgpack value in incrementally received bytes. */
-export class ValueScanner {
+export class MsgpackValueScanner {
   #values = 1
   #skipBytes = 0
   #lengthCode = 0
@@ -110,7 +110,7 @@ export interface RpcMessage {
 /** Splits a byte stream into messages. */
 export class RpcMessageReader {
   readonly #maxBodyBytes: number
-  readonly #scanner = new ValueScanner()
+  readonly #scanner = new MsgpackValueScanner()
   readonly #incoming: Buffer[] = []
   #at = 0
   #parts: Buffer[] = []

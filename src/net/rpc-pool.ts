@@ -13,9 +13,9 @@
  * Source: docs/protocol/rpc.md §5 (pool), §13 (timeouts).
  */
 import type { Duplex } from 'node:stream'
-import { type Clock, type Metrics, systemClock, type Timer, untilAborted } from '#base'
+import { type Clock, type Metrics, raceWithAbort, systemClock, type Timer } from '#base'
 import { netError } from './errors.ts'
-import { onRetired } from './retirement.ts'
+import { onConnectionRetired } from './retirement.ts'
 import { RpcCaller } from './rpc-caller.ts'
 import { RpcConnection as Connection } from './rpc-connection.ts'
 import { YamuxSession } from './yamux-session.ts'
@@ -160,7 +160,7 @@ export class RpcConnectionPool {
   async #callOn(connection: Connection, call: PoolCall, target: string, signal: AbortSignal): Promise<Buffer> {
     connection.calls++
     try {
-      const session = await untilAborted(connection.ready, signal)
+      const session = await raceWithAbort(connection.ready, signal)
       const caller = idleCaller(connection) ?? this.#newCaller(connection, await session.openStream(signal), target)
       const reply = await caller.call(++this.#seq, call.method, call.body, signal)
       this.#release(connection, caller)
@@ -232,9 +232,11 @@ export class RpcConnectionPool {
         (stream) => either.aborted && stream.destroy(),
         () => {},
       )
-      const stream = await untilAborted(dialled, either)
+      const stream = await raceWithAbort(dialled, either)
       this.#options.metrics?.count('hanse.rpc.pool.dialled')
-      onRetired(stream, () => (connection().calls === 0 ? this.#remove(connection()) : this.#forget(connection())))
+      onConnectionRetired(stream, () =>
+        connection().calls === 0 ? this.#remove(connection()) : this.#forget(connection()),
+      )
       return new YamuxSession(stream, {
         role: 'client',
         clock: this.#clock,

@@ -12,8 +12,8 @@ import type { Duplex } from 'node:stream'
 import { type HanseError, messageOf, silentLogger } from '#base'
 import { codecError } from '#codec'
 import { netError, UnknownMethodError } from './errors.ts'
-import { LimitedLog } from './limited-log.ts'
-import type { RequestMemory, RequestMemoryOwner } from './request-memory.ts'
+import { RateLimitedLog } from './limited-log.ts'
+import type { RequestMemoryBudget, RequestMemoryOwner } from './request-memory.ts'
 import {
   decodeRpcHeader,
   encodeResponseHeader,
@@ -60,10 +60,10 @@ export interface RpcServerOptions {
   /**
    * The rate-limited log. All streams of a server share it, because unauthenticated clients can trigger log messages.
    */
-  readonly log?: LimitedLog
+  readonly log?: RateLimitedLog
   readonly maxBodyBytes?: number
   /** The memory budget for requests, shared by all streams of a server. */
-  readonly memory?: RequestMemory
+  readonly memory?: RequestMemoryBudget
 }
 
 /** Serves calls until the stream closes. Never throws or rejects. */
@@ -75,9 +75,9 @@ class RpcStreamServer implements RequestMemoryOwner {
   readonly #stream: Duplex
   readonly #handler: RpcHandler
   readonly #remote: RpcRemote
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
   #reader: RpcMessageReader
-  readonly #memory: RequestMemory | undefined
+  readonly #memory: RequestMemoryBudget | undefined
   #heldBytes = 0
   /** The size of the request being handled. */
   #bodyBytes = 0
@@ -89,7 +89,7 @@ class RpcStreamServer implements RequestMemoryOwner {
     this.#stream = stream
     this.#handler = handler
     this.#remote = options.remote
-    this.#log = options.log ?? new LimitedLog(silentLogger)
+    this.#log = options.log ?? new RateLimitedLog(silentLogger)
     this.#memory = options.memory
     this.#reader = new RpcMessageReader(options.maxBodyBytes ?? MAX_RPC_BODY_BYTES)
     stream.on('data', (chunk: Buffer) => this.#receive(chunk))

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { Clock, Logger, Metrics } from '#base'
 import { MAX_PENDING_CONNECTIONS } from './pending-slots.ts'
-import type { RequestMemory } from './request-memory.ts'
+import type { RequestMemoryBudget } from './request-memory.ts'
 import type { RpcRemote } from './rpc-server.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
@@ -44,7 +44,7 @@ export interface ServerPortHandlers {
 }
 
 /** Support for auto-encrypt client agents, whose certificates the servers issue from the mesh CA. */
-export interface ClientAgents {
+export interface AutoEncryptClientOptions {
   /** Returns the PEM roots of the CA that signs client agent certificates. Called for every TLS connection. */
   readonly caPem: () => string
   /** Whether a client agent may connect, given the URI SANs and the issuer of its verified certificate. */
@@ -142,13 +142,13 @@ export interface ServerPortOptions {
    * Enables auto-encrypt. If absent, only certificates from the CA in `identity` are accepted, and TLS without a client
    * certificate (protocol byte 7) is refused.
    */
-  readonly clientAgents?: ClientAgents | undefined
+  readonly clientAgents?: AutoEncryptClientOptions | undefined
   /** TLS settings for connections from other datacenters. If absent, those connections use `identity`. */
   readonly wan?: WanTls | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>
   /** The memory budget for unread data on multiplexed connections. */
-  readonly memory?: RequestMemory
+  readonly memory?: RequestMemoryBudget
   readonly clock?: Clock
   readonly log?: Logger
   readonly metrics?: Metrics

@@ -12,22 +12,22 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls'
 import {
   type Clock,
+  clientNetworkKey,
   codeOf,
   FairSlots,
   formatHostPort,
   messageOf,
-  networkOf,
   silentLogger,
   systemClock,
   TickBudget,
 } from '#base'
 import { summarizeCertificate } from '#codec'
-import { isSignedByMeshCa, type MeshRoots, meshRootsIn } from './client-ca.ts'
-import { LimitedLog } from './limited-log.ts'
+import { type CaSubjectNames, extractCaSubjectNames, isSignedByMeshCa } from './client-ca.ts'
+import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { peekOfferedProtocols } from './offered-protocols.ts'
 import { PendingConnections } from './pending-connections.ts'
-import { onRetired } from './retirement.ts'
+import { onConnectionRetired } from './retirement.ts'
 import {
   type ConnectionInfo,
   JOIN_ALPN,
@@ -36,7 +36,7 @@ import {
   type ServerPortOptions,
   type WanTls,
 } from './server-port-options.ts'
-import { clientAuthContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
+import { sameIdentity, type TlsIdentity, toClientAuthContextOptions } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
 
 /**
@@ -103,7 +103,7 @@ export class ServerPort {
   readonly #options: ServerPortOptions
   readonly #limits: ServerPortLimits
   readonly #clock: Clock
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   readonly #sessions = new Set<YamuxSession>()
@@ -123,7 +123,7 @@ export class ServerPort {
     this.#options = options
     this.#limits = { ...SERVER_PORT_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
-    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock)
+    this.#log = new RateLimitedLog(options.log ?? silentLogger, this.#clock)
     this.#established = new FairSlots(this.#limits.connections)
     this.#pending = new PendingConnections({
       limit: this.#limits.pendingConnections,
@@ -210,8 +210,8 @@ export class ServerPort {
     this.#pending.markEstablished(stream)
     const { connectionsPerClient } = this.#limits
     if (connectionsPerClient > 0 && this.#established.heldBy(client) >= connectionsPerClient) return false
-    stream.on('close', () => this.#established.leave(client, stream))
-    const evicted = this.#established.take(client, stream)
+    stream.on('close', () => this.#established.release(client, stream))
+    const evicted = this.#established.acquire(client, stream)
     if (evicted !== undefined) this.#refuse(evicted, 'too many connections')
     return true
   }
@@ -330,7 +330,7 @@ export class ServerPort {
     })
     this.#sessions.add(session)
     if (this.#leaving) this.#goAway(session)
-    onRetired(stream, () => session.goAway())
+    onConnectionRetired(stream, () => session.goAway())
   }
 
   #refuse(socket: Socket, reason: string, detail = ''): void {
@@ -351,7 +351,7 @@ export class ServerPort {
     if (same && sameIdentity(known.identity, identity)) return known
     try {
       const trustsAgents = { ...identity, caPem: `${identity.caPem}\n${agentsCaPem}`.trim() }
-      const meshRoots = meshRootsIn(agentsCaPem, identity.caPem)
+      const meshRoots = extractCaSubjectNames(agentsCaPem, identity.caPem)
       this.#tls = {
         identity,
         agentsCaPem,
@@ -371,7 +371,7 @@ export class ServerPort {
 
   #tlsServer(identity: TlsIdentity, verifyOptions: TlsOptions, onSecure: (socket: TLSSocket) => void): TlsServer {
     const server = createTlsServer({
-      ...clientAuthContextOf(identity),
+      ...toClientAuthContextOptions(identity),
       ALPNProtocols: [...PROTOCOL_OF_ALPN.keys()],
       ...verifyOptions,
     })
@@ -402,7 +402,7 @@ export class ServerPort {
     this.#serve(socket, protocol, info)
   }
 
-  #onInner(socket: TLSSocket, meshRoots: MeshRoots): void {
+  #onInner(socket: TLSSocket, meshRoots: CaSubjectNames): void {
     socket.on('error', () => {})
     const info = infoOf(socket, socket)
     const { clientAgents } = this.#options
@@ -438,6 +438,6 @@ function infoOf(socket: Socket, tls?: TLSSocket): ConnectionInfo {
     peerNames: facts?.dnsNames ?? [],
     peerUris: facts?.uris ?? [],
     clientAgent: false,
-    client: certificate ? `${address} ${certificate.fingerprint256}` : networkOf(address),
+    client: certificate ? `${address} ${certificate.fingerprint256}` : clientNetworkKey(address),
   }
 }

@@ -15,7 +15,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { isResumed } from '../../test/support/resumption.ts'
 import { dialTls } from './dial.ts'
 import { ServerPort } from './server-port.ts'
-import { CIPHER_SUITES, sameIdentity, secureContextOf, type TlsIdentity } from './tls-identity.ts'
+import { CIPHER_SUITES, sameIdentity, type TlsIdentity, toSecureContextOptions } from './tls-identity.ts'
 
 const NAME = 'server.dc1.consul'
 const ca = createCertificateAuthority({})
@@ -90,7 +90,7 @@ test('the server port refuses a client below its minimum TLS version', async (co
 })
 
 test('dialTls() refuses a server below its minimum TLS version, and offers the configured suites', async (context) => {
-  const server = createServer({ ...secureContextOf(ec), maxVersion: 'TLSv1.2' }, (socket) => socket.end())
+  const server = createServer({ ...toSecureContextOptions(ec), maxVersion: 'TLSv1.2' }, (socket) => socket.end())
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   context.after(() => void server.close())
@@ -111,7 +111,7 @@ test('dialTls() refuses a server below its minimum TLS version, and offers the c
 })
 
 test('the server port disables session resumption, since a once valid certificate may have expired', async (context) => {
-  const usual = createServer(secureContextOf(ec))
+  const usual = createServer(toSecureContextOptions(ec))
   usual.listen(0, '127.0.0.1')
   await once(usual, 'listening')
   context.after(() => void usual.close())

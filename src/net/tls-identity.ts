@@ -49,7 +49,7 @@ const TLS13_CIPHERS = DEFAULT_CIPHERS.split(':').filter((name) => name.startsWit
  * Converts an identity to Node's secure context options, for a client or server. Without a CA, `ca` is omitted, so a
  * caller that verifies peers must check for that case.
  */
-export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
+export function toSecureContextOptions(identity: TlsIdentity): SecureContextOptions {
   const { caPem, certPem, keyPem, minVersion = 'TLSv1.2', cipherSuites = [] } = identity
   const chosen = cipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? [])
   return {
@@ -66,8 +66,8 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
  * resumed session yields a new ticket. By resuming repeatedly, a client could keep using the certificate from its first
  * handshake long after that certificate has expired.
  */
-export function clientAuthContextOf(identity: TlsIdentity): SecureContextOptions {
-  return { ...secureContextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET }
+export function toClientAuthContextOptions(identity: TlsIdentity): SecureContextOptions {
+  return { ...toSecureContextOptions(identity), secureOptions: constants.SSL_OP_NO_TICKET }
 }
 
 const contexts = new WeakMap<TlsIdentity, SecureContext>()
@@ -80,10 +80,10 @@ const contexts = new WeakMap<TlsIdentity, SecureContext>()
  * @param identity - must be the same object for as long as its content is unchanged
  * @throws Node's error for an unusable certificate, key or CA
  */
-export function sharedContextOf(identity: TlsIdentity): SecureContext {
+export function cachedSecureContext(identity: TlsIdentity): SecureContext {
   const known = contexts.get(identity)
   if (known) return known
-  const made = createSecureContext(secureContextOf(identity))
+  const made = createSecureContext(toSecureContextOptions(identity))
   contexts.set(identity, made)
   return made
 }

@@ -11,7 +11,7 @@ import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type Clock, type HanseError, systemClock, type Timer } from '#base'
 import { netError } from './errors.ts'
-import type { RequestMemory, RequestMemoryOwner } from './request-memory.ts'
+import type { RequestMemoryBudget, RequestMemoryOwner } from './request-memory.ts'
 import { stepYamux } from './yamux-core.ts'
 import { encodeFrameHeader, FLAG, FRAME, type FrameHeader, FrameParser, GO_AWAY } from './yamux-frame.ts'
 import {
@@ -56,7 +56,7 @@ export interface YamuxSessionOptions {
    */
   readonly turn?: () => Promise<void> | undefined
   /** The memory budget for received but unread data, shared by all sessions of a server. */
-  readonly memory?: RequestMemory
+  readonly memory?: RequestMemoryBudget
   /** Called once when the session closes. The error is undefined after a graceful close. */
   readonly onClose?: (error: Error | undefined) => void
 }

@@ -27,7 +27,7 @@ export interface AuthorizedProxy extends ServiceInstance {
 const NONE: readonly never[] = []
 
 /** Returns the proxy together with the registrations in its `additional_proxy_ids`. */
-export function withListedProxies(tx: ReadTx, proxy: ServiceInstance): RegisteredProxy {
+export function withAdditionalProxies(tx: ReadTx, proxy: ServiceInstance): RegisteredProxy {
   const ids = additionalProxyIds(proxy.service)?.slice(0, MAX_ADDITIONAL_PROXIES)
   return ids ? { ...proxy, listed: new Map(ids.map((id) => [id, tx.services.get(proxy.node.Node, id)])) } : proxy
 }
@@ -36,7 +36,7 @@ export function withListedProxies(tx: ReadTx, proxy: ServiceInstance): Registere
  * Filters a proxy's additional registrations. Each must be a sidecar with the proxy's address and port, and the token
  * must have `service:write` on its service.
  */
-export function authorizedProxy(
+export function authorizeAdditionalProxies(
   { node, service, listed }: RegisteredProxy,
   { allows }: AclPermissions,
 ): AuthorizedProxy {

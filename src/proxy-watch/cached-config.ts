@@ -58,7 +58,7 @@ export class CachedProxyConfig {
     owner: Omit<WatchOwner, 'onChange'>,
   ) {
     this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
-    this.#issuers = this.#factory.table()
+    this.#issuers = this.#factory.stateWatch()
   }
 
   /**

@@ -5,7 +5,7 @@
  * obtain the same name. That service identity alone must therefore not give access to the Secrets that other namespaces
  * have granted to the Gateway.
  */
-import { type Authorizer, gatewayKeysName } from '#acl'
+import { type Authorizer, gatewayKeysAclResource } from '#acl'
 import type { KubernetesGateway } from '#codec'
 import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
 
@@ -13,11 +13,11 @@ import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
  * Returns the gateway without the certificates whose private keys the token may not read, and a warning if any were
  * removed.
  */
-export function withPermittedKeys(
+export function withoutUnauthorizedPrivateKeys(
   gateway: KubernetesGateway,
   allows: Authorizer,
 ): { readonly gateway: KubernetesGateway; readonly warnings: readonly string[] } {
-  const needed = gatewayKeysName(gateway.Service)
+  const needed = gatewayKeysAclResource(gateway.Service)
   const isQualified = splitQualifiedName(gateway.Service).namespace !== DEFAULT_NAMESPACE
   const all = gateway.Certificates ?? []
   const Certificates = all.filter(({ AreFiles }) => AreFiles)

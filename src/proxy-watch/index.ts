@@ -2,10 +2,10 @@
  * proxy-watch/: watches the inputs of each proxy in the catalog and keeps its proxy config up to date.
  */
 
-export { authorizedProxy, withListedProxies } from './additional-proxies.ts'
+export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { type NamedProxy, type ProxyConfigOptions, ProxyConfigWatcher, type ProxyName } from './proxy-config-watcher.ts'
 export type { ProxySubscriber } from './subscribers.ts'
-export type { TrustSession } from './trust-ledger.ts'
+export type { TrustLedgerSession } from './trust-ledger.ts'
 export { ProxyTrustReporter } from './trust-report.ts'

@@ -19,18 +19,18 @@ import {
   type IngressConfig,
   type IngressPlan,
   ingressPlan,
+  instanceLocality,
+  isConfiguredByKubernetesGateway,
   isMissingBackend,
-  isServedFromRecord,
   kubernetesGatewayPlan,
   localityWarnings,
-  placeOf,
-  rankedClusters,
+  rankEndpointsByLocality,
   resolveServiceConfig,
   routeTargetResolver,
   type UpstreamContext,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
-import { withPermittedKeys } from './gateway-keys.ts'
+import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
 import { LeafWatch } from './leaf-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -48,10 +48,10 @@ export class IngressWatch {
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#caRoots = factory.table()
-    this.#defaults = factory.table()
-    this.#mesh = factory.table()
-    this.#plan = factory.table()
+    this.#caRoots = factory.stateWatch()
+    this.#defaults = factory.stateWatch()
+    this.#mesh = factory.stateWatch()
+    this.#plan = factory.stateWatch()
     this.#upstreams = new UpstreamWatch(factory)
     this.#leafs = new LeafWatch(factory)
   }
@@ -63,7 +63,7 @@ export class IngressWatch {
    */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
     const { datacenter } = this.#factory.here
-    const { allows, key } = await this.#factory.rights()
+    const { allows, key } = await this.#factory.permissions()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
@@ -78,10 +78,10 @@ export class IngressWatch {
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
     const { Clusters, Unsupported } = proxyConfig
-    const place = placeOf(node, proxy)
+    const place = instanceLocality(node, proxy)
     return {
       ...proxyConfig,
-      Clusters: rankedClusters(Clusters, place),
+      Clusters: rankEndpointsByLocality(Clusters, place),
       Unsupported: [...Unsupported, ...this.#upstreams.warnings, ...localityWarnings(Clusters, place)],
     }
   }
@@ -102,12 +102,12 @@ function planOf(
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
     const [entries, gateway] = [entrySource(tx), tx.kubernetesGateways.get(name)]
-    if (!gateway || !isServedFromRecord(gateway, name, entries, context.datacenter)) {
+    if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
       return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entries, name) })
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
     const resolve = routeTargetResolver(context, tx, (service) => clusterSetService(tx, context.datacenter, service))
-    const permitted = withPermittedKeys(gateway, allows)
+    const permitted = withoutUnauthorizedPrivateKeys(gateway, allows)
     const plan = kubernetesGatewayPlan({ ...context, gateway: permitted.gateway, routes, entries, resolve })
     return { ...plan, unsupported: [...plan.unsupported, ...permitted.warnings] }
   }

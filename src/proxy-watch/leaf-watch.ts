@@ -35,14 +35,14 @@ export class LeafWatch {
   }
 
   /** Returns a service's leaf certificate, or undefined if it is not issued within `waitMs`. */
-  soon(service: string, waitMs: number): Promise<ProxyLeaf | undefined> {
-    return this.#watchOf(service).soon(waitMs)
+  getWithTimeout(service: string, waitMs: number): Promise<ProxyLeaf | undefined> {
+    return this.#watchOf(service).getWithTimeout(waitMs)
   }
 
   #watchOf(service: string): QueryWatch<ProxyLeaf> {
     const { leafs } = this.#factory.dependencies
     return this.#leafs.of(service, () =>
-      this.#factory.follow('leaf', async (minIndex, signal) => {
+      this.#factory.watchQuery('leaf', async (minIndex, signal) => {
         const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
         const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
         const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate

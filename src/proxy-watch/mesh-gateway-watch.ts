@@ -64,10 +64,10 @@ export class MeshGatewayWatch {
   constructor(factory: WatchFactory) {
     const { datacenter: Datacenter } = factory.here
     this.#factory = factory
-    this.#caRoots = factory.table()
-    this.#defaults = factory.table()
-    this.#resolvers = factory.table()
-    this.#links = factory.table()
+    this.#caRoots = factory.stateWatch()
+    this.#defaults = factory.stateWatch()
+    this.#resolvers = factory.stateWatch()
+    this.#links = factory.stateWatch()
     this.#servers = factory.read(
       health.serviceNodes,
       ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),

@@ -49,7 +49,7 @@ export class PreparedQueryWatch {
       wanted.map(async ({ upstream, datacenter, key }) => {
         const query = this.#queries.of(key, () => this.#poll(upstream.DestinationName, datacenter, node))
         // Limit the wait, because even a local query may fail over to an unreachable datacenter.
-        const found = await query.part.soon(REMOTE_INITIAL_WAIT_MS)
+        const found = await query.part.getWithTimeout(REMOTE_INITIAL_WAIT_MS)
         return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
       }),
     )
@@ -65,14 +65,14 @@ export class PreparedQueryWatch {
     const Agent = QuerySource.of({ Datacenter: here.datacenter, Node: node })
     const args = PreparedQueryExecuteRequest.of({ Datacenter, QueryIDOrName: name, Connect: true, Agent })
     let last: { readonly value: PreparedQueryExecuteResponse; readonly index: number } | undefined
-    const doubtUntilMs = dependencies.clock.nowMs() + FAILOVER_GRACE_MS
-    const part = this.#factory.follow(`prepared query ${name}`, async (minIndex, signal) => {
+    const graceEndMs = dependencies.clock.nowMs() + FAILOVER_GRACE_MS
+    const part = this.#factory.watchQuery(`prepared query ${name}`, async (minIndex, signal) => {
       if (minIndex > 0) await sleep(dependencies.clock, POLL_INTERVAL_MS, signal)
       const value = await this.#factory.call(preparedQuery.execute, args, signal).catch((error: unknown) => {
         query.isFinal = error instanceof HanseError && FINAL_STATUSES.has(error.status)
         throw error
       })
-      if (!last && value.Failovers > 0 && !value.Nodes?.length && dependencies.clock.nowMs() < doubtUntilMs) {
+      if (!last && value.Failovers > 0 && !value.Nodes?.length && dependencies.clock.nowMs() < graceEndMs) {
         throw new Error('no failover datacenter has returned an instance yet')
       }
       if (!last || fingerprint(last.value) !== fingerprint(value)) last = { value, index: (last?.index ?? 0) + 1 }

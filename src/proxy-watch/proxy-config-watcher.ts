@@ -6,16 +6,21 @@
  * registration. Configs stay cached for a while after a request, because a proxy sends its next request as soon as it
  * has a response.
  */
-import { aborted, sleep, type Timer } from '#base'
+import { sleep, type Timer, waitForAbort } from '#base'
 import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
 import { additionalProxyIds, meshError, type ProxyConfig } from '#mesh'
 import type { ServiceInstance, StateReadResult } from '#state'
-import { authorizedProxy, isSameProxy, type RegisteredProxy, withListedProxies } from './additional-proxies.ts'
+import {
+  authorizeAdditionalProxies,
+  isSameProxy,
+  type RegisteredProxy,
+  withAdditionalProxies,
+} from './additional-proxies.ts'
 import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
-import { TrustLedger, type TrustSession } from './trust-ledger.ts'
+import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
 import { createWatchPools } from './watch-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */
@@ -76,13 +81,13 @@ export class ProxyConfigWatcher {
   readonly #idle = new Map<CacheEntry, Timer>()
   readonly #subscribers: ProxySubscribers
   readonly #pools = createWatchPools()
-  readonly trust: TrustLedger
+  readonly trust: ProxyTrustLedger
 
   constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
     this.#dependencies = dependencies
     this.#subscribers = new ProxySubscribers(dependencies.clock)
-    this.trust = new TrustLedger(dependencies.clock)
+    this.trust = new ProxyTrustLedger(dependencies.clock)
   }
 
   /** Lists the proxies that are watching their config on this server. */
@@ -105,7 +110,7 @@ export class ProxyConfigWatcher {
     const { clock } = this.#dependencies
     const deadline = clock.nowMs() + (isFirst ? PENDING_WAIT_MS : waitMs)
     const leftMs = () => deadline - clock.nowMs()
-    let session: TrustSession | undefined
+    let session: TrustLedgerSession | undefined
     try {
       for await (const snapshot of this.follow(name, client, leftMs)) {
         const { proxyConfig } = snapshot
@@ -140,7 +145,7 @@ export class ProxyConfigWatcher {
       const { value: registered, watch } = this.#find(name)
       const rights = await this.#authorizeCurrent(name, registered, token)
       if (!rights) continue
-      const proxy = authorizedProxy(registered, rights)
+      const proxy = authorizeAdditionalProxies(registered, rights)
       const entry = this.#acquire(name, token, rights.key)
       const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
@@ -148,7 +153,7 @@ export class ProxyConfigWatcher {
         // Check the token again: its permissions may have changed while the build waited for the certificate and the
         // upstreams.
         const rightsNow = await this.#authorizeCurrent(name, registered, token)
-        if (!rightsNow || !isSameProxy(proxy, authorizedProxy(registered, rightsNow))) continue
+        if (!rightsNow || !isSameProxy(proxy, authorizeAdditionalProxies(registered, rightsNow))) continue
         ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
         yield snapshot
         if (signal.aborted) return
@@ -186,13 +191,13 @@ export class ProxyConfigWatcher {
   }
 
   /** Resolves when the proxy is in the catalog, or when `signal` aborts. */
-  async registered({ id, node = this.#here.nodeName }: NamedProxy, signal: AbortSignal): Promise<void> {
+  async waitUntilRegistered({ id, node = this.#here.nodeName }: NamedProxy, signal: AbortSignal): Promise<void> {
     for (;;) {
       const changed = new AbortController()
       const { value: service, watch } = this.#dependencies.state.read((tx) => tx.services.get(node, id))
       if (service || signal.aborted) return
       const end = watch.onFire(() => changed.abort())
-      await aborted(AbortSignal.any([signal, changed.signal]))
+      await waitForAbort(AbortSignal.any([signal, changed.signal]))
       end()
     }
   }
@@ -240,7 +245,7 @@ export class ProxyConfigWatcher {
       const node = tx.nodes.get(nodeName)
       const service = tx.services.get(nodeName, name.id)
       if (!node || !service) throw meshError('UNKNOWN_PROXY', { id: name.id, node: nodeName })
-      return withListedProxies(tx, { node, service })
+      return withAdditionalProxies(tx, { node, service })
     })
   }
 

@@ -13,8 +13,8 @@ import {
   type BuiltUpstream,
   callerNamespaceOf,
   compileRoutes,
+  findOverridingEntryKind,
   isMissingBackend,
-  overridingKind,
   type PortRouting,
   type ResolvedUpstream,
   type RouteTable,
@@ -57,7 +57,7 @@ export class ServiceRoutesWatch {
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#routed = factory.table()
+    this.#routed = factory.stateWatch()
     this.#backends = new UpstreamWatch(factory)
   }
 
@@ -81,7 +81,7 @@ export class ServiceRoutesWatch {
     this.#tables.keepOnly(routed)
     const tables = routed.map((name) =>
       this.#tables
-        .of(name, () => this.#factory.table())
+        .of(name, () => this.#factory.stateWatch())
         .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name)),
     )
     const queries = new Map(tables.flat().flatMap((each) => each.queries.map((query) => [query.id, query] as const)))
@@ -106,7 +106,7 @@ export class ServiceRoutesWatch {
 
 function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readonly PortTable[] {
   const ports = routedPorts(tx.kubernetesRoutes.ofService(service), service, callerNamespaceOf(context.proxy))
-  const isOverridden = overridingKind(entrySource(tx), service) !== undefined
+  const isOverridden = findOverridingEntryKind(entrySource(tx), service) !== undefined
   const resolve = routeTargetResolver(context, tx, (name) => clusterSetService(tx, context.datacenter, name))
   return ports.flatMap(({ parent, routes: records }) => {
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)

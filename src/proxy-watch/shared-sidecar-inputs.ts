@@ -25,14 +25,14 @@ import {
 } from '#codec'
 import { entrySource } from '#endpoints'
 import {
+  applyRoutesToExplicitUpstream,
+  applyRoutesToImplicitUpstreams,
   type BuiltUpstream,
   callerNamespaceOf,
   matchIntentions,
   POD_NAMESPACE_META,
   type ProxyLeaf,
   resolveServiceConfig,
-  routedExplicitUpstream,
-  routedImplicitUpstreams,
   type TransparentInputs,
   transparentMemoKey,
   type UpstreamQuery,
@@ -102,7 +102,7 @@ export function acquireSharedInputs(
       NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs, Meta: { [POD_NAMESPACE_META]: namespace } }),
       onChange,
     )
-  return factory.common(`sidecars ${key} ${namespace}`, make)
+  return factory.sharedWatch(`sidecars ${key} ${namespace}`, make)
 }
 
 /**
@@ -133,11 +133,11 @@ export class SharedSidecarInputs implements WatchHandle {
       this.#building.invalidate()
       onChange()
     })
-    this.#caRoots = factory.table()
-    this.#defaults = factory.table()
-    this.#intentions = factory.table()
-    this.#jwtProviders = factory.table()
-    this.#mesh = factory.table()
+    this.#caRoots = factory.stateWatch()
+    this.#defaults = factory.stateWatch()
+    this.#intentions = factory.stateWatch()
+    this.#jwtProviders = factory.stateWatch()
+    this.#mesh = factory.stateWatch()
     this.#upstreams = new UpstreamWatch(factory)
     this.#transparent = new TransparentWatch(factory)
     this.#routes = new ServiceRoutesWatch(factory)
@@ -172,10 +172,10 @@ export class SharedSidecarInputs implements WatchHandle {
     ])
     const here = this.#datacenter
     const upstreams = questions.map((query, index) =>
-      routingOf ? routedExplicitUpstream(query, built[index]!, routingOf, here) : built[index]!,
+      routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, here) : built[index]!,
     )
     const implicit = unnamed && { routes: unnamed.routes, upstreams: built.slice(questions.length) }
-    const transparent = implicit && routingOf ? routedImplicitUpstreams(implicit, routingOf, here) : implicit
+    const transparent = implicit && routingOf ? applyRoutesToImplicitUpstreams(implicit, routingOf, here) : implicit
     const warnings = [...new Set([...this.#upstreams.warnings, ...this.#routes.warnings])]
     const serviceInputs = this.#serviceInputs.get(
       [

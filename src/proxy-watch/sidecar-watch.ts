@@ -6,7 +6,7 @@
  * - telemetry collector: the registration, defaults; see upstream-watch.ts
  * - prepared query upstreams: their results; see prepared-query-watch.ts
  * - the application's health checks: the catalog, if the sidecar exposes them
- * - additional registrations: see additional-watch.ts
+ * - additional registrations: see additional-services-watch.ts
  * - the config without clusters: all of the above except endpoints
  */
 import { IdentityMemo } from '#base'
@@ -15,10 +15,10 @@ import {
   applicationId,
   type BuiltUpstream,
   exposesChecks,
+  instanceLocality,
   localityWarnings,
-  placeOf,
   type ResolvedCluster,
-  rankedClusters,
+  rankEndpointsByLocality,
   type SidecarConfig,
   sidecarClusters,
   sidecarConfigWithoutClusters,
@@ -27,7 +27,7 @@ import {
   type UpstreamQuery,
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
-import { AdditionalWatch, serviceProtocolOf } from './additional-watch.ts'
+import { AdditionalServicesWatch, serviceProtocolOf } from './additional-services-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
 import { acquireSharedInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
@@ -52,7 +52,7 @@ export class SidecarWatch {
   #checks: StateWatch<readonly HealthCheck[]> | undefined
   #collector: UpstreamWatch | undefined
   /** Created lazily, for a sidecar that has additional registrations or ports with protocols. */
-  #additional: AdditionalWatch | undefined
+  #additional: AdditionalServicesWatch | undefined
   #protocol: StateWatch<string> | undefined
 
   constructor(factory: WatchFactory) {
@@ -72,11 +72,11 @@ export class SidecarWatch {
     warnings: ofProxy,
   }: AuthorizedProxy): Promise<SidecarConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
-    if (listed.length > 0) this.#additional ??= new AdditionalWatch(this.#factory)
+    if (listed.length > 0) this.#additional ??= new AdditionalServicesWatch(this.#factory)
     const [shared, additional] = await Promise.all([this.#sharedInputs(proxy).get(), this.#additional?.get(listed)])
     const serviceProtocol = this.#protocolOf(proxy)
-    const { serviceInputs: said, transparent } = shared
-    const context = { datacenter, trustDomain: said.trustDomain, proxy, defaults: said.defaults }
+    const { serviceInputs, transparent } = shared
+    const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
       this.#collectorOf(context),
@@ -86,26 +86,31 @@ export class SidecarWatch {
     const unranked = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
       sidecarClusters({ transparent, upstreams, collector }),
     )
-    const place = placeOf(node, proxy)
+    const place = instanceLocality(node, proxy)
     const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
     const rules = this.#rules.get(
       [
-        ...[said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
+        ...[serviceInputs, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
         ...[serviceProtocol, ...(additional?.key ?? []), ...warnings],
       ],
       () => {
-        const roots = (said.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
+        const roots = (serviceInputs.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
         const made = sidecarConfigWithoutClusters({
-          ...{ ...said, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
+          ...{ ...serviceInputs, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
           ...{ serviceProtocol, additional: additional?.inputs ?? [] },
         })
         return {
           ...made,
-          Unsupported: [...made.Unsupported, ...said.warnings, ...warnings, ...(this.#collector?.warnings ?? [])],
+          Unsupported: [
+            ...made.Unsupported,
+            ...serviceInputs.warnings,
+            ...warnings,
+            ...(this.#collector?.warnings ?? []),
+          ],
         }
       },
     )
-    return { ...rules, Clusters: rankedClusters(unranked, place) }
+    return { ...rules, Clusters: rankEndpointsByLocality(unranked, place) }
   }
 
   /** Stops all watches. */
@@ -135,7 +140,8 @@ export class SidecarWatch {
    * a port declares a protocol.
    */
   #protocolOf(proxy: NodeService): string {
-    if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== '')) this.#protocol ??= this.#factory.table()
+    if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== ''))
+      this.#protocol ??= this.#factory.stateWatch()
     return this.#protocol?.get([proxy], (tx) => serviceProtocolOf(tx, proxy)) ?? ''
   }
 
@@ -145,7 +151,7 @@ export class SidecarWatch {
       this.#checks?.end()
       return NO_CHECKS
     }
-    this.#checks ??= this.#factory.table()
+    this.#checks ??= this.#factory.stateWatch()
     return this.#checks.get([node, proxy, defaults], (tx) => tx.checks.forInstance(node, applicationId(proxy)))
   }
 

@@ -3,7 +3,7 @@
  */
 import { HanseError } from '#base'
 import type { CheckServiceNode } from '#codec'
-import { checkServiceNodeFields, filtered } from '#endpoints'
+import { applyFilterExpression, checkServiceNodeFields } from '#endpoints'
 
 /**
  * Returns the instances that match a subset's filter expression. A filter that is invalid or too costly to evaluate
@@ -11,7 +11,7 @@ import { checkServiceNodeFields, filtered } from '#endpoints'
  */
 export function subsetInstances(instances: readonly CheckServiceNode[], filter: string): readonly CheckServiceNode[] {
   try {
-    return filtered(instances, filter, checkServiceNodeFields)
+    return applyFilterExpression(instances, filter, checkServiceNodeFields)
   } catch (thrown) {
     if (thrown instanceof HanseError) return []
     throw thrown

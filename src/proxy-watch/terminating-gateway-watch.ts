@@ -65,10 +65,10 @@ export class TerminatingGatewayWatch {
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#caRoots = factory.table()
-    this.#defaults = factory.table()
-    this.#links = factory.table()
-    this.#mesh = factory.table()
+    this.#caRoots = factory.stateWatch()
+    this.#defaults = factory.stateWatch()
+    this.#links = factory.stateWatch()
+    this.#mesh = factory.stateWatch()
     this.#leafs = new LeafWatch(factory)
   }
 
@@ -82,17 +82,17 @@ export class TerminatingGatewayWatch {
     const links = this.#links.get([proxy.Service], (tx) =>
       gatewayLinks(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
     )
-    const { allows } = await this.#factory.rights()
-    const own = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
-    const foreign = links.filter((link) => !own.includes(link))
-    const names = own.map(({ Service }) => Service.Name)
+    const { allows } = await this.#factory.permissions()
+    const authorized = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
+    const unauthorized = links.filter((link) => !authorized.includes(link))
+    const names = authorized.map(({ Service }) => Service.Name)
     for (const parts of [this.#settings, this.#instances, this.#services, this.#leafs]) parts.keepOnly(names)
-    const services = await Promise.all(own.map((link) => this.#serviceOf(link, trustDomain)))
+    const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain)))
     return buildTerminatingGatewayConfig({
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
       mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
       roots: (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert),
-      unsupported: foreign.map(
+      unsupported: unauthorized.map(
         ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
       ),
     })
@@ -107,7 +107,9 @@ export class TerminatingGatewayWatch {
   async #serviceOf(link: GatewayService, trustDomain: string): Promise<LinkedServiceConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
-    const settings = this.#settings.of(Name, () => this.#factory.table()).get([Name], (tx) => readSettings(tx, Name))
+    const settings = this.#settings
+      .of(Name, () => this.#factory.stateWatch())
+      .get([Name], (tx) => readSettings(tx, Name))
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
     const [leaf, { Nodes }] = await Promise.all([
       this.#leafs.get(Name),

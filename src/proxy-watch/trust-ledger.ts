@@ -6,10 +6,10 @@ import type { Clock, Timer } from '#base'
 import { inboundServices, type ProxyConfig, type ProxyIssuerPolicy, type ProxyLeaf } from '#mesh'
 
 /** How long a disconnected proxy stays in the ledger, in case it reconnects. */
-export const RECONNECT_MS = 10_000
+export const RECONNECT_GRACE_MS = 10_000
 
 /** The CA roots, issuer policy and leaf certificates that one proxy currently uses. */
-export interface AppliedTrust {
+export interface AppliedTrustConfig {
   readonly roots: readonly string[]
   readonly policy: ProxyIssuerPolicy | null
   readonly leafs: readonly ProxyLeaf[]
@@ -21,7 +21,7 @@ export interface AppliedTrust {
  * Records in the ledger which config a proxy uses. A session lasts for one xDS stream, or for one request of a built-in
  * sidecar.
  */
-export interface TrustSession {
+export interface TrustLedgerSession {
   /** Records that the proxy uses this config. */
   applied(config: ProxyConfig, checksIssuers: boolean): void
   /** Records that the proxy uses a config from an earlier stream, whose content this server may not know. */
@@ -32,14 +32,14 @@ export interface TrustSession {
 interface Entry {
   readonly key: string
   readonly id: string
-  trust: AppliedTrust | undefined
+  trust: AppliedTrustConfig | undefined
   /** Set while no session is open. */
   expiry: Timer | undefined
 }
 
-const UNKNOWN: AppliedTrust = { roots: [], policy: null, leafs: [], checksIssuers: true }
+const UNKNOWN: AppliedTrustConfig = { roots: [], policy: null, leafs: [], checksIssuers: true }
 
-export class TrustLedger {
+export class ProxyTrustLedger {
   readonly #clock: Clock
   /** One entry per session, because the old and the new process of a proxy may be connected at the same time. */
   readonly #entries = new Set<Entry>()
@@ -57,14 +57,14 @@ export class TrustLedger {
     this.#onChange = listener
   }
 
-  *proxies(): Iterable<{ readonly id: string; readonly trust: AppliedTrust }> {
+  *proxies(): Iterable<{ readonly id: string; readonly trust: AppliedTrustConfig }> {
     for (const { id, trust } of this.#entries) if (trust) yield { id, trust }
   }
 
   /**
    * Opens a session for a proxy. Authorize the proxy first, because any proxy in the ledger can delay a CA rotation.
    */
-  open(id: string, node: string): TrustSession {
+  open(id: string, node: string): TrustLedgerSession {
     const key = JSON.stringify([node, id])
     const entry = this.#disconnected.get(key) ?? { key, id, trust: undefined, expiry: undefined }
     this.#disconnected.delete(key)
@@ -73,7 +73,7 @@ export class TrustLedger {
     return new Session(this, entry)
   }
 
-  record(entry: Entry, trust: AppliedTrust): void {
+  record(entry: Entry, trust: AppliedTrustConfig): void {
     if (entry.trust && isSame(entry.trust, trust)) return
     entry.trust = trust
     this.#onChange()
@@ -84,7 +84,7 @@ export class TrustLedger {
     if (!entry.trust || this.#isClosed) return void this.#entries.delete(entry)
     if (earlier) this.#remove(earlier)
     this.#disconnected.set(entry.key, entry)
-    entry.expiry = this.#clock.after(RECONNECT_MS, () => this.#remove(entry))
+    entry.expiry = this.#clock.after(RECONNECT_GRACE_MS, () => this.#remove(entry))
   }
 
   close(): void {
@@ -101,11 +101,11 @@ export class TrustLedger {
 }
 
 /** A class instead of closures, to save memory: there is one session for each of thousands of streams. */
-class Session implements TrustSession {
-  readonly #ledger: TrustLedger
+class Session implements TrustLedgerSession {
+  readonly #ledger: ProxyTrustLedger
   #entry: Entry | undefined
 
-  constructor(ledger: TrustLedger, entry: Entry) {
+  constructor(ledger: ProxyTrustLedger, entry: Entry) {
     this.#ledger = ledger
     this.#entry = entry
   }
@@ -131,7 +131,7 @@ class Session implements TrustSession {
 const hasSameItems = <T>(a: readonly T[], b: readonly T[]): boolean =>
   a.length === b.length && a.every((item, index) => item === b[index])
 
-const isSame = (a: AppliedTrust, b: AppliedTrust): boolean =>
+const isSame = (a: AppliedTrustConfig, b: AppliedTrustConfig): boolean =>
   a.policy === b.policy &&
   a.checksIssuers === b.checksIssuers &&
   hasSameItems(a.roots, b.roots) &&

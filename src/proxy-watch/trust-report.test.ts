@@ -10,7 +10,7 @@ import type { SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
-import { RECONNECT_MS, TrustLedger } from './trust-ledger.ts'
+import { ProxyTrustLedger, RECONNECT_GRACE_MS } from './trust-ledger.ts'
 import { ProxyTrustReporter, STARTUP_GRACE_MS } from './trust-report.ts'
 
 /** A datacenter with the sidecars of `web` and `api`, the root `old` and the issuer `CN=dc1.1`. */
@@ -30,7 +30,7 @@ async function reporting(context: TestContext) {
   for (const service of ['web', 'api']) await registerSidecar(datacenter, service)
   const { proxies } = proxyWatcherFor(datacenter)
   const clock = new ManualClock()
-  const ledger = new TrustLedger(clock)
+  const ledger = new ProxyTrustLedger(clock)
   const signals = { count: 0 }
   const reporter = new ProxyTrustReporter({
     ...{ datacenter: 'dc1', state, clock, ledger },
@@ -77,12 +77,12 @@ test('a root or issuer is trusted once every proxy has applied it, or has stayed
   const held = [['old'], ['CN=dc1.1'], ['api']]
   assert.deepEqual(trusted(), held)
   api.end()
-  clock.advance(RECONNECT_MS - 1)
+  clock.advance(RECONNECT_GRACE_MS - 1)
   const again = ledger.open('api', 'node')
-  clock.advance(RECONNECT_MS)
+  clock.advance(RECONNECT_GRACE_MS)
   assert.deepEqual(trusted(), held)
   again.end()
-  clock.advance(RECONNECT_MS)
+  clock.advance(RECONNECT_GRACE_MS)
   assert.deepEqual(trusted(), [['old', 'new'], ['CN=dc1.1', 'CN=dc1.2'], []])
   ledger.open('from another server', 'node').resumed()
   assert.deepEqual(trusted(), [[], [], ['from another server']])

@@ -10,7 +10,7 @@ import { ProxyTrustReport } from '#codec'
 import type { ProxyIssuerPolicy, ProxyLeaf } from '#mesh'
 import type { State } from '#state'
 import { readIssuerPolicy } from './issuer-policy.ts'
-import type { AppliedTrust, TrustLedger } from './trust-ledger.ts'
+import type { AppliedTrustConfig, ProxyTrustLedger } from './trust-ledger.ts'
 
 /**
  * How long after startup a server waits for registered proxies to reconnect before it marks its report complete. The
@@ -29,7 +29,7 @@ export interface TrustReportSources {
   readonly datacenter: string
   readonly state: State
   readonly clock: Clock
-  readonly ledger: TrustLedger
+  readonly ledger: ProxyTrustLedger
   /**
    * The authority key IDs of this server's cached leaf certificates, including those used by applications without a
    * proxy.
@@ -140,7 +140,7 @@ const printable = (id: string) => id.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\
 
 const subjectsOf = (policy: ProxyIssuerPolicy | null) => (policy?.Issuers ?? []).map(({ Subject }) => Subject)
 
-function issuersMissing(trust: AppliedTrust, current: ProxyIssuerPolicy | null): readonly string[] {
+function issuersMissing(trust: AppliedTrustConfig, current: ProxyIssuerPolicy | null): readonly string[] {
   // Older built-in sidecars ignore the issuer policy. Before enforcement starts, report all issuers as missing, which
   // blocks enforcement. Afterwards, report none: such a sidecar accepts any issuer under a trusted root, so it need not
   // delay a new issuer.

@@ -16,14 +16,15 @@ import {
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, health, recordOfVirtualIps, remoteRecordsOf } from '#endpoints'
+import { entrySource, findKubernetesServiceForVirtualIps, health, remoteKubernetesServices } from '#endpoints'
 import {
   allInstancesTarget,
   type BuiltUpstream,
   buildChainClusters,
+  buildUpstreamWithoutClusters,
   type ChainClusters,
   chainQuery,
-  explicitServicePort,
+  explicitUpstreamPortSettings,
   gatewayDatacenters,
   isPlaceholderChain,
   isWholeService,
@@ -32,7 +33,6 @@ import {
   type ResolvedUpstream,
   type UpstreamQuery,
   upstreamChain,
-  upstreamOf,
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -131,7 +131,7 @@ export class UpstreamWatch {
       const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
       const upstream = this.#upstreams
         .of(query.listener.Name, () => new Memo())
-        .get([query, chain], () => upstreamOf(query, chain))
+        .get([query, chain], () => buildUpstreamWithoutClusters(query, chain))
       const isPending = (target: DiscoveryTarget) =>
         meshGatewayModeOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
       const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
@@ -165,7 +165,7 @@ export class UpstreamWatch {
         const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
         return this.#factory.read(health.serviceNodes, args)
       })
-      const found = await part.soon(target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_WAIT_MS)
+      const found = await part.getWithTimeout(target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_WAIT_MS)
       return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
     })
     return new Map(await Promise.all(asked))
@@ -176,7 +176,7 @@ export class UpstreamWatch {
     this.#gateways.keepOnly(needed)
     return new Map(
       [...needed].map((name) => {
-        const part = this.#gateways.of(name, () => this.#factory.table())
+        const part = this.#gateways.of(name, () => this.#factory.stateWatch())
         return [name, part.get([], (tx) => tx.federationStates.get(name)?.MeshGateways ?? NONE)]
       }),
     )
@@ -192,9 +192,9 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
   const remote = datacenter === here ? undefined : tx.federationStates.get(datacenter)
   const record =
     datacenter === here
-      ? recordOfVirtualIps(tx.kubernetesServices.ofService(name))
-      : remote && remoteRecordsOf(remote).get(foldCase(name))
-  return { ...query, servicePort: record && explicitServicePort(record, port) }
+      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(name))
+      : remote && remoteKubernetesServices(remote).get(foldCase(name))
+  return { ...query, servicePort: record && explicitUpstreamPortSettings(record, port) }
 }
 
 /**

@@ -95,8 +95,8 @@ class SharedQueryRef<R> implements QueryWatch<R> {
     return this.#use.part.get() as Promise<R>
   }
 
-  soon(patienceMs?: number): Promise<R | undefined> {
-    return this.#use.part.soon(patienceMs) as Promise<R | undefined>
+  getWithTimeout(waitMs?: number): Promise<R | undefined> {
+    return this.#use.part.getWithTimeout(waitMs) as Promise<R | undefined>
   }
 
   end(): void {
@@ -124,7 +124,7 @@ export class WatchFactory {
   }
 
   /** Creates a watch on this server's state. */
-  table<T>(): StateWatch<T> {
+  stateWatch<T>(): StateWatch<T> {
     return new StateWatch(this.dependencies.state, this.#owner.onChange)
   }
 
@@ -150,7 +150,10 @@ export class WatchFactory {
    *
    * @param key - must identify the kind of watch and all of its inputs
    */
-  common<P extends WatchHandle>(key: string, make: (onChange: () => void) => P): Pick<WatchRef<P>, 'part' | 'end'> {
+  sharedWatch<P extends WatchHandle>(
+    key: string,
+    make: (onChange: () => void) => P,
+  ): Pick<WatchRef<P>, 'part' | 'end'> {
     const { token, rightsKey, onChange } = this.#owner
     const use = this.#pools.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
     // The cast is safe: each key is only used with one `make` function.
@@ -189,7 +192,7 @@ export class WatchFactory {
   }
 
   /** Returns the ACL permissions of the proxy's token. The proxy config is rebuilt when the permissions change. */
-  async rights(): Promise<AclPermissions> {
+  async permissions(): Promise<AclPermissions> {
     return this.dependencies.endpoints.permissionsOf(this.#owner.token)
   }
 
@@ -198,7 +201,7 @@ export class WatchFactory {
    *
    * @param what - the name of the watch in the log
    */
-  follow<T>(what: string, query: BlockingQueryFn<T>): QueryWatch<T> {
+  watchQuery<T>(what: string, query: BlockingQueryFn<T>): QueryWatch<T> {
     return this.#watch(what, query, this.#owner.onChange)
   }
 

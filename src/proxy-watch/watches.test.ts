@@ -134,11 +134,11 @@ test('BlockingWatch stops waiting for a slow response, and reports a change when
   const onChange = () => void changes++
   const dependencies = { clock, random: seededRandom(1), onChange, onFailure: () => undefined }
   const question = new BlockingWatch(() => late.promise, dependencies)
-  const asked = question.soon()
+  const asked = question.getWithTimeout()
   clock.advance(5_000)
   assert.equal(await asked, undefined)
   late.resolve({ value: 'here', index: 1 })
   await eventually('the change is reported', () => changes === 1)
-  assert.equal(await question.soon(), 'here')
+  assert.equal(await question.getWithTimeout(), 'here')
   question.end()
 })

@@ -91,7 +91,7 @@ export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
   /**
-   * Called for each new result. Not called for the first result if a `get()` or `soon()` call is still waiting for that
+   * Called for each new result. Not called for the first result if a `get()` or `getWithTimeout()` call is still waiting for that
    * result.
    */
   readonly onChange: () => void
@@ -111,7 +111,7 @@ export interface QueryWatch<T> extends WatchHandle {
    * Returns the latest result, or undefined if none arrives within a short wait. A first result that arrives after the
    * wait is reported as a change.
    */
-  soon(waitMs?: number): Promise<T | undefined>
+  getWithTimeout(waitMs?: number): Promise<T | undefined>
 }
 
 /** Repeats a blocking query in a loop, from the time the watch is constructed until `end()` is called. */
@@ -121,7 +121,7 @@ export class BlockingWatch<T> implements QueryWatch<T> {
   readonly #clock: Clock
   #initialWait: Promise<void> | undefined
   /**
-   * Whether `get()` and `soon()` have stopped waiting for the first result. If so, the next result must be reported as
+   * Whether `get()` and `getWithTimeout()` have stopped waiting for the first result. If so, the next result must be reported as
    * a change.
    */
   #isSettled = false
@@ -154,7 +154,7 @@ export class BlockingWatch<T> implements QueryWatch<T> {
     return this.#result.value
   }
 
-  async soon(waitMs = INITIAL_WAIT_MS): Promise<T | undefined> {
+  async getWithTimeout(waitMs = INITIAL_WAIT_MS): Promise<T | undefined> {
     if (!this.#isSettled) {
       this.#initialWait ??= sleep(this.#clock, waitMs)
       await Promise.race([this.#first.promise, this.#initialWait])
@@ -169,7 +169,7 @@ export class BlockingWatch<T> implements QueryWatch<T> {
     this.#done.abort(this.#error)
   }
 
-  /** Wakes the `get()` and `soon()` calls that are waiting for the first result or failure. */
+  /** Wakes the `get()` and `getWithTimeout()` calls that are waiting for the first result or failure. */
   #settle(): void {
     this.#isSettled = true
     this.#first.resolve()

@@ -8,7 +8,7 @@
  *
  * @throws the first failure
  */
-export async function allApplied(parts: readonly (Promise<void> | undefined)[]): Promise<void> {
+export async function settleAllOrThrow(parts: readonly (Promise<void> | undefined)[]): Promise<void> {
   const failed = (await Promise.allSettled(parts)).find((result) => result.status === 'rejected')
   if (failed) throw failed.reason
 }

@@ -12,7 +12,7 @@ import { snapshotError } from './errors.ts'
 import { MAX_META_BYTES, MAX_STATE_BYTES, MAX_SUMS_BYTES } from './limits.ts'
 import { type ArchiveMeta, decodeMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'
 import { RecordReader, type SnapshotRecord } from './records.ts'
-import { BLOCK_BYTES, paddingOf, readTarHeader } from './tar.ts'
+import { BLOCK_BYTES, readTarHeader, tarPaddingBytes } from './tar.ts'
 
 /** The magic bytes of a gzip stream. */
 const GZIP_MAGIC = Buffer.from([0x1f, 0x8b])
@@ -119,7 +119,7 @@ async function readSmallFile(bytes: ByteQueue, name: string, limitBytes: number)
   const size = readTarHeader(await bytes.take(BLOCK_BYTES), name)
   if (size > limitBytes) throw snapshotError('SNAPSHOT_TOO_LARGE', { what: name, limitBytes })
   const content = await bytes.take(size)
-  await bytes.take(paddingOf(size))
+  await bytes.take(tarPaddingBytes(size))
   return content
 }
 
@@ -141,7 +141,7 @@ async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Pr
   } else {
     for await (const chunk of bytes.chunks(size)) sum.update(chunk)
   }
-  await bytes.take(paddingOf(size))
+  await bytes.take(tarPaddingBytes(size))
   return sum.digest('hex')
 }
 

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
 import { createGzip } from 'node:zlib'
 import { encodeMeta, type SnapshotMeta } from './meta.ts'
-import { type TarFile, tarOf } from './tar.ts'
+import { streamTarArchive, type TarFile } from './tar.ts'
 
 export const META_FILE = 'meta.json'
 export const STATE_FILE = 'state.bin'
@@ -38,7 +38,7 @@ export function writeArchive(meta: SnapshotMeta, state: ArchiveState, wallMs: nu
   const mtimeS = Math.floor(wallMs / MS_PER_S)
   const gzip = createGzip()
   // Errors propagate to the stream's consumer.
-  pipeline(Readable.from(tarOf(filesOf(meta, state), mtimeS)), gzip, () => onEnd())
+  pipeline(Readable.from(streamTarArchive(filesOf(meta, state), mtimeS)), gzip, () => onEnd())
   return gzip
 }
 

@@ -15,10 +15,10 @@ import { HanseError, seededRandom } from '#base'
 import { readArchive } from './archive-reader.ts'
 import { writeArchive } from './archive-writer.ts'
 import { MAX_RECORD_BYTES, MAX_RECORD_KEY_BYTES } from './limits.ts'
-import { encodeMeta, metaOf, type SnapshotMeta } from './meta.ts'
+import { buildSnapshotMeta, encodeMeta, type SnapshotMeta } from './meta.ts'
 import { encodeRecords, RecordReader, type SnapshotRecord } from './records.ts'
-import { Spool } from './spool.ts'
-import { BLOCK_BYTES, END_OF_ARCHIVE, paddingOf, tarHeader } from './tar.ts'
+import { SpoolFile } from './spool.ts'
+import { BLOCK_BYTES, END_OF_ARCHIVE, tarHeader, tarPaddingBytes } from './tar.ts'
 
 const record = (key: string, value: string | Buffer): SnapshotRecord => ({ key, value: Buffer.from(value) })
 const RECORDS = [record('kv/a', 'one'), record('kv/b\0é', ''), record('meta/state', '{}'), record('nodes/x', '\xff\0')]
@@ -35,7 +35,7 @@ function metaFor(records: readonly SnapshotRecord[], change: Partial<SnapshotMet
     Records: records.length,
     Size: encodeRecords(records).length,
   }
-  return { ...metaOf(facts, 1795423163429), ...change }
+  return { ...buildSnapshotMeta(facts, 1795423163429), ...change }
 }
 
 async function archiveOf(records: readonly SnapshotRecord[]): Promise<Buffer> {
@@ -61,7 +61,7 @@ async function read(bytes: Buffer, pieceBytes?: number) {
 function tarOf(files: readonly (readonly [name: string, content: Buffer | string])[], change?: (tar: Buffer) => void) {
   const parts = files.flatMap(([name, content]) => {
     const bytes = Buffer.from(content)
-    return [tarHeader(name, bytes.length, 0), bytes, Buffer.alloc(paddingOf(bytes.length))]
+    return [tarHeader(name, bytes.length, 0), bytes, Buffer.alloc(tarPaddingBytes(bytes.length))]
   })
   const tar = Buffer.concat([...parts, END_OF_ARCHIVE])
   change?.(tar)
@@ -225,14 +225,14 @@ test("RecordReader accepts records up to the store's size limit", () => {
 test('a spool file is unlinked, and its error names a directory that is not writable', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-spool-'))
   try {
-    const spool = await Spool.open(directory)
+    const spool = await SpoolFile.open(directory)
     assert.deepEqual(readdirSync(directory), [])
     spool.appendSync(Buffer.from('one '))
     await spool.write(Buffer.from('two'))
     assert.equal(spool.bytes, 7)
     assert.equal(String(await buffer(spool.read())), 'one two')
     await spool.close()
-    await assert.rejects(Spool.open(join(directory, 'missing')), { code: 'SNAPSHOT_NO_SPACE', message: /missing/ })
+    await assert.rejects(SpoolFile.open(join(directory, 'missing')), { code: 'SNAPSHOT_NO_SPACE', message: /missing/ })
   } finally {
     rmSync(directory, { recursive: true })
   }

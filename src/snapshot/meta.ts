@@ -28,11 +28,11 @@ export interface SnapshotMeta extends ArchiveMeta {
   readonly Records: number
 }
 
-/** The metadata that a snapshot's creator supplies. `metaOf` adds the rest. */
+/** The metadata that a snapshot's creator supplies. `buildSnapshotMeta` adds the rest. */
 export type SnapshotMetaInput = Pick<SnapshotMeta, 'Index' | 'Size' | 'Schema' | 'Datacenter' | 'Records'>
 
 /** Adds the version and an ID to the supplied metadata. @param wallMs - when the snapshot was taken */
-export function metaOf(facts: SnapshotMetaInput, wallMs: number): SnapshotMeta {
+export function buildSnapshotMeta(facts: SnapshotMetaInput, wallMs: number): SnapshotMeta {
   return { Version: ARCHIVE_VERSION, ID: `${TERM}-${facts.Index}-${Math.floor(wallMs)}`, Term: TERM, ...facts }
 }
 

@@ -13,18 +13,18 @@ import { snapshotError } from './errors.ts'
 const CHUNK_BYTES = 262_144
 
 /** An unlinked temporary file: append records, read them from the start, then `close()` to free the space. */
-export class Spool {
+export class SpoolFile {
   readonly #directory: string
   readonly #file: FileHandle
   #bytes = 0
 
   /** Creates a temporary file in `directory` and unlinks it. @throws SNAPSHOT_NO_SPACE */
-  static async open(directory: string): Promise<Spool> {
+  static async open(directory: string): Promise<SpoolFile> {
     const path = join(directory, `.snapshot-${randomUUID()}`)
     try {
       const file = await open(path, 'wx+', 0o600)
       await unlink(path)
-      return new Spool(directory, file)
+      return new SpoolFile(directory, file)
     } catch (error) {
       throw noSpace(directory, error)
     }

@@ -34,14 +34,14 @@ const TYPE_OF_TABLE: Readonly<Record<string, string>> = {
 }
 
 /** Returns the table of a store key, or `meta/` and the next segment for store metadata. */
-export function tableOf(key: string): string {
+export function tableNameOfKey(key: string): string {
   const parts = key.split('/', 2)
   return parts[0] === 'meta' ? parts.join('/') : (parts[0] ?? '')
 }
 
 /** The type of the record under a stored key. */
-export function typeOf(key: string): string {
-  const table = tableOf(key)
+export function recordTypeOfKey(key: string): string {
+  const table = tableNameOfKey(key)
   return TYPE_OF_TABLE[table] ?? table
 }
 
@@ -76,7 +76,7 @@ export class RecordGroups {
 }
 
 /** Selects and groups the KV keys that a summary lists. */
-export interface KvDetails {
+export interface KvSummaryOptions {
   /** The directory depth at which keys are grouped. */
   readonly depth: number
   /** Includes only keys with this prefix. */
@@ -84,19 +84,19 @@ export interface KvDetails {
 }
 
 /** Counts the records of a snapshot by type, and the keys of the KV store by directory. */
-export class Summary {
+export class SnapshotSummary {
   readonly types = new RecordGroups()
   readonly keys = new RecordGroups()
-  readonly #kv: KvDetails
+  readonly #kv: KvSummaryOptions
 
-  constructor(kv: KvDetails) {
+  constructor(kv: KvSummaryOptions) {
     this.#kv = kv
   }
 
   add(record: SnapshotRecord): void {
-    const table = tableOf(record.key)
+    const table = tableNameOfKey(record.key)
     const bytes = recordBytes(record)
-    this.types.add(typeOf(record.key), bytes)
+    this.types.add(recordTypeOfKey(record.key), bytes)
     if (table !== 'kv') return
     const key = record.key.slice(table.length + 1)
     if (key.startsWith(this.#kv.prefix)) this.keys.add(key.split('/').slice(0, this.#kv.depth).join('/'), bytes)

@@ -25,7 +25,7 @@ const FIELD = {
 } as const
 
 /** Returns the number of zero bytes that pad a file to the next block. */
-export function paddingOf(size: number): number {
+export function tarPaddingBytes(size: number): number {
   return (BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES
 }
 
@@ -68,11 +68,11 @@ export interface TarFile {
 }
 
 /** Streams an archive of these files, in order. @param mtimeS - seconds since 1970 */
-export async function* tarOf(files: readonly TarFile[], mtimeS: number): AsyncGenerator<Buffer> {
+export async function* streamTarArchive(files: readonly TarFile[], mtimeS: number): AsyncGenerator<Buffer> {
   for (const file of files) {
     yield tarHeader(file.name, file.size, mtimeS)
     yield* file.chunks()
-    yield Buffer.alloc(paddingOf(file.size))
+    yield Buffer.alloc(tarPaddingBytes(file.size))
   }
   yield END_OF_ARCHIVE
 }

@@ -9,8 +9,8 @@
 import { foldCase } from '#base'
 import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, ServiceVirtualIp } from '#codec'
 import {
-  checkKey,
   coordinateKey,
+  healthCheckRecordKey,
   instanceKey,
   nodeKey,
   serviceKey,
@@ -25,7 +25,7 @@ import {
   invalidateSessionsOfNode,
 } from './session-accessors.ts'
 import type { SortedRows } from './sorted-rows.ts'
-import { type Row, type Table, values } from './table.ts'
+import { type Row, rowValues, type Table } from './table.ts'
 import type { ReadSource, Tables } from './tables.ts'
 
 /** A service instance and its node. */
@@ -181,12 +181,12 @@ function nodesReads(source: ReadSource): NodesReader {
     byId(id) {
       const { nodes } = source.tables()
       source.see(nodes.bucketTopic('id', foldCase(id)))
-      return values(nodes.bucket('id', foldCase(id)))[0]
+      return rowValues(nodes.bucket('id', foldCase(id)))[0]
     },
     all() {
       const { nodes } = source.tables()
       source.see(nodes.allTopic())
-      return values(nodes.rows)
+      return rowValues(nodes.rows)
     },
   }
 }
@@ -201,7 +201,7 @@ function servicesReads(source: ReadSource): ServicesReader {
     ofNode(node) {
       const { services } = source.tables()
       source.see(services.bucketTopic('node', nodeKey(node)))
-      return values(services.bucket('node', nodeKey(node)))
+      return rowValues(services.bucket('node', nodeKey(node)))
     },
     get(node, id) {
       const { services } = source.tables()
@@ -221,12 +221,12 @@ function servicesReads(source: ReadSource): ServicesReader {
     records() {
       const { services } = source.tables()
       source.see(services.allTopic())
-      return values(services.rows)
+      return rowValues(services.rows)
     },
     ofMesh() {
       const { services } = source.tables()
       source.see(services.bucketTopic('mesh', ''))
-      return values(services.bucket('mesh', ''))
+      return rowValues(services.bucket('mesh', ''))
     },
     names() {
       const { names } = source.tables()
@@ -240,12 +240,12 @@ function checksReads(source: ReadSource): ChecksReader {
   const list = (index: string, value: string) => {
     const { checks } = source.tables()
     source.see(checks.bucketTopic(index, value))
-    return values(checks.bucket(index, value))
+    return rowValues(checks.bucket(index, value))
   }
   return {
     get(node, checkId) {
       const { checks } = source.tables()
-      const key = checkKey(node, checkId)
+      const key = healthCheckRecordKey(node, checkId)
       source.see(checks.recordTopic(key))
       return checks.get(key)?.value
     },
@@ -255,7 +255,7 @@ function checksReads(source: ReadSource): ChecksReader {
       if (state !== 'any') return list('state', state)
       const { checks } = source.tables()
       source.see(checks.allTopic())
-      return values(checks.rows)
+      return rowValues(checks.rows)
     },
     forInstance(node, serviceId) {
       const tables = source.tables()
@@ -271,12 +271,12 @@ function coordinatesReads(source: ReadSource): CoordinatesReader {
     all() {
       const { coordinates } = source.tables()
       source.see(coordinates.allTopic())
-      return values(coordinates.rows)
+      return rowValues(coordinates.rows)
     },
     ofNode(node) {
       const { coordinates } = source.tables()
       source.see(coordinates.bucketTopic('node', nodeKey(node)))
-      return values(coordinates.bucket('node', nodeKey(node)))
+      return rowValues(coordinates.bucket('node', nodeKey(node)))
     },
   }
 }
@@ -291,7 +291,7 @@ function virtualIpReads(source: ReadSource): VirtualIpsReader {
     all() {
       const { virtualAddresses } = source.tables()
       source.see(virtualAddresses.allTopic())
-      return values(virtualAddresses.rows)
+      return rowValues(virtualAddresses.rows)
     },
   }
 }
@@ -445,7 +445,7 @@ function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteC
     putCheck(check) {
       const { checks } = plan.tables()
       const node = requireNode(plan, check.Node)
-      const key = checkKey(check.Node, check.CheckID)
+      const key = healthCheckRecordKey(check.Node, check.CheckID)
       const old = checks.get(key)
       if (old?.value.ServiceID !== check.ServiceID) addToNode(plan, node.key)
       // Invalidate sessions only when an existing check turns critical. No session can depend on a check that is new or
@@ -461,7 +461,7 @@ function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteC
     },
     deleteCheck(node, checkId) {
       const { checks } = plan.tables()
-      const key = checkKey(node, checkId)
+      const key = healthCheckRecordKey(node, checkId)
       if (checks.get(key) !== undefined) invalidateSessionsOfCheck(plan, nodeKey(node), key)
       return plan.delete(checks, key)
     },

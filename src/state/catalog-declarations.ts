@@ -14,12 +14,12 @@ import {
   ServiceConnect,
   ServiceVirtualIp,
 } from '#codec'
-import { firstKeySegment, joinKey, rawKey } from './keys.ts'
+import { firstKeySegment, joinKey, joinKeyUnchecked } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const nodeKey = (name: string): string => joinKey('nodes', foldCase(name))
 export const serviceKey = (node: string, id: string): string => joinKey('services', foldCase(node), id)
-export const checkKey = (node: string, id: string): string => joinKey('checks', foldCase(node), id)
+export const healthCheckRecordKey = (node: string, id: string): string => joinKey('checks', foldCase(node), id)
 export const coordinateKey = (node: string, segment: string): string => joinKey('coordinates', foldCase(node), segment)
 
 export const nodesTable: TableDeclaration<Node> = {
@@ -51,7 +51,7 @@ function connectTarget(service: NodeService): readonly string[] {
 export const servicesTable: TableDeclaration<NodeService> = {
   name: 'services',
   schema: NodeService,
-  matchesKey: (service, key) => rawKey(firstKeySegment(key), service.ID) === key,
+  matchesKey: (service, key) => joinKeyUnchecked(firstKeySegment(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
     // The `name` watch topic fires on changes to a service's instances and their nodes. The `health` and
@@ -83,11 +83,11 @@ export const instanceKey = (node: string, serviceId: string): string => joinKey(
 export const checksTable: TableDeclaration<HealthCheck> = {
   name: 'checks',
   schema: HealthCheck,
-  matchesKey: (check, key) => rawKey(foldCase(check.Node), check.CheckID) === key,
+  matchesKey: (check, key) => joinKeyUnchecked(foldCase(check.Node), check.CheckID) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
     instance: {
-      of: ({ ServiceID }, key) => [rawKey(firstKeySegment(key), ServiceID)],
+      of: ({ ServiceID }, key) => [joinKeyUnchecked(firstKeySegment(key), ServiceID)],
       slot: (instance) => `checks.node:${firstKeySegment(instance)}`,
     },
     service: { of: ({ ServiceName }) => (ServiceName === '' ? [] : [foldCase(ServiceName)]) },
@@ -103,7 +103,7 @@ export const checksTable: TableDeclaration<HealthCheck> = {
 export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
   name: 'coordinates',
   schema: NodeCoordinate,
-  matchesKey: (coordinate, key) => rawKey(foldCase(coordinate.Node), coordinate.Segment) === key,
+  matchesKey: (coordinate, key) => joinKeyUnchecked(foldCase(coordinate.Node), coordinate.Segment) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
   },

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry, Session } from '#codec'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver } from './testing/test-state.ts'
@@ -50,7 +50,7 @@ const CASES: readonly Case[] = [
 
 for (const { what, there, here, value } of CASES) {
   test(`${what} on another server succeeds although the change stream lags`, async () => {
-    const inner = await openMemory()
+    const inner = await openMemoryStore()
     const other = await stateOver(inner)
     await other.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
     const { engine, resume: letGo } = lagging(inner)
@@ -70,7 +70,7 @@ for (const { what, there, here, value } of CASES) {
 }
 
 test('a node that another server has recreated is deleted with its current services although the change stream lags', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const other = await stateOver(inner)
   await other.write((tx) => tx.putNode(node('n1')))
   const { engine, committing, resume: letGo } = lagging(inner)
@@ -92,7 +92,7 @@ test('a node that another server has recreated is deleted with its current servi
 })
 
 test('a write that is rejected on an up-to-date server runs only once', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   let runs = 0
   const refuse = (tx: WriteTx) => {
@@ -106,7 +106,7 @@ test('a write that is rejected on an up-to-date server runs only once', async ()
 })
 
 test('a write succeeds if the missing change arrives while its rejection is being confirmed', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const other = await stateOver(inner)
   const { engine, resume: letGo } = lagging(inner)
   const late = await stateOver(engine)

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Mesh, ProxyDefaults, ServiceDefaults, ServiceIntentions, SourceIntention } from '#codec'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { stateOver, withState } from './testing/test-state.ts'
 
 const defaults = (Name: string, Protocol = 'http') => ServiceDefaults.of({ Name, Protocol, Meta: { owner: 'a' } })
@@ -85,7 +85,7 @@ test('a watch on one entry or one kind ignores other changes', () =>
   }))
 
 test('a state loaded from the store has the same entries at the same indexes', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   await state.write((tx) => {
     for (const entry of [proxy, Mesh.of({}), intentions('web')]) tx.putConfigEntry(entry)
@@ -102,7 +102,7 @@ test('a state loaded from the store has the same entries at the same indexes', a
 })
 
 test('an entry of an unknown kind fails the load with an error that names the kind', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   await state.write((tx) => tx.putConfigEntry(defaults('web')))
   await state.close()
@@ -113,7 +113,7 @@ test('an entry of an unknown kind fails the load with an error that names the ki
 })
 
 test('if two servers each write an entry only when none exists, exactly one succeeds', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const [one, other] = [await stateOver(engine), await stateOver(engine)]
   const write = (state: typeof one, name: string) =>
     state.write((tx) => tx.configEntries.all().length === 0 && tx.putConfigEntry(defaults(name)))

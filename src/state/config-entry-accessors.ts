@@ -4,7 +4,7 @@
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 import { configEntryKey } from './config-entry-declarations.ts'
 import { serializeTableWrites, type WritePlan } from './plan.ts'
-import { values } from './table.ts'
+import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Reads config entries. Names are case-insensitive, and lists are sorted by kind, then by name. */
@@ -39,12 +39,12 @@ function configEntriesReader(source: ReadSource): ConfigEntriesReader {
     ofKind<K extends ConfigEntryKind>(kind: K) {
       const { configEntries } = source.tables()
       source.see(configEntries.bucketTopic('kind', kind))
-      return values(configEntries.bucket('kind', kind)).filter((entry) => isOfKind(entry, kind))
+      return rowValues(configEntries.bucket('kind', kind)).filter((entry) => isOfKind(entry, kind))
     },
     all() {
       const { configEntries } = source.tables()
       source.see(configEntries.allTopic())
-      return values(configEntries.rows)
+      return rowValues(configEntries.rows)
     },
   }
 }

@@ -3,8 +3,8 @@
  */
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
-import { configEntryShape } from './config-entry-record.ts'
-import { joinKey, rawKey } from './keys.ts'
+import { configEntryRecordSchema } from './config-entry-record.ts'
+import { joinKey, joinKeyUnchecked } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 /**
@@ -15,8 +15,8 @@ export const configEntryKey = (kind: string, name: string): string => joinKey('c
 
 export const configEntriesTable: TableDeclaration<ConfigEntry> = {
   name: 'config-entries',
-  schema: configEntryShape,
-  matchesKey: (entry, key) => rawKey(entry.Kind, foldCase(configEntryName(entry))) === key,
+  schema: configEntryRecordSchema,
+  matchesKey: (entry, key) => joinKeyUnchecked(entry.Kind, foldCase(configEntryName(entry))) === key,
   indexes: {
     kind: { of: ({ Kind }) => [Kind] },
   },

@@ -14,7 +14,7 @@ import {
 } from '#codec'
 import type { RecordSchema } from './records.ts'
 
-export const configEntryShape: RecordSchema<ConfigEntry> = {
+export const configEntryRecordSchema: RecordSchema<ConfigEntry> = {
   kindName: 'ConfigEntry',
   // The fields common to all entries. The state layer sets CreateIndex and ModifyIndex.
   fields: { Kind: true, Meta: true, Hash: true, CreateIndex: true, ModifyIndex: true },

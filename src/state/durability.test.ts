@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { encode, NodeService } from '#codec'
-import { type Engine, openMemory, openSqlite, storeError } from '#store'
+import { type Engine, openMemoryStore, openSqlite, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 import type { ReadTx } from './transactions.ts'
@@ -93,7 +93,7 @@ test('a restart preserves every record and index, including the indexes of delet
   }))
 
 test('after a restore or an engine change, indexes continue above the highest one reported', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const first = await stateOver(engine, 5000)
   assert.ok(first.index >= 5000)
   const { index } = await first.write((tx) => tx.putKv(entry('a')))
@@ -112,7 +112,7 @@ test('after a restore or an engine change, indexes continue above the highest on
 })
 
 test('a lost stream triggers a reload: watches fire and indexes do not go back', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const engine = breakable(inner)
   const state = await stateOver(engine)
   const other = await stateOver(inner)
@@ -131,7 +131,7 @@ test('a lost stream triggers a reload: watches fire and indexes do not go back',
 })
 
 test('a write whose batch was lost in a stream gap completes after the reload', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const engine = breakable(inner)
   let deaf = false
   const state = await stateOver({
@@ -154,7 +154,7 @@ test('a write whose batch was lost in a stream gap completes after the reload', 
 })
 
 test('startup reloads if the history was compacted during the load', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const engine = breakable(inner)
   const { load } = engine
   engine.load = async (onRecords) => {
@@ -170,7 +170,7 @@ test('startup reloads if the history was compacted during the load', async () =>
 })
 
 test('a wait for a revision fails when the stream is lost', async () => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const engine = breakable(inner)
   const state = await stateOver({ ...engine, barrier: async () => 1_000_000 })
   const waiting = state.consistent()
@@ -189,7 +189,7 @@ test('a store with a newer schema or an invalid header is rejected', async () =>
     ['{"schema":1,"indexBase":-1}', 'STATE_RECORD_CORRUPT'],
   ] as const
   for (const [header, code] of cases) {
-    const engine = await openMemory()
+    const engine = await openMemoryStore()
     await engine.commit({ writes: [{ key: 'meta/state', value: Buffer.from(header) }] })
     await assert.rejects(stateOver(engine), { code }, header)
     await engine.close()
@@ -197,7 +197,7 @@ test('a store with a newer schema or an invalid header is rejected', async () =>
 })
 
 test('records of unknown tables are ignored', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   await engine.commit({ writes: [{ key: 'of-tomorrow/x', value: Buffer.from('?') }] })
   const state = await stateOver(engine)
   await engine.commit({ writes: [{ key: 'of-tomorrow/y', value: Buffer.from('?') }] })
@@ -208,7 +208,7 @@ test('records of unknown tables are ignored', async () => {
 })
 
 test('a batch with a corrupt record is not partially applied, and the log names the record', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const logged: string[] = []
   const log = {
     ...(await import('#base')).silentLogger,

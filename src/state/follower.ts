@@ -8,11 +8,11 @@
 import { type Clock, codeOf, type ErrorCode, type Logger, type Metrics, messageOf, type Timer } from '#base'
 import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult, storeError } from '#store'
 import { stateError } from './errors.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
+import { decodeHeader, encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION, type StateHeader } from './index-base.ts'
 import type { MigrationPlan } from './migration.ts'
 import { hasOldSchema, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
 import { Tables } from './tables.ts'
-import { type StateWatch, Watches } from './watches.ts'
+import { type StateWatch, WatchRegistry } from './watches.ts'
 
 /** Delay between attempts to reload from the store. */
 const RETRY_MS = 1000
@@ -47,7 +47,7 @@ export interface StoreFollowerOptions {
 }
 
 /** The stored header record and its mod revision. The revision is 0 if the header has never been written. */
-interface StoredHeader extends Header {
+interface StoredHeader extends StateHeader {
   readonly revision: number
 }
 
@@ -66,7 +66,7 @@ interface Waiter {
 }
 
 export class StoreFollower {
-  readonly watches = new Watches()
+  readonly watches = new WatchRegistry()
   readonly #options: StoreFollowerOptions
   #tables = new Tables(0)
   #header: StoredHeader = NO_HEADER

@@ -5,7 +5,7 @@ import { foldCase } from '#base'
 import type { KubernetesGateway, KubernetesRoute } from '#codec'
 import { kubernetesGatewayKey, kubernetesRouteKey } from './gateway-api-declarations.ts'
 import type { WritePlan } from './plan.ts'
-import { type Table, values } from './table.ts'
+import { rowValues, type Table } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /**
@@ -35,11 +35,11 @@ export interface GatewayApiWrites {
 export function gatewayApiReads(source: ReadSource): GatewayApiReads {
   const bucket = <T extends object>(table: Table<T>, index: string, name: string) => {
     source.see(table.bucketTopic(index, foldCase(name)))
-    return values(table.bucket(index, foldCase(name)))
+    return rowValues(table.bucket(index, foldCase(name)))
   }
   const all = <T extends object>(table: Table<T>) => {
     source.see(table.allTopic())
-    return values(table.rows)
+    return rowValues(table.rows)
   }
   return {
     kubernetesGateways: {

@@ -13,24 +13,24 @@ export const HEADER_KEY = `${META_PREFIX}state`
 export const STATE_SCHEMA_VERSION: number = STORE_VERSION
 
 /** The decoded header record. `indexBase` is added to a revision to make an index. */
-export interface Header {
+export interface StateHeader {
   readonly schema: number
   readonly indexBase: number
 }
 
-export function encodeHeader({ schema, indexBase }: Header): Buffer {
+export function encodeHeader({ schema, indexBase }: StateHeader): Buffer {
   return Buffer.from(JSON.stringify({ schema, indexBase }))
 }
 
 /** Reads the header record. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER */
-export function decodeHeader(bytes: Uint8Array): Header {
+export function decodeHeader(bytes: Uint8Array): StateHeader {
   const { schema, indexBase } = readNumbers(bytes)
   if (schema > STATE_SCHEMA_VERSION)
     throw stateError('STATE_SCHEMA_NEWER', { found: schema, known: STATE_SCHEMA_VERSION })
   return { schema, indexBase }
 }
 
-function readNumbers(bytes: Uint8Array): Header {
+function readNumbers(bytes: Uint8Array): StateHeader {
   const corrupt = (reason: string) => stateError('STATE_RECORD_CORRUPT', { table: 'meta', key: 'state', reason })
   let value: unknown
   try {

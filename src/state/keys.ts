@@ -14,11 +14,11 @@ export function joinKey(table: string, ...parts: readonly string[]): string {
     if (part.includes(SEPARATOR))
       throw stateError('STATE_KEY_INVALID', { table, reason: 'a name contains a NUL character' })
   }
-  return rawKey(...parts)
+  return joinKeyUnchecked(...parts)
 }
 
 /** Joins key parts without validation. Use it for parts that are already valid or are only used in comparisons. */
-export function rawKey(first = '', ...others: readonly string[]): string {
+export function joinKeyUnchecked(first = '', ...others: readonly string[]): string {
   let key = first
   // Concatenation is much faster than join(), which matters because every record lookup builds a key.
   for (const part of others) key += SEPARATOR + part

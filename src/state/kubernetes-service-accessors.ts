@@ -5,7 +5,7 @@ import { foldCase } from '#base'
 import type { KubernetesService } from '#codec'
 import { kubernetesServiceKey } from './kubernetes-service-declarations.ts'
 import type { WritePlan } from './plan.ts'
-import { values } from './table.ts'
+import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Looks up Kubernetes Services. Lists are sorted by ID. */
@@ -30,12 +30,12 @@ export function kubernetesServiceReads(source: ReadSource): KubernetesServiceRea
       ofService(service) {
         const { kubernetesServices } = source.tables()
         source.see(kubernetesServices.bucketTopic('service', foldCase(service)))
-        return values(kubernetesServices.bucket('service', foldCase(service)))
+        return rowValues(kubernetesServices.bucket('service', foldCase(service)))
       },
       all() {
         const { kubernetesServices } = source.tables()
         source.see(kubernetesServices.allTopic())
-        return values(kubernetesServices.rows)
+        return rowValues(kubernetesServices.rows)
       },
     },
   }

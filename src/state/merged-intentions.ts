@@ -6,12 +6,12 @@
  * allow in the other entry is dropped, and L7 permissions in the other entry are replaced by a deny.
  */
 import { foldCase } from '#base'
-import { type ServiceIntentions, type SourceIntention, sourcesWithoutDatacenters } from '#codec'
+import { downgradeDatacenterSources, type ServiceIntentions, type SourceIntention } from '#codec'
 
 const ANY = '*'
 
 const sourcesOf = ({ Sources }: ServiceIntentions): readonly SourceIntention[] =>
-  sourcesWithoutDatacenters(Sources) ?? (Sources ?? []).filter((source) => source !== null)
+  downgradeDatacenterSources(Sources) ?? (Sources ?? []).filter((source) => source !== null)
 const nameOf = ({ Peer, Name }: SourceIntention): string => JSON.stringify([Peer, foldCase(Name)])
 const textOf = (value: unknown): string => JSON.stringify(value ?? null)
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'

@@ -15,7 +15,7 @@ import { configEntryName, ServiceIntentions } from '#codec'
 import type { StoredRecord, Write } from '#store'
 import { checksTable, coordinatesTable, nodesTable } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { firstKeySegment, rawKey } from './keys.ts'
+import { firstKeySegment, joinKeyUnchecked } from './keys.ts'
 import { intersectIntentions } from './merged-intentions.ts'
 import type { Migration, MigrationPlan, RenamedRecord } from './migration.ts'
 import { createIndexOf, decodeRecord, encodeRecord } from './records.ts'
@@ -47,7 +47,8 @@ const isNode = ({ table }: KeyParts) => table === nodesTable.name
  * Returns a unique ID for the node or config entry that a key belongs to. The name alone is not unique, because a node
  * and a config entry can have the same name.
  */
-const idOf = ({ table }: KeyParts, owner: string) => foldCase(NODE_TABLES.has(table) ? rawKey('', owner) : owner)
+const idOf = ({ table }: KeyParts, owner: string) =>
+  foldCase(NODE_TABLES.has(table) ? joinKeyUnchecked('', owner) : owner)
 
 /** A record with its parsed key, and whether it uses the old schema. */
 interface ParsedRecord {
@@ -77,13 +78,14 @@ export const finalSigmaMigration: Migration = {
     }
     /** The suffix assigned to each node or config entry that is stored under an old key. */
     const suffixes = new Map<string, string>()
-    const suffixOf = ({ table, owner }: KeyParts) => suffixes.get(rawKey(String(NODE_TABLES.has(table)), owner)) ?? ''
+    const suffixOf = ({ table, owner }: KeyParts) =>
+      suffixes.get(joinKeyUnchecked(String(NODE_TABLES.has(table)), owner)) ?? ''
     const renamed: RenamedRecord[] = []
     for (const { place, record } of named.filter(({ isOld }) => isOld)) {
       const spelling = spellingOf(place, record)
       const suffix = freeSuffix(place, spelling, taken)
       taken.set(idOf(place, place.owner + suffix), spelling + suffix)
-      suffixes.set(rawKey(String(NODE_TABLES.has(place.table)), place.owner), suffix)
+      suffixes.set(joinKeyUnchecked(String(NODE_TABLES.has(place.table)), place.owner), suffix)
       if (suffix !== '') renamed.push(renamedTo(place, spelling, suffix))
     }
     const limited = limitIntentions(named, suffixOf, taken)

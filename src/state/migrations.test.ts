@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
-import { type Engine, type KeyValueRecord, openMemory } from '#store'
+import { type Engine, type KeyValueRecord, openMemoryStore } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION } from './index-base.ts'
 import { encodeRecord } from './records.ts'
@@ -21,7 +21,7 @@ const defaults = (name: string, Meta: Record<string, string> | null = null): Key
 
 /** Runs `use` with an engine that holds schema 1 records. */
 async function withEarlier(records: readonly KeyValueRecord[], use: (engine: Engine) => Promise<void>): Promise<void> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   try {
     const header = { key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 3 }) }
     for (const record of [header, ...records]) await engine.commit({ writes: [record] })

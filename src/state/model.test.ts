@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver } from './testing/test-state.ts'
 import type { ReadTx, WriteTx } from './transactions.ts'
@@ -146,7 +146,7 @@ async function checkReloaded(state: State, engine: Parameters<typeof stateOver>[
 for (const seed of [1, 2, 3]) {
   test(`every changed result fires its watch and advances its index; a reload agrees (seed ${seed})`, async (t) => {
     const random = seededRandom(seed)
-    const engine = await openMemory()
+    const engine = await openMemoryStore()
     const state = await stateOver(engine)
     const follower = await stateOver(engine)
     let late = follower

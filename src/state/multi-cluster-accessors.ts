@@ -2,10 +2,10 @@
  * Reads and writes the exports of Multi-Cluster Services. The exports of other datacenters are in their federation
  * states.
  */
-import type { AbsentExports, MultiClusterSettings, ServiceExport } from '#codec'
-import { absentExportsKey, multiClusterSettingsKey, serviceExportKey } from './multi-cluster-declarations.ts'
+import type { AbsentDatacenterExports, MultiClusterSettings, ServiceExport } from '#codec'
+import { absentDatacenterExportsKey, multiClusterSettingsKey, serviceExportKey } from './multi-cluster-declarations.ts'
 import type { WritePlan } from './plan.ts'
-import { type Table, values } from './table.ts'
+import { rowValues, type Table } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Reads ServiceExports and the multi-cluster settings. An export's ID is `namespace/name`. Lists are sorted by key. */
@@ -15,14 +15,14 @@ export interface MultiClusterReads {
     get(id: string): ServiceExport | undefined
     all(): readonly ServiceExport[]
   }
-  absentExports(): readonly AbsentExports[]
+  absentExports(): readonly AbsentDatacenterExports[]
 }
 
 export interface MultiClusterWrites {
   putMultiClusterSettings(settings: MultiClusterSettings): boolean
   putServiceExport(record: ServiceExport): boolean
   deleteServiceExport(id: string): boolean
-  putAbsentExports(record: AbsentExports): boolean
+  putAbsentExports(record: AbsentDatacenterExports): boolean
   deleteAbsentExports(datacenter: string): boolean
 }
 
@@ -33,7 +33,7 @@ export function multiClusterReads(source: ReadSource): MultiClusterReads {
   }
   const all = <T extends object>(table: Table<T>) => {
     source.see(table.allTopic())
-    return values(table.rows)
+    return rowValues(table.rows)
   }
   return {
     isMultiClusterEnabled: () => one(source.tables().multiClusterSettings, multiClusterSettingsKey)?.Enabled ?? false,
@@ -52,7 +52,9 @@ export function multiClusterWrites(plan: WritePlan): MultiClusterWrites {
     putServiceExport: (record) =>
       plan.put(plan.tables().serviceExports, serviceExportKey(`${record.Namespace}/${record.Name}`), record),
     deleteServiceExport: (id) => plan.delete(plan.tables().serviceExports, serviceExportKey(id)),
-    putAbsentExports: (record) => plan.put(plan.tables().absentExports, absentExportsKey(record.Datacenter), record),
-    deleteAbsentExports: (datacenter) => plan.delete(plan.tables().absentExports, absentExportsKey(datacenter)),
+    putAbsentExports: (record) =>
+      plan.put(plan.tables().absentExports, absentDatacenterExportsKey(record.Datacenter), record),
+    deleteAbsentExports: (datacenter) =>
+      plan.delete(plan.tables().absentExports, absentDatacenterExportsKey(datacenter)),
   }
 }

@@ -4,7 +4,7 @@
  * These tables do not require a higher schema version, because servers of earlier releases ignore records of unknown
  * tables and preserve those records in snapshots.
  */
-import { AbsentExports, MultiClusterSettings, ServiceExport } from '#codec'
+import { AbsentDatacenterExports, MultiClusterSettings, ServiceExport } from '#codec'
 import { joinKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
@@ -12,7 +12,7 @@ const SINGLETON_KEY = 'only'
 
 export const multiClusterSettingsKey: string = joinKey('multi-cluster-settings', SINGLETON_KEY)
 export const serviceExportKey = (id: string): string => joinKey('service-exports', id)
-export const absentExportsKey = (datacenter: string): string => joinKey('absent-exports', datacenter)
+export const absentDatacenterExportsKey = (datacenter: string): string => joinKey('absent-exports', datacenter)
 
 export const multiClusterSettingsTable: TableDeclaration<MultiClusterSettings> = {
   name: 'multi-cluster-settings',
@@ -28,9 +28,9 @@ export const serviceExportsTable: TableDeclaration<ServiceExport> = {
   indexes: {},
 }
 
-export const absentExportsTable: TableDeclaration<AbsentExports> = {
+export const absentDatacenterExportsTable: TableDeclaration<AbsentDatacenterExports> = {
   name: 'absent-exports',
-  schema: AbsentExports,
+  schema: AbsentDatacenterExports,
   matchesKey: ({ Datacenter }, key) => Datacenter === key,
   indexes: {},
 }

@@ -4,7 +4,7 @@
 import { type AutopilotConfig, type DataSet, type FederationState, type FollowedPrimary, ReplicationTerm } from '#codec'
 import { autopilotKey, followedPrimaryKey, replicationTermKey, storeIdKey } from './operator-declarations.ts'
 import type { WritePlan } from './plan.ts'
-import { values } from './table.ts'
+import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Looks up each datacenter's announced mesh gateways by datacenter name. */
@@ -78,7 +78,7 @@ function federationStatesReader(source: ReadSource): FederationStatesReader {
     all() {
       const { federationStates } = source.tables()
       source.see(federationStates.allTopic())
-      return values(federationStates.rows)
+      return rowValues(federationStates.rows)
     },
   }
 }

@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PreparedQuery, Session } from '#codec'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { node, stateOver } from './testing/test-state.ts'
 
 const query = (ID: string, more: Partial<PreparedQuery> = {}) => PreparedQuery.of({ ID, ...more })
 
 test('putPreparedQuery() enforces case-insensitively unique names', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   context.after(() => engine.close())
   const state = await stateOver(engine)
   context.after(() => state.close())
@@ -28,7 +28,7 @@ test('putPreparedQuery() enforces case-insensitively unique names', async (conte
 })
 
 test('a prepared query is deleted with its session, even if another server invalidates the session concurrently', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   context.after(() => engine.close())
   const [one, other] = [await stateOver(engine), await stateOver(engine)]
   context.after(() => Promise.all([one.close(), other.close()]))

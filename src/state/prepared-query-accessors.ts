@@ -6,7 +6,7 @@ import { foldCase } from '#base'
 import type { PreparedQuery } from '#codec'
 import { stateError } from './errors.ts'
 import type { WritePlan } from './plan.ts'
-import { hasName, preparedQueryKey } from './prepared-query-declarations.ts'
+import { isNamedQueryOrTemplate, preparedQueryKey } from './prepared-query-declarations.ts'
 import { sessionKey } from './session-declarations.ts'
 import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
@@ -68,7 +68,7 @@ export function preparedQueryWrites(plan: WritePlan): PreparedQueryWrites {
         if (sessions.get(session) === undefined) throw stateError('STATE_SESSION_INVALID', { session: query.Session })
         plan.touchGuard(queriesGuard(session))
       }
-      if (hasName(query)) {
+      if (isNamedQueryOrTemplate(query)) {
         const name = foldCase(query.Name)
         const others = preparedQueries.bucket('name', name)?.map((row) => row.key) ?? []
         if (others.some((other) => other !== key)) throw stateError('STATE_NAME_TAKEN', { name: query.Name })

@@ -13,13 +13,13 @@ export const preparedQueriesTable: TableDeclaration<PreparedQuery> = {
   schema: PreparedQuery,
   matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: {
-    name: { of: (query) => (hasName(query) ? [foldCase(query.Name)] : []) },
+    name: { of: (query) => (isNamedQueryOrTemplate(query) ? [foldCase(query.Name)] : []) },
     session: { of: ({ Session }) => (Session === '' ? [] : [foldCase(Session)]), slot: () => 'prepared-queries' },
   },
   slots: () => ['prepared-queries'],
 }
 
 /** Whether a query is indexed by name. The catch-all template is indexed under the empty name. */
-export function hasName({ Name, Template }: Pick<PreparedQuery, 'Name' | 'Template'>): boolean {
+export function isNamedQueryOrTemplate({ Name, Template }: Pick<PreparedQuery, 'Name' | 'Template'>): boolean {
   return Name !== '' || Template.Type !== ''
 }

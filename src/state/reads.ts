@@ -17,7 +17,7 @@ import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
 import { trustReads } from './trust-accessors.ts'
 
-export function createReads(source: ReadSource): ReadTx {
+export function createReadTx(source: ReadSource): ReadTx {
   return {
     ...catalogReads(source),
     ...kvReads(source),

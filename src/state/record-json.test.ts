@@ -8,13 +8,13 @@ import { ACLAuthMethod, ACLToken, Session } from '#codec'
 import { aclAuthMethodsTable, aclTokensTable } from './acl-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { encodeHeader, HEADER_KEY } from './index-base.ts'
-import { RecordJson } from './record-json.ts'
+import { RecordJsonFormatter } from './record-json.ts'
 import { encodeRecord } from './records.ts'
 import { sessionsTable } from './session-declarations.ts'
 
-const json = new RecordJson()
+const json = new RecordJsonFormatter()
 
-test('RecordJson redacts secrets at any depth and in any spelling, and shows other fields', () => {
+test('RecordJsonFormatter redacts secrets at any depth and in any spelling, and shows other fields', () => {
   const Config = { private_key: 'one', PRIVATEKEY: 'two', Nested: [{ oidc_client_secret: 'three', Host: 'shown' }] }
   const method = ACLAuthMethod.of({ Name: 'm', Config })
   const shown = JSON.parse(json.textOf({ key: 'acl-auth-methods/m', value: encodeRecord(ACLAuthMethod, method, 0) }))
@@ -30,7 +30,7 @@ test('RecordJson redacts secrets at any depth and in any spelling, and shows oth
   assert.deepEqual([AccessorID, SecretID], ['a', '<hidden>'])
 })
 
-test('RecordJson shows the store header, and only key and size for unknown tables', () => {
+test('RecordJsonFormatter shows the store header, and only key and size for unknown tables', () => {
   assert.deepEqual(JSON.parse(json.textOf({ key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 7 }) })), {
     schema: 1,
     indexBase: 7,
@@ -40,7 +40,7 @@ test('RecordJson shows the store header, and only key and size for unknown table
   }
 })
 
-test('RecordJson fuzz: arbitrary bytes yield JSON or a typed error', () => {
+test('RecordJsonFormatter fuzz: arbitrary bytes yield JSON or a typed error', () => {
   const random = seededRandom(11)
   const session = encodeRecord(Session, Session.of({ ID: 's', Node: 'n', Checks: ['c'] }), 0)
   for (const { name } of [aclTokensTable, aclAuthMethodsTable, configEntriesTable, sessionsTable]) {

@@ -27,7 +27,7 @@ const SECRETS: ReadonlySet<string> = new Set([
 const isSecret = (name: string): boolean => SECRETS.has(name.toLowerCase().replaceAll('_', ''))
 
 /** Converts stored records to JSON with secrets redacted. */
-export class RecordJson {
+export class RecordJsonFormatter {
   readonly #tables = new Tables(0)
 
   /**

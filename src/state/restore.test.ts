@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ChangeBatch, type Engine, type KeyValueRecord, openMemory, openSqlite, storeError } from '#store'
+import { type ChangeBatch, type Engine, type KeyValueRecord, openMemoryStore, openSqlite, storeError } from '#store'
 import { StoredSigningCa } from './ca-declarations.ts'
 import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
@@ -39,7 +39,7 @@ const plain = (state: State) =>
 
 test('restore() loads a dump into another engine, and the data survives a restart', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-restore-'))
-  const memory = await openMemory()
+  const memory = await openMemoryStore()
   const source = await stateOver(memory, 700)
   try {
     await fill(source)
@@ -117,7 +117,7 @@ test('restore() advances every index, including those of removed records, and fi
   }))
 
 test('a server that detects a restore only by reloading still calls onRestored()', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const other = await stateOver(engine)
   const silent: Engine = new Proxy(engine, {
     get(target, name) {
@@ -199,7 +199,7 @@ test('a restored datacenter can be dumped and restored again', () =>
 
 test('RestoredRecordValidator rejects records that the tables could not load', async () => {
   const check = new RestoredRecordValidator()
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   await fill(state)
   for (const record of (await dumped(state)).records) check.check(record)

@@ -20,11 +20,11 @@ import {
   signingCaRecordKey,
   signingCaTable,
 } from './ca-declarations.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
+import { decodeHeader, encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION, type StateHeader } from './index-base.ts'
 import { hasOldSchema } from './migrations.ts'
 import { storeIdKey, storeIdTable } from './operator-declarations.ts'
 import { decodeRecord, encodeRecord } from './records.ts'
-import { Slots } from './slots.ts'
+import { RevisionSlots } from './slots.ts'
 import { Tables } from './tables.ts'
 
 /**
@@ -65,7 +65,7 @@ export class RestoredRecordValidator {
 }
 
 const DATA_SET_KEY = `${storeIdTable.name}/${storeIdKey}`
-const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
+const CATCH_ALL_TOMBSTONE_KEY = new RevisionSlots('left').catchAllKey
 
 /**
  * Yields the dumped records in the form in which they are stored. The dump's store metadata is replaced by the metadata
@@ -76,7 +76,7 @@ const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
  */
 export async function* prepareRestoredRecords(
   records: AsyncIterable<readonly KeyValueRecord[]>,
-  header: Header,
+  header: StateHeader,
   dataSet: DataSet | undefined,
 ): AsyncGenerator<readonly KeyValueRecord[]> {
   const own: KeyValueRecord[] = [
@@ -93,7 +93,7 @@ export async function* prepareRestoredRecords(
       // Records arrive in key order, so the signing CA and the roots have both been seen by the time the DataSet record
       // arrives.
       if (record.key === SIGNING_CA_KEY) authority = decodeSigningCa(record)
-      if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
+      if (dataSet && record.key === ROOTS_KEY && !hasActiveRootPrivateKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)
         own[0] = dataSetRecord(dataSet, '')
       }
@@ -131,7 +131,7 @@ const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
  * are public, so without this check a forged dump could impersonate another datacenter, whose secondaries would then
  * replicate from the impostor.
  */
-export function hasRootKey({ Roots }: StoredRoots, authority: StoredSigningCa | undefined): boolean {
+export function hasActiveRootPrivateKey({ Roots }: StoredRoots, authority: StoredSigningCa | undefined): boolean {
   const [root, another] = Roots?.filter(({ Active }) => Active) ?? []
   if (root === undefined || another !== undefined || !authority?.KeyPEM) return false
   try {

@@ -9,7 +9,7 @@
  * - Invalidating sessions requires both guards to be unchanged.
  */
 import type { DirEntry, Session } from '#codec'
-import { checkKey, instanceKey, nodeKey } from './catalog-declarations.ts'
+import { healthCheckRecordKey, instanceKey, nodeKey } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
 import type { WritePlan } from './plan.ts'
 import { deleteQueriesOfSession } from './prepared-query-accessors.ts'
@@ -174,7 +174,7 @@ function putSession(plan: WritePlan, session: Session): boolean {
   const on = nodes.get(node)
   if (on === undefined) throw stateError('STATE_MISSING_NODE', {})
   for (const id of checksOfSession(session)) {
-    const check = checkKey(session.Node, id)
+    const check = healthCheckRecordKey(session.Node, id)
     plan.see(checks.recordTopic(check))
     const known = checks.get(check)?.value
     if (known === undefined) throw stateError('STATE_MISSING_CHECK', { check: id })

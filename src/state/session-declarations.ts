@@ -7,7 +7,7 @@
  */
 import { foldCase } from '#base'
 import { Session, string, struct, uint } from '#codec'
-import { joinKey, rawKey } from './keys.ts'
+import { joinKey, joinKeyUnchecked } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const sessionKey = (id: string): string => joinKey('sessions', foldCase(id))
@@ -24,7 +24,7 @@ export const sessionsTable: TableDeclaration<Session> = {
   indexes: {
     node: { of: ({ Node }) => [foldCase(Node)], slot: () => 'sessions' },
     check: {
-      of: (session) => checksOfSession(session).map((id) => rawKey(foldCase(session.Node), id)),
+      of: (session) => checksOfSession(session).map((id) => joinKeyUnchecked(foldCase(session.Node), id)),
       slot: () => 'sessions',
     },
   },

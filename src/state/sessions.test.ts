@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import { DirEntry, Session } from '#codec'
-import { type Engine, openMemory, storeError } from '#store'
+import { type Engine, openMemoryStore, storeError } from '#store'
 import type { State } from './state.ts'
 import { check, node, stateOver } from './testing/test-state.ts'
 import type { WriteTx } from './transactions.ts'
@@ -176,7 +176,7 @@ const MEANINGFUL = /^(?:un)?lock /
 for (const seed of [1, 2, 3]) {
   test(`sessions, locks and lock delays match a simple model, with writes on two servers (seed ${seed})`, async (t) => {
     const random = seededRandom(seed)
-    const engine = await openMemory()
+    const engine = await openMemoryStore()
     const states = [await stateOver(engine), await stateOver(engine)] as const
     t.after(async () => {
       for (const state of states) await state.close()
@@ -212,7 +212,7 @@ for (const seed of [1, 2, 3]) {
 }
 
 test('two servers race for a lock: there is never a second holder, and every acquisition counts', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const states = await Promise.all([stateOver(engine), stateOver(engine)])
   await states[0]?.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
   let holder = ''
@@ -248,7 +248,7 @@ test('two servers race for a lock: there is never a second holder, and every acq
 })
 
 test('sessions and locks never outlive a check that concurrently turns critical on another server', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const [one, two] = [await stateOver(engine), await stateOver(engine)]
   await one.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
   let made = 0
@@ -306,7 +306,7 @@ for (const [what, end] of ENDINGS) {
     let finished = false
     for (let commits = 0; !finished; commits++) {
       assert.ok(commits < 50, 'it takes far too many transactions')
-      const engine = await openMemory()
+      const engine = await openMemoryStore()
       const first = await stateOver(engine)
       await first.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
       await first.write((tx) => tx.putSession(session('s1', { NodeChecks: ['c1'], TTL: '10s', LockDelay: 1e9 })))

@@ -34,7 +34,7 @@ function slotOf(name: string): number {
 }
 
 /** The in-memory slots of one type: `left` for tombstones, `guard` for guards. */
-export class Slots {
+export class RevisionSlots {
   readonly #prefix: string
   readonly #revisions = new Float64Array(SLOT_COUNT)
   #every = 0

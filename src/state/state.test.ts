@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { MAX_PENDING_WRITES } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 
@@ -276,7 +276,7 @@ test('a service registered while another server deletes its node is not orphaned
   }))
 
 test('a write fails with STATE_WRITE_CONFLICT after 32 conflicts', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   let calls = 0
   const stubborn = await stateOver({
@@ -334,7 +334,7 @@ test('a tree or a node too large for one transaction is deleted in several', () 
   }))
 
 test('close() completes pending writes, and later writes and waits are rejected', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   const writes = ['a', 'b', 'a', 'a'].map((key, at) => state.write((tx) => tx.putKv(entry(key, `${at}`))))
   await state.close()

@@ -11,13 +11,13 @@ import { stateError } from './errors.ts'
 import { StoreFollower } from './follower.ts'
 import { STATE_SCHEMA_VERSION } from './index-base.ts'
 import { type PlannedTransaction, WritePlan } from './plan.ts'
-import { createReads } from './reads.ts'
+import { createReadTx } from './reads.ts'
 import { type DumpInfo, dump, prepareRestoredRecords } from './restore.ts'
 import type { ReadTx, StateReadResult, WriteTx } from './transactions.ts'
 import { highestIndex, StateWatch, type Topic, type Watch } from './watches.ts'
 import { WriteGate } from './write-gate.ts'
-import { WriteOutages } from './write-outages.ts'
-import { createWrites } from './write-tx.ts'
+import { WriteOutageLogger } from './write-outages.ts'
+import { createWriteTx } from './write-tx.ts'
 
 /**
  * Maximum pending writes, including both writes that wait for a key lock and writes that wait for the store. Further
@@ -84,7 +84,7 @@ export class State {
   readonly #metrics: Metrics
   readonly #follower: StoreFollower
   readonly #gate = new WriteGate()
-  readonly #outages: WriteOutages
+  readonly #outages: WriteOutageLogger
   readonly #reads: ReadTx
   readonly #plan: WritePlan
   /** The transaction passed to every write callback. Its changes are collected in the WritePlan. */
@@ -110,14 +110,14 @@ export class State {
     this.#engine = engine
     this.#clock = clock
     this.#metrics = metrics
-    this.#outages = new WriteOutages(log)
+    this.#outages = new WriteOutageLogger(log)
     this.#follower = new StoreFollower({ engine, clock, log, metrics, indexFloor })
     this.#follower.onReplaced(() => {
       this.#restores++
     })
     this.#plan = new WritePlan(this.#follower.tables)
-    this.#writing = createWrites(this.#plan)
-    this.#reads = createReads({
+    this.#writing = createWriteTx(this.#plan)
+    this.#reads = createReadTx({
       trying: false,
       tables: () => {
         if (this.#seen === undefined) throw stateError('STATE_TRANSACTION_OVER', {})

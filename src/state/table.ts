@@ -12,7 +12,7 @@ import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
 import { sortKeyOf } from './keys.ts'
 import { createIndexOf, decodeRecord, encodeRecord, freezeFields, type RecordSchema, withIndexes } from './records.ts'
-import type { Slots } from './slots.ts'
+import type { RevisionSlots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { Topic } from './watches.ts'
 
@@ -96,7 +96,7 @@ interface List<T> {
 }
 
 interface TableOptions<T> {
-  readonly slots: Slots
+  readonly slots: RevisionSlots
   /** The index base: the offset that is added to a store revision to form a Raft-style index. */
   readonly base: number
   /** Called for every row that is added or removed, tentatively or permanently. */
@@ -121,7 +121,7 @@ export interface ChangeTracker {
 export class Table<T extends object> {
   readonly declaration: TableDeclaration<T>
   readonly name: string
-  readonly #slots: Slots
+  readonly #slots: RevisionSlots
   readonly #base: number
   readonly #onSet: TableOptions<T>['onSet']
   readonly #lastChange: NonNullable<TableOptions<T>['lastChange']>
@@ -408,6 +408,6 @@ function bucketTopicId(table: string, index: string, value: string): string {
   return `${table}.${index}:${value}`
 }
 
-export function values<T>(rows: SortedRows<Row<T>> | undefined): readonly T[] {
+export function rowValues<T>(rows: SortedRows<Row<T>> | undefined): readonly T[] {
   return rows?.map((row) => row.value) ?? []
 }

@@ -5,7 +5,7 @@
  * batch is applied in one pass that collects the changed topics, and watches fire afterwards.
  */
 import type {
-  AbsentExports,
+  AbsentDatacenterExports,
   ACLAuthMethod,
   ACLBindingRule,
   ACLPolicy,
@@ -61,7 +61,11 @@ import { kubernetesGatewaysTable, kubernetesRoutesTable } from './gateway-api-de
 import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
 import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
-import { absentExportsTable, multiClusterSettingsTable, serviceExportsTable } from './multi-cluster-declarations.ts'
+import {
+  absentDatacenterExportsTable,
+  multiClusterSettingsTable,
+  serviceExportsTable,
+} from './multi-cluster-declarations.ts'
 import {
   autopilotTable,
   federationStatesTable,
@@ -79,8 +83,8 @@ import {
   sessionRenewalsTable,
   sessionsTable,
 } from './session-declarations.ts'
-import { Slots } from './slots.ts'
-import { type ChangeTracker, type Row, Table, type TableDeclaration, values } from './table.ts'
+import { RevisionSlots } from './slots.ts'
+import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
 import { federationTrustTable, memberReportsTable, trustSecretsTable } from './trust-declarations.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
@@ -115,8 +119,8 @@ interface Join<T> {
 export class Tables {
   /** The index base: the offset that is added to a store revision to form a Raft-style index. */
   readonly base: number
-  readonly tombstones = new Slots('left')
-  readonly guards = new Slots('guard')
+  readonly tombstones = new RevisionSlots('left')
+  readonly guards = new RevisionSlots('guard')
   readonly nodes: Table<Node>
   readonly services: Table<NodeService>
   readonly checks: Table<HealthCheck>
@@ -146,7 +150,7 @@ export class Tables {
   readonly kubernetesRoutes: Table<KubernetesRoute>
   readonly multiClusterSettings: Table<MultiClusterSettings>
   readonly serviceExports: Table<ServiceExport>
-  readonly absentExports: Table<AbsentExports>
+  readonly absentExports: Table<AbsentDatacenterExports>
   readonly federationTrust: Table<FederationTrust>
   readonly memberReports: Table<MemberReport>
   readonly trustSecrets: Table<TrustSecret>
@@ -189,7 +193,7 @@ export class Tables {
     this.kubernetesRoutes = this.#add(kubernetesRoutesTable)
     this.multiClusterSettings = this.#add(multiClusterSettingsTable)
     this.serviceExports = this.#add(serviceExportsTable)
-    this.absentExports = this.#add(absentExportsTable)
+    this.absentExports = this.#add(absentDatacenterExportsTable)
     this.federationTrust = this.#add(federationTrustTable)
     this.memberReports = this.#add(memberReportsTable)
     this.trustSecrets = this.#add(trustSecretsTable)
@@ -338,9 +342,9 @@ export class Tables {
 
   /** Returns the checks that apply to an instance: the node-level checks, then the service checks. */
   checksOf(node: string, serviceId: string): readonly HealthCheck[] {
-    const ofNode = values(this.checks.bucket('instance', instanceKey(node, '')))
+    const ofNode = rowValues(this.checks.bucket('instance', instanceKey(node, '')))
     if (serviceId === '') return ofNode
-    const own = values(this.checks.bucket('instance', instanceKey(node, serviceId)))
+    const own = rowValues(this.checks.bucket('instance', instanceKey(node, serviceId)))
     return ofNode.length === 0 ? own : ofNode.concat(own)
   }
 

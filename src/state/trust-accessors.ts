@@ -5,7 +5,7 @@
 import { FederationTrust, type MemberReport, TrustSecret } from '#codec'
 import type { WritePlan } from './plan.ts'
 import { isSameRecord } from './records.ts'
-import { values } from './table.ts'
+import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
 import { federationTrustKey } from './trust-declarations.ts'
 
@@ -54,7 +54,7 @@ export function trustReads(source: ReadSource): TrustReads {
       all() {
         const { memberReports } = source.tables()
         source.see(memberReports.allTopic())
-        return values(memberReports.rows)
+        return rowValues(memberReports.rows)
       },
     },
     trustSecrets: {
@@ -66,7 +66,7 @@ export function trustReads(source: ReadSource): TrustReads {
       withPrefix(prefix) {
         const { trustSecrets } = source.tables()
         source.see(trustSecrets.allTopic())
-        return values(trustSecrets.rows).filter(({ Name }) => Name.startsWith(prefix))
+        return rowValues(trustSecrets.rows).filter(({ Name }) => Name.startsWith(prefix))
       },
     },
   }

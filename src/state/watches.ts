@@ -29,7 +29,7 @@ export function prefixTopicId(table: string, prefix: string): string {
   return `${table}${PREFIX_MARK}${prefix}`
 }
 
-export class Watches {
+export class WatchRegistry {
   readonly #waiting = new Map<string, Set<StateWatch>>()
   /**
    * The number of watched prefix topics for each prefix length. When a key changes, only its prefixes of these lengths
@@ -126,7 +126,7 @@ export interface Watch {
 /** Watches all topics of one read. */
 export class StateWatch implements Watch {
   readonly topics: readonly Topic[]
-  readonly #watches: Watches
+  readonly #watches: WatchRegistry
   readonly #index: number
   readonly #generation: number
   readonly #callbacks = new Set<() => void>()
@@ -134,7 +134,7 @@ export class StateWatch implements Watch {
   #records: readonly RecordVersion[] | undefined
 
   /** @param index - the read's index; any later change to a topic has a higher index */
-  constructor(watches: Watches, topics: readonly Topic[], index: number) {
+  constructor(watches: WatchRegistry, topics: readonly Topic[], index: number) {
     this.#watches = watches
     this.topics = topics
     this.#index = index

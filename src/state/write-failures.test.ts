@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogSink } from '#base'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { entry, stateOver } from './testing/test-state.ts'
 
 test('a full store is logged once, and again when it accepts writes', async () => {
   const lines: string[] = []
-  const engine = await openMemory({ maxBytes: 400_000 })
+  const engine = await openMemoryStore({ maxBytes: 400_000 })
   const log = new LogSink({ level: 'info', write: (line) => void lines.push(line) }).logger('agent')
   const state = await stateOver(engine, 0, log)
   const put = (key: string) => state.write((tx) => tx.putKv(entry(key, 'x'.repeat(50_000))))

@@ -22,7 +22,7 @@ export function isStoreOutage(error: unknown): boolean {
 }
 
 /** Remembers the last logged outage, so that only changes are logged. */
-export class WriteOutages {
+export class WriteOutageLogger {
   readonly #log: Logger
   #current: string | undefined
 

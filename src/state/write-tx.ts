@@ -12,14 +12,14 @@ import { multiClusterWrites } from './multi-cluster-accessors.ts'
 import { operatorWrites } from './operator-accessors.ts'
 import type { WritePlan } from './plan.ts'
 import { preparedQueryWrites } from './prepared-query-accessors.ts'
-import { createReads } from './reads.ts'
+import { createReadTx } from './reads.ts'
 import { sessionWrites } from './session-accessors.ts'
 import type { WriteTx } from './transactions.ts'
 import { trustWrites } from './trust-accessors.ts'
 
-export function createWrites(plan: WritePlan): WriteTx {
+export function createWriteTx(plan: WritePlan): WriteTx {
   return {
-    ...createReads(plan),
+    ...createReadTx(plan),
     ...catalogWrites(plan),
     ...kvWrites(plan),
     ...configEntryWrites(plan),

@@ -10,7 +10,7 @@ import { DatabaseSync, type SQLOutputValue, type StatementSync } from 'node:sqli
 import { crc32 } from 'node:zlib'
 import { storeError } from './errors.ts'
 import { toStoreError } from './sqlite-failure.ts'
-import { checkIdentity, createTables, prepareFile, raiseVersion } from './sqlite-file.ts'
+import { checkApplicationIdAndVersion, createTables, ensureDatabaseFile, raiseVersion } from './sqlite-file.ts'
 import {
   ANY_REVISION,
   CONFLICTED,
@@ -85,7 +85,7 @@ export class SqliteDatabase {
     const place = path ?? ':memory:'
     let database: DatabaseSync | undefined
     try {
-      if (path !== null) prepareFile(path)
+      if (path !== null) ensureDatabaseFile(path)
       database = new DatabaseSync(place, { enableForeignKeyConstraints: false })
       return new SqliteDatabase(place, database, maxBytes)
     } catch (error) {
@@ -121,7 +121,7 @@ export class SqliteDatabase {
   #checkFile(): void {
     const database = this.#database
     database.exec('BEGIN IMMEDIATE; COMMIT')
-    checkIdentity(
+    checkApplicationIdAndVersion(
       this.#path,
       database.prepare('PRAGMA application_id').get()?.['application_id'],
       database.prepare('PRAGMA user_version').get()?.['user_version'],

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { codeOf, Metrics } from '#base'
 import type { ChangeBatch } from './engine.ts'
-import { openMemory, openSqlite } from './sqlite-engine.ts'
+import { openMemoryStore, openSqlite } from './sqlite-engine.ts'
 import type { EngineUnderTest } from './testing/contract-fixture.ts'
 import { engineContract } from './testing/engine-contract.ts'
 
@@ -31,7 +31,7 @@ async function onDisk(): Promise<EngineUnderTest> {
 }
 
 async function inMemory(): Promise<EngineUnderTest> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   return { engine, dispose: () => engine.close() }
 }
 
@@ -40,7 +40,7 @@ engineContract('memory', inMemory)
 
 test('commit() fails with STORE_FULL at maxBytes, and accepts writes again when there is space', async () => {
   const metrics = new Metrics()
-  const engine = await openMemory({ maxBytes: 400_000, metrics })
+  const engine = await openMemoryStore({ maxBytes: 400_000, metrics })
   const value = new Uint8Array(100_000)
   const written: string[] = []
   let refused: unknown
@@ -65,7 +65,7 @@ test('commit() fails with STORE_FULL at maxBytes, and accepts writes again when 
 })
 
 test("commit() stores only a value's own bytes, not the rest of its buffer", async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const slab = new Uint8Array(64).fill(7)
   const value = slab.subarray(10, 13)
   const handed: (Uint8Array | null)[] = []
@@ -81,7 +81,7 @@ test("commit() stores only a value's own bytes, not the rest of its buffer", asy
 })
 
 test('replaceAll() changes nothing if it runs out of space, and later writes succeed', async () => {
-  const engine = await openMemory({ maxBytes: 400_000 })
+  const engine = await openMemoryStore({ maxBytes: 400_000 })
   const value = new Uint8Array(100_000)
   await engine.commit({ writes: [{ key: 'old', value }] })
   async function* tooMuch() {
@@ -100,7 +100,7 @@ test('replaceAll() changes nothing if it runs out of space, and later writes suc
 })
 
 test("a queued load proceeds when the previous load's callback throws", async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   try {
     await engine.commit({ writes: [{ key: 'a', value: Buffer.from('1') }] })
     const ended = new Error('enough')

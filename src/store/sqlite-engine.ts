@@ -43,13 +43,13 @@ const SLOW_COMMIT_MS = 5
  */
 const RETAINED_BATCHES = 64
 
-export interface MemoryOptions {
+export interface MemoryStoreOptions {
   /** Maximum database size in bytes. */
   readonly maxBytes?: number
   readonly metrics?: Metrics
 }
 
-export interface SqliteOptions extends MemoryOptions {
+export interface SqliteOptions extends MemoryStoreOptions {
   /** Created with mode 0700 if missing. The store's files have mode 0600. */
   readonly directory: string
 }
@@ -78,7 +78,7 @@ export async function openSqlite({ directory, ...options }: SqliteOptions): Prom
 }
 
 /** Opens an in-memory store, for `-dev` and tests. */
-export async function openMemory(options: MemoryOptions = {}): Promise<Engine> {
+export async function openMemoryStore(options: MemoryStoreOptions = {}): Promise<Engine> {
   const maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES
   const { channel, revision } = await SqliteChannel.start({ path: null, maxBytes })
   return new SqliteEngine('memory', undefined, channel, revision, options.metrics)

@@ -44,7 +44,7 @@ export function checkHeader(path: string, header: Uint8Array): void {
   if (bytes.length < HEADER_BYTES || bytes.toString('latin1', 0, MAGIC.length) !== MAGIC) {
     throw storeError('STORE_CORRUPT', { path, reason: 'the file is not a database' })
   }
-  checkIdentity(path, bytes.readUInt32BE(68), bytes.readUInt32BE(60))
+  checkApplicationIdAndVersion(path, bytes.readUInt32BE(68), bytes.readUInt32BE(60))
 }
 
 /**
@@ -52,7 +52,7 @@ export function checkHeader(path: string, header: Uint8Array): void {
  *
  * @throws STORE_FOREIGN, STORE_VERSION
  */
-export function checkIdentity(path: string, applicationId: unknown, version: unknown): void {
+export function checkApplicationIdAndVersion(path: string, applicationId: unknown, version: unknown): void {
   if (applicationId !== APPLICATION_ID) {
     throw storeError('STORE_FOREIGN', { path, reason: 'the database belongs to another application' })
   }
@@ -125,7 +125,7 @@ function createFile(path: string): void {
  *
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_CORRUPT; file system errors
  */
-export function prepareFile(path: string): void {
+export function ensureDatabaseFile(path: string): void {
   const header = readHeader(path)
   if (header) {
     checkHeader(path, header)

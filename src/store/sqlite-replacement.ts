@@ -7,7 +7,7 @@
 import type { KeyValueRecord } from './engine.ts'
 import type { SqliteChannel } from './sqlite-channel.ts'
 import { packTransactions } from './sqlite-wire.ts'
-import { checkReplacement, newKeyOrderCursor } from './transaction.ts'
+import { newKeyOrderCursor, validateReplacementRecords } from './transaction.ts'
 
 /** Replaces the database's contents. @returns the revision of all new records; see Engine.replaceAll() for errors */
 export async function replaceAll(
@@ -18,7 +18,7 @@ export async function replaceAll(
     await call('replacing', { kind: 'begin-replacing' })
     const ascent = newKeyOrderCursor()
     for await (const writes of records) {
-      const packed = packTransactions([{ writes }], checkReplacement(writes, ascent))
+      const packed = packTransactions([{ writes }], validateReplacementRecords(writes, ascent))
       await call('replacing', { kind: 'replace', records: packed }, [packed.bytes.buffer])
     }
     return (await call('replaced', { kind: 'end-replacing' })).revision

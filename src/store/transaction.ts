@@ -42,7 +42,7 @@ export const newKeyOrderCursor = (): KeyOrderCursor => ({ last: new Uint8Array(0
  *
  * @throws STORE_TRANSACTION_TOO_LARGE, STORE_TRANSACTION_INVALID
  */
-export function checkReplacement(records: readonly KeyValueRecord[], cursor: KeyOrderCursor): number {
+export function validateReplacementRecords(records: readonly KeyValueRecord[], cursor: KeyOrderCursor): number {
   let bytes = 0
   for (const { key, value } of records) {
     const size = checkKey(key, new Set()) + value.byteLength

@@ -3,16 +3,16 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decode, EdgeTally, encode } from '#codec'
-import { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'
+import { decode, EdgeCounters, encode } from '#codec'
+import { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './figures.ts'
 import { MAX_SKETCH_BYTES } from './sketch.ts'
 import { MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
 
 const ENDS = { Source: 'web', SourceDatacenter: 'dc1', Destination: 'api', DestinationDatacenter: 'dc2' }
-const tally = (fields: Partial<EdgeTally>) => EdgeTally.of({ ...ENDS, ...fields })
+const tally = (fields: Partial<EdgeCounters>) => EdgeCounters.of({ ...ENDS, ...fields })
 
-function outcome(...parts: Partial<EdgeTally>[]) {
-  const { Requests, Errors, Denied, SuccessRate } = figuresOf(mergeTallies(parts.map(tally)), MINUTE_MS)
+function outcome(...parts: Partial<EdgeCounters>[]) {
+  const { Requests, Errors, Denied, SuccessRate } = computeTrafficStats(mergeEdgeCounters(parts.map(tally)), MINUTE_MS)
   return [Requests, Errors, Denied, SuccessRate]
 }
 
@@ -23,12 +23,12 @@ test('the parts of several servers give the same figures as one server with all 
     const Latency = [{ Ms: 10 ** at, Count: 1000 / 5 ** at }]
     const samples = [sample('api', { Requests: 1000 / 5 ** at, Errors: at, OpenConnections: at, Latency })]
     for (const each of [server, whole]) each.report('web', samples, `proxy-${at}`)
-    return server.read().tallies.map((each) => decode(EdgeTally, encode(EdgeTally, each)))
+    return server.read().tallies.map((each) => decode(EdgeCounters, encode(EdgeCounters, each)))
   })
   const expected = whole.figures()
   assert.deepEqual([expected.Requests, expected.Errors, expected.OpenConnections], [248, 6, 6])
-  assert.deepEqual(figuresOf(mergeTallies(parts), MINUTE_MS), expected)
-  assert.deepEqual(mergeTallies(parts.toReversed()), mergeTallies(parts))
+  assert.deepEqual(computeTrafficStats(mergeEdgeCounters(parts), MINUTE_MS), expected)
+  assert.deepEqual(mergeEdgeCounters(parts.toReversed()), mergeEdgeCounters(parts))
 })
 
 test('a denial counts once, and not as an error', () => {
@@ -49,10 +49,10 @@ test("one caller's denials do not hide another caller's errors or lower its succ
 
 test('a datacenter speaks only of its own calls and its own denials', () => {
   const claim = tally({ Requests: 5, DeniedAtCallee: 2, Latency: Buffer.of(10) })
-  assert.deepEqual(talliesOfDatacenter([claim], 'dc1', 1), [{ ...claim, DeniedAtCallee: 0 }])
-  assert.deepEqual(talliesOfDatacenter([claim], 'dc2', 1), [tally({ DeniedAtCallee: 2 })])
-  assert.deepEqual(talliesOfDatacenter([claim], 'dc3', 1), [])
-  assert.deepEqual(talliesOfDatacenter([tally({ Requests: 5 })], 'dc2', 1), [])
+  assert.deepEqual(sanitizeDatacenterCounters([claim], 'dc1', 1), [{ ...claim, DeniedAtCallee: 0 }])
+  assert.deepEqual(sanitizeDatacenterCounters([claim], 'dc2', 1), [tally({ DeniedAtCallee: 2 })])
+  assert.deepEqual(sanitizeDatacenterCounters([claim], 'dc3', 1), [])
+  assert.deepEqual(sanitizeDatacenterCounters([tally({ Requests: 5 })], 'dc2', 1), [])
 })
 
 test('malformed tallies are dropped, and huge counts still encode', () => {
@@ -64,14 +64,14 @@ test('malformed tallies are dropped, and huge counts still encode', () => {
     { Errors: 2 ** 60 },
     { Latency: Buffer.alloc(MAX_SKETCH_BYTES + 1) },
   ]
-  assert.deepEqual(talliesOfDatacenter(malformed.map(tally), 'dc1', 1), [])
+  assert.deepEqual(sanitizeDatacenterCounters(malformed.map(tally), 'dc1', 1), [])
   const huge = tally({ Requests: Number.MAX_SAFE_INTEGER })
-  const merged = mergeTallies([huge, huge]).map((each) => decode(EdgeTally, encode(EdgeTally, each)))
+  const merged = mergeEdgeCounters([huge, huge]).map((each) => decode(EdgeCounters, encode(EdgeCounters, each)))
   assert.deepEqual(merged, [huge])
 })
 
 test('a wildcard, or a name that reorders or breaks a line, is not an end of an edge', () => {
   const names = ['*', 'shop_*', 'a\u202eb', 'a\u2028b']
   const tallies = names.flatMap((name) => [tally({ Source: name }), tally({ Destination: name })])
-  assert.deepEqual(talliesOfDatacenter([...tallies, tally({})], 'dc1', 1), [tally({})])
+  assert.deepEqual(sanitizeDatacenterCounters([...tallies, tally({})], 'dc1', 1), [tally({})])
 })

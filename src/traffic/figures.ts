@@ -2,11 +2,11 @@
  * Merges the traffic counters (tallies) from several servers and datacenters, and computes the statistics that users
  * see: request rates, success rates and latency percentiles.
  */
-import type { EdgeTally, TrafficFigures } from '#codec'
-import { Packer } from './packing.ts'
-import { isValidEnd } from './samples.ts'
+import type { EdgeCounters, TrafficStats } from '#codec'
+import { VarintWriter } from './packing.ts'
+import { isValidTrafficPeer } from './samples.ts'
 import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
-import { CALLEE_COUNTS, CALLER_COUNTS, COUNTS } from './tally.ts'
+import { CALLEE_COUNTER_FIELDS, CALLER_COUNTER_FIELDS, COUNTER_FIELDS } from './tally.ts'
 
 const MS_PER_S = 1000
 const sketch = new LatencySketch()
@@ -21,18 +21,18 @@ const plus = (left: number, right: number): number => Math.min(left + right, Num
  * Sums the counters that have the same source, destination and time interval. The counts and percentiles do not depend
  * on the order of the input.
  */
-export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
+export function mergeEdgeCounters(tallies: Iterable<EdgeCounters>): EdgeCounters[] {
   const groups = Map.groupBy(
     tallies,
     (each) =>
       `${each.Step}\0${each.Source}\0${each.SourceDatacenter}\0${each.Destination}\0${each.DestinationDatacenter}`,
   )
-  const packer = new Packer()
+  const packer = new VarintWriter()
   return [...groups.values()].map((group) => {
-    const [first, ...others] = group as [EdgeTally, ...EdgeTally[]]
+    const [first, ...others] = group as [EdgeCounters, ...EdgeCounters[]]
     if (others.length === 0) return first
     const sum = { ...first }
-    for (const other of others) for (const name of COUNTS) sum[name] = plus(sum[name], other[name])
+    for (const other of others) for (const name of COUNTER_FIELDS) sum[name] = plus(sum[name], other[name])
     sketch.clear()
     for (const { Latency } of group) sketch.merge(Latency)
     packer.length = 0
@@ -48,22 +48,26 @@ export function mergeTallies(tallies: Iterable<EdgeTally>): EdgeTally[] {
  * @param datacenter - the queried datacenter; never take this name from the response
  * @param steps - the number of time intervals in the query
  */
-export function talliesOfDatacenter(tallies: readonly EdgeTally[], datacenter: string, steps: number): EdgeTally[] {
+export function sanitizeDatacenterCounters(
+  tallies: readonly EdgeCounters[],
+  datacenter: string,
+  steps: number,
+): EdgeCounters[] {
   return tallies.flatMap((tally) => {
     const isCaller = tally.SourceDatacenter === datacenter
     const isCallee = tally.DestinationDatacenter === datacenter
     const isValid =
-      isValidEnd(tally.Source, tally.SourceDatacenter) &&
-      isValidEnd(tally.Destination, tally.DestinationDatacenter) &&
+      isValidTrafficPeer(tally.Source, tally.SourceDatacenter) &&
+      isValidTrafficPeer(tally.Destination, tally.DestinationDatacenter) &&
       Number.isInteger(tally.Step) &&
       tally.Step >= 0 &&
       tally.Step < steps &&
       (tally.Latency?.length ?? 0) <= MAX_SKETCH_BYTES &&
-      COUNTS.every((name) => Number.isSafeInteger(tally[name]) && tally[name] >= 0)
+      COUNTER_FIELDS.every((name) => Number.isSafeInteger(tally[name]) && tally[name] >= 0)
     if (!isValid || !(isCaller || (isCallee && tally.DeniedAtCallee > 0))) return []
     if (isCaller && isCallee) return [tally]
     const own = { ...tally, Latency: isCaller ? tally.Latency : null }
-    for (const name of isCaller ? CALLEE_COUNTS : CALLER_COUNTS) own[name] = 0
+    for (const name of isCaller ? CALLEE_COUNTER_FIELDS : CALLER_COUNTER_FIELDS) own[name] = 0
     return [own]
   })
 }
@@ -71,10 +75,10 @@ export function talliesOfDatacenter(tallies: readonly EdgeTally[], datacenter: s
 /**
  * Computes the combined statistics of one or more edges (source and destination pairs) for one time interval.
  *
- * @param edges - must come from `mergeTallies`. Both proxies can report the same denial, and it is counted once only if
+ * @param edges - must come from `mergeEdgeCounters`. Both proxies can report the same denial, and it is counted once only if
  *   both reports are in the same record.
  */
-export function figuresOf(edges: Iterable<EdgeTally>, durationMs: number): TrafficFigures {
+export function computeTrafficStats(edges: Iterable<EdgeCounters>, durationMs: number): TrafficStats {
   const sum = {
     Requests: 0,
     Errors: 0,

@@ -5,18 +5,18 @@
  * traffic, sorted by row ID. Each record consists of the difference from the previous row ID, a length and a packed
  * `Tally`. Idle rows use no space. As slots age, they are merged into slots that cover longer periods.
  */
-import { Packer, Unpacker } from './packing.ts'
+import { VarintReader, VarintWriter } from './packing.ts'
 import { Tally } from './tally.ts'
-import { slotStart, TIER_MARGIN_MS, TIERS } from './windows.ts'
+import { RETENTION_MARGIN_MS, RETENTION_TIERS, slotStart } from './windows.ts'
 
 /** One time series in the history, such as the traffic between two services. */
-export interface Row {
+export interface HistoryRow {
   /** The row's ID: a positive integer that is never reused. */
   readonly id: number
 }
 
 /** The callbacks that the history uses to list its rows and to report their memory use. */
-export interface Rows<R extends Row> {
+export interface HistoryRowRegistry<R extends HistoryRow> {
   /** Returns all rows that have records, sorted by ID. */
   all(): Iterable<R>
   /**
@@ -36,9 +36,9 @@ interface Slot {
  * waiting for the second to end.
  */
 const MAX_LOG_BYTES = 1 << 20
-const FINEST_MS = TIERS[0].slotMs
+const FINEST_MS = RETENTION_TIERS[0].slotMs
 
-class Cursor extends Unpacker {
+class Cursor extends VarintReader {
   #id = 0
   #end = 0
 
@@ -62,8 +62,8 @@ class Cursor extends Unpacker {
 }
 
 class SlotWriter {
-  readonly #packer = new Packer()
-  readonly #record = new Packer()
+  readonly #packer = new VarintWriter()
+  readonly #record = new VarintWriter()
   #id = 0
 
   /** Appends a row's record, and returns the record's size in bytes. */
@@ -83,23 +83,23 @@ class SlotWriter {
 }
 
 /** An in-memory time series store for traffic counters, which downsamples data as it ages. */
-export class History<R extends Row> {
-  readonly #rows: Rows<R>
-  /** One list of time slots for each resolution in `TIERS`, with the oldest slot first. */
-  readonly #tiers: Slot[][] = TIERS.map(() => [])
+export class TrafficHistory<R extends HistoryRow> {
+  readonly #rows: HistoryRowRegistry<R>
+  /** One list of time slots for each resolution in `RETENTION_TIERS`, with the oldest slot first. */
+  readonly #tiers: Slot[][] = RETENTION_TIERS.map(() => [])
   readonly #tally = new Tally()
   /**
    * The packed counters received in the current second, in arrival order. `#loggedRows` and `#loggedEnds` hold each
    * entry's row and end offset. The arrays are reused, because an object that lives for a second is promoted to V8's
    * old generation and is then not freed for minutes.
    */
-  readonly #log = new Packer()
+  readonly #log = new VarintWriter()
   readonly #loggedRows: (R | undefined)[] = []
   readonly #loggedEnds: number[] = []
   #logged = 0
   #currentMs = 0
 
-  constructor(rows: Rows<R>) {
+  constructor(rows: HistoryRowRegistry<R>) {
     this.#rows = rows
   }
 
@@ -121,18 +121,18 @@ export class History<R extends Row> {
     const currentMs = slotStart(nowMs, FINEST_MS)
     // Slots must stay in time order even if the clock goes backwards. After a small jump, stay in the current slot
     // until the clock catches up. After a large jump, discard the whole history.
-    const isSetBack = currentMs < this.#currentMs - TIER_MARGIN_MS
+    const isSetBack = currentMs < this.#currentMs - RETENTION_MARGIN_MS
     if (currentMs <= this.#currentMs && !isSetBack) return false
     this.#closeSlot()
     this.#currentMs = currentMs
-    TIERS.forEach(({ slotMs, ageMs }, tier) => {
+    RETENTION_TIERS.forEach(({ slotMs, ageMs }, tier) => {
       const slots = this.#tiers[tier] ?? []
       const coarser = this.#tiers[tier + 1]
-      const groupMs = TIERS[tier + 1]?.slotMs ?? slotMs
+      const groupMs = RETENTION_TIERS[tier + 1]?.slotMs ?? slotMs
       if (isSetBack) this.#merge(slots.splice(0))
       for (let oldest = slots[0]; oldest !== undefined; oldest = slots[0]) {
         const startMs = slotStart(oldest.startMs, groupMs)
-        if (startMs + groupMs > nowMs - ageMs - TIER_MARGIN_MS) break
+        if (startMs + groupMs > nowMs - ageMs - RETENTION_MARGIN_MS) break
         const count = slots.findLastIndex((slot) => slot.startMs < startMs + groupMs) + 1
         const writer = coarser && new SlotWriter()
         this.#merge(slots.splice(0, count), writer)
@@ -146,7 +146,7 @@ export class History<R extends Row> {
     if (this.#logged === 0) return
     const [rows, ends] = [this.#loggedRows, this.#loggedEnds]
     const writer = new SlotWriter()
-    const log = new Unpacker(this.#log.bytes)
+    const log = new VarintReader(this.#log.bytes)
     // The sort is stable, so each row's tallies stay in order.
     const order = Array.from({ length: this.#logged }, (_, at) => at).sort((a, b) => rows[a]!.id - rows[b]!.id)
     for (let next = 0; next < order.length; ) {

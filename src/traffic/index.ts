@@ -3,9 +3,9 @@
  * servers. This module does no I/O.
  */
 
-export { figuresOf, mergeTallies, talliesOfDatacenter } from './figures.ts'
+export { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './figures.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
-export { isValidEnd, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
+export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
 export {
   proxyKey,
@@ -14,6 +14,6 @@ export {
   type TrafficSink,
   TrafficStore,
 } from './store.ts'
-export type { EdgeEnds } from './tally.ts'
-export { type ServiceReader, TRAFFIC_METRICS } from './totals.ts'
-export { MAX_STEPS, MAX_WINDOW_MS, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from './windows.ts'
+export type { EdgeServicePair } from './tally.ts'
+export { type ServiceReadAuthorizer, TRAFFIC_METRICS } from './totals.ts'
+export { MAX_SERIES_STEPS, MAX_WINDOW_MS, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from './windows.ts'

@@ -5,7 +5,7 @@
 const MAX_VARINT_BYTES = 8
 
 /** Appends integers and bytes to a growing array. */
-export class Packer {
+export class VarintWriter {
   bytes = new Uint8Array(256)
   length = 0
 
@@ -25,7 +25,7 @@ export class Packer {
   }
 
   /** Appends the bytes written to `other`. */
-  append(other: Packer): void {
+  append(other: VarintWriter): void {
     this.#reserve(other.length)
     for (let at = 0; at < other.length; at++) this.bytes[this.length++] = other.bytes[at] ?? 0
   }
@@ -40,7 +40,7 @@ export class Packer {
  * Reads varints from a byte array. The input may be untrusted data from another datacenter, so even malformed bytes
  * decode to finite numbers.
  */
-export class Unpacker {
+export class VarintReader {
   readonly bytes: Uint8Array
   at = 0
 

@@ -18,7 +18,7 @@ export interface QuotaLimits {
 const RESERVE = 0.25
 
 /** One service's current usage of a quota. */
-export interface Account {
+export interface QuotaAccount {
   readonly namespace: string
   used: number
 }
@@ -38,11 +38,11 @@ export class Quota {
     this.#limits = limits
   }
 
-  static account(service: string): Account {
+  static account(service: string): QuotaAccount {
     return { namespace: splitQualifiedName(service).namespace, used: 0 }
   }
 
-  allows(account: Account, amount: number): boolean {
+  allows(account: QuotaAccount, amount: number): boolean {
     const { perService, total } = this.#limits
     if (account.used + amount > perService) return false
     if (this.used + amount <= total) return true
@@ -56,7 +56,7 @@ export class Quota {
   }
 
   /** Adds `amount` to a service's usage. A negative amount releases quota. */
-  charge(account: Account, amount: number): void {
+  charge(account: QuotaAccount, amount: number): void {
     const namespace = this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
     if (namespace.services === 0) this.#namespaces.set(account.namespace, namespace)
     namespace.services += Number(account.used + amount > 0) - Number(account.used > 0)

@@ -3,7 +3,7 @@
  */
 import { isWildcardName } from '#base'
 import type { TrafficSample } from '#codec'
-import { AT, type Tally } from './tally.ts'
+import { COUNTER_INDEX, type Tally } from './tally.ts'
 
 /** Maximum number of samples that the store reads from one report. */
 export const MAX_REPORT_SAMPLES = 2000
@@ -26,7 +26,7 @@ const isName = (name: string): boolean =>
  * characters are rejected because they could inject terminal escape sequences. Wildcards are rejected because the UI
  * offers to create an intention for a denied call, and a service named `*` would make that a wildcard intention.
  */
-export const isValidEnd = (service: string, datacenter: string): boolean =>
+export const isValidTrafficPeer = (service: string, datacenter: string): boolean =>
   service !== '' && datacenter !== '' && isName(service) && isName(datacenter) && !isWildcardName(service)
 
 /** Whether every number of a sample is in range. */
@@ -49,22 +49,22 @@ export const hasValidNumbers = (sample: TrafficSample): boolean =>
  *   fractional latency counts before they are rounded down, so that a count of 0.05 is recorded once in twenty samples
  *   instead of never.
  */
-export function fillTally(tally: Tally, sample: TrafficSample, offset: number): void {
+export function fillTallyFromSample(tally: Tally, sample: TrafficSample, offset: number): void {
   const { counts } = tally
   tally.clear()
   if (sample.IsInbound) {
-    counts[AT.DeniedAtCallee] = Math.round(sample.Denied)
-    counts[AT.DeniedRequests] = Math.round(Math.min(sample.Requests, sample.Denied))
+    counts[COUNTER_INDEX.DeniedAtCallee] = Math.round(sample.Denied)
+    counts[COUNTER_INDEX.DeniedRequests] = Math.round(Math.min(sample.Requests, sample.Denied))
     return
   }
-  counts[AT.OpenConnections] = Math.round(sample.OpenConnections)
-  counts[AT.Requests] = Math.round(sample.Requests)
-  counts[AT.Errors] = Math.round(sample.Errors)
-  counts[AT.Connections] = Math.round(sample.Connections)
-  counts[AT.FailedConnections] = Math.round(sample.FailedConnections)
-  counts[AT.BytesSent] = Math.round(sample.BytesSent)
-  counts[AT.BytesReceived] = Math.round(sample.BytesReceived)
-  counts[AT.DeniedAtCaller] = Math.round(sample.Denied)
+  counts[COUNTER_INDEX.OpenConnections] = Math.round(sample.OpenConnections)
+  counts[COUNTER_INDEX.Requests] = Math.round(sample.Requests)
+  counts[COUNTER_INDEX.Errors] = Math.round(sample.Errors)
+  counts[COUNTER_INDEX.Connections] = Math.round(sample.Connections)
+  counts[COUNTER_INDEX.FailedConnections] = Math.round(sample.FailedConnections)
+  counts[COUNTER_INDEX.BytesSent] = Math.round(sample.BytesSent)
+  counts[COUNTER_INDEX.BytesReceived] = Math.round(sample.BytesReceived)
+  counts[COUNTER_INDEX.DeniedAtCaller] = Math.round(sample.Denied)
   let carry = offset
   for (const { Ms, Count } of sample.Latency ?? []) {
     const whole = Math.floor(carry + Count)

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Packer, Unpacker } from './packing.ts'
+import { VarintReader, VarintWriter } from './packing.ts'
 import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
 
 function packed(sketch: LatencySketch): Uint8Array {
-  const packer = new Packer()
+  const packer = new VarintWriter()
   sketch.pack(packer)
   return packer.copy()
 }
@@ -37,9 +37,9 @@ test('values beyond the range count in the outermost buckets, and a cleared sket
 
 test('integers survive packing up to 2^53', () => {
   const values = [0, 127, 128, 2 ** 32, Number.MAX_SAFE_INTEGER]
-  const packer = new Packer()
+  const packer = new VarintWriter()
   for (const value of [...values, 2 ** 60]) packer.uint(value)
-  const unpacker = new Unpacker(packer.copy())
+  const unpacker = new VarintReader(packer.copy())
   for (const value of [...values, Number.MAX_SAFE_INTEGER]) assert.equal(unpacker.uint(), value)
 })
 

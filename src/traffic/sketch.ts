@@ -2,7 +2,7 @@
  * A latency sketch: a histogram whose buckets grow by 8 %, so that a percentile is within 4 % of the true value from
  * 10 µs to 55 minutes. Unlike percentiles, sketches can be merged in any order without losing accuracy.
  */
-import { type Packer, Unpacker } from './packing.ts'
+import { VarintReader, type VarintWriter } from './packing.ts'
 
 const BUCKETS = 256
 const GROWTH = 1.08
@@ -73,7 +73,7 @@ export class LatencySketch {
    * Encodes the non-empty buckets as varints. Each varint is the bucket's count shifted left by one bit. If the low bit
    * is set, a second varint gives the number of empty buckets skipped before this bucket.
    */
-  pack(packer: Packer): void {
+  pack(packer: VarintWriter): void {
     for (let bucket = this.#first, next = 0; bucket <= this.#last; bucket++) {
       const count = Math.min(this.#counts[bucket] ?? 0, 2 ** 51)
       if (count === 0) continue
@@ -87,7 +87,7 @@ export class LatencySketch {
    * Decodes a packed sketch up to the byte offset `end`, and merges it into this sketch. Out-of-range buckets are
    * ignored.
    */
-  unpack(unpacker: Unpacker, end: number): void {
+  unpack(unpacker: VarintReader, end: number): void {
     for (let bucket = 0; unpacker.at < end; bucket++) {
       const value = unpacker.uint()
       if (value & 1) bucket += unpacker.uint()
@@ -99,6 +99,6 @@ export class LatencySketch {
 
   /** Merges a packed sketch into this sketch. */
   merge(packed: Uint8Array | null): void {
-    if (packed !== null) this.unpack(new Unpacker(packed), packed.length)
+    if (packed !== null) this.unpack(new VarintReader(packed), packed.length)
   }
 }

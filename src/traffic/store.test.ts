@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
 import { EVERYTHING, MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
-import { MAX_STEPS, seriesBounds, TIER_MARGIN_MS, windowBounds } from './windows.ts'
+import { MAX_SERIES_STEPS, RETENTION_MARGIN_MS, seriesBounds, windowBounds } from './windows.ts'
 
 const peers = (count: number) => Array.from({ length: count }, (_, at) => sample(`peer-${at}`))
 
@@ -18,12 +18,12 @@ test('every window and step has exactly the reports that arrived in it, also whe
     sent.push(report)
     fixture.nowMs += 1700
     if (round % 173 !== 0) continue
-    const askedMs = fixture.nowMs - TIER_MARGIN_MS + 1000
+    const askedMs = fixture.nowMs - RETENTION_MARGIN_MS + 1000
     for (const minutes of [0.1, 1, 1.5, 5, 7, 15, 16, 60]) {
       const windowMs = minutes * MINUTE_MS
       const earlier = windowBounds(askedMs, windowMs / 2, askedMs - windowMs / 2)
       for (const bounds of [windowBounds(askedMs, windowMs), seriesBounds(askedMs, windowMs), earlier]) {
-        assert.ok(bounds.length >= 2 && bounds.length <= MAX_STEPS + 1)
+        assert.ok(bounds.length >= 2 && bounds.length <= MAX_SERIES_STEPS + 1)
         const expected: Record<string, number> = {}
         for (const { ms, peer, requests } of sent) {
           const step = bounds.findLastIndex((bound) => bound <= ms)

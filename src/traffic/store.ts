@@ -4,13 +4,19 @@
  *
  * The store has no timers. Instead, every report and query first removes expired data.
  */
-import type { EdgeTally, TrafficSample } from '#codec'
-import { History } from './history.ts'
-import { Packer } from './packing.ts'
-import { type Account, Quota, type QuotaLimits } from './quota.ts'
-import { fillTally, hasValidNumbers, isValidEnd, MAX_REPORT_SAMPLES } from './samples.ts'
-import { AT, COUNTS, type Counts, type EdgeEnds, Tally } from './tally.ts'
-import { type Series, type SeriesLimits, type ServiceReader, TrafficTotals, trafficPrometheusText } from './totals.ts'
+import type { EdgeCounters, TrafficSample } from '#codec'
+import { TrafficHistory } from './history.ts'
+import { VarintWriter } from './packing.ts'
+import { Quota, type QuotaAccount, type QuotaLimits } from './quota.ts'
+import { fillTallyFromSample, hasValidNumbers, isValidTrafficPeer, MAX_REPORT_SAMPLES } from './samples.ts'
+import { COUNTER_FIELDS, COUNTER_INDEX, type CounterValues, type EdgeServicePair, Tally } from './tally.ts'
+import {
+  type PrometheusSeries,
+  type SeriesLimits,
+  type ServiceReadAuthorizer,
+  TrafficTotals,
+  trafficPrometheusText,
+} from './totals.ts'
 import { REPORT_INTERVAL_MS } from './windows.ts'
 
 /**
@@ -100,18 +106,18 @@ const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'denied
 interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
-  readonly accounts: Readonly<Record<keyof TrafficLimits, Account>>
+  readonly accounts: Readonly<Record<keyof TrafficLimits, QuotaAccount>>
 }
 
 /**
  * The traffic from a source to a destination service, as reported by one of the two. If both services report, there are
  * two records, each charged to the quota of the service that reported it.
  */
-interface Edge extends EdgeEnds {
+interface Edge extends EdgeServicePair {
   readonly id: number
   readonly key: string
   readonly service: Service
-  readonly series: Series
+  readonly series: PrometheusSeries
   bytes: number
   /** The sum of the open connections in the latest report of each proxy. */
   open: number
@@ -151,7 +157,7 @@ export class TrafficStore implements TrafficSink {
    */
   readonly #proxies = new Map<string, Proxy>()
   readonly #tally = new Tally()
-  readonly #history = new History<Edge>({
+  readonly #history = new TrafficHistory<Edge>({
     all: () => this.#edges,
     resized: (edge, bytes) => this.#resized(edge, bytes),
   })
@@ -201,7 +207,7 @@ export class TrafficStore implements TrafficSink {
   }
 
   /**
-   * Returns this server's partial result for a traffic query. Pass the results of all servers to `mergeTallies`. Even
+   * Returns this server's partial result for a traffic query. Pass the results of all servers to `mergeEdgeCounters`. Even
    * one server's result needs merging, because an edge appears twice if both its source and its destination report to
    * this server.
    *
@@ -211,20 +217,21 @@ export class TrafficStore implements TrafficSink {
    */
   read(
     bounds: readonly number[],
-    selects: (edge: EdgeEnds) => boolean = () => true,
+    selects: (edge: EdgeServicePair) => boolean = () => true,
     limit = Number.POSITIVE_INFINITY,
-  ): { tallies: EdgeTally[]; isTruncated: boolean } {
+  ): { tallies: EdgeCounters[]; isTruncated: boolean } {
     this.expire()
-    const tallies: EdgeTally[] = []
-    const packer = new Packer()
+    const tallies: EdgeCounters[] = []
+    const packer = new VarintWriter()
     for (const [edge, Step, tally] of this.#history.read(bounds, [...this.#edges].filter(selects))) {
       if (tallies.length >= limit) return { tallies, isTruncated: true }
       const { Source, SourceDatacenter, Destination, DestinationDatacenter } = edge
       packer.length = 0
       tally.latency.pack(packer)
       const Latency = packer.length === 0 ? null : Buffer.from(packer.bytes.subarray(0, packer.length))
-      const counts = {} as Counts
-      for (const name of COUNTS) counts[name] = Math.min(tally.counts[AT[name]] ?? 0, Number.MAX_SAFE_INTEGER)
+      const counts = {} as CounterValues
+      for (const name of COUNTER_FIELDS)
+        counts[name] = Math.min(tally.counts[COUNTER_INDEX[name]] ?? 0, Number.MAX_SAFE_INTEGER)
       tallies.push({ Source, SourceDatacenter, Destination, DestinationDatacenter, Step, ...counts, Latency })
     }
     return { tallies, isTruncated: this.#truncatedMs >= (bounds[0] ?? 0) }
@@ -240,7 +247,7 @@ export class TrafficStore implements TrafficSink {
   }
 
   /** Returns the counters of the edges that a token may read, in the Prometheus text format. */
-  prometheusText(reader: ServiceReader): string {
+  prometheusText(reader: ServiceReadAuthorizer): string {
     this.expire()
     return trafficPrometheusText(this.#totals.all(), reader)
   }
@@ -305,10 +312,10 @@ export class TrafficStore implements TrafficSink {
     const datacenter = sample.PeerDatacenter || this.#options.datacenter
     const key = `${sample.IsInbound ? '<' : '>'}${datacenter}\0${sample.Peer}`
     let edge = service.edges.get(key)
-    fillTally(tally, sample, edge?.offset ?? 0.5)
-    if (proxy === undefined) tally.counts[AT.OpenConnections] = 0
+    fillTallyFromSample(tally, sample, edge?.offset ?? 0.5)
+    if (proxy === undefined) tally.counts[COUNTER_INDEX.OpenConnections] = 0
     if (tally.isEmpty) return
-    if (edge === undefined && !isValidEnd(sample.Peer, datacenter)) {
+    if (edge === undefined && !isValidTrafficPeer(sample.Peer, datacenter)) {
       this.#options.onDropped?.('invalid')
       return
     }
@@ -325,14 +332,14 @@ export class TrafficStore implements TrafficSink {
     edge ??= this.#newEdge(service, detached(key))
     edge.offset = (edge.offset + GOLDEN_RATIO) % 1
     edge.series.add(sample, tally)
-    const open = tally.counts[AT.OpenConnections] ?? 0
+    const open = tally.counts[COUNTER_INDEX.OpenConnections] ?? 0
     if (open > 0 && proxy !== undefined) {
       proxy.openEdges[proxy.openLength] = edge
       proxy.openCounts[proxy.openLength++] = open
       edge.open += open
       bytes.charge(service.accounts.bytes, OPEN_ENTRY_BYTES)
     }
-    tally.counts[AT.OpenConnections] = edge.open
+    tally.counts[COUNTER_INDEX.OpenConnections] = edge.open
     this.#history.add(edge, tally)
   }
 
@@ -391,7 +398,7 @@ export class TrafficStore implements TrafficSink {
     for (const edge of edges) {
       if (!this.#edges.has(edge)) continue
       this.#tally.clear()
-      this.#tally.counts[AT.OpenConnections] = edge.open
+      this.#tally.counts[COUNTER_INDEX.OpenConnections] = edge.open
       this.#history.add(edge, this.#tally)
     }
   }

@@ -1,15 +1,18 @@
 /**
  * The traffic counters of one edge (a source and destination service) over a period, and their binary encoding.
  */
-import type { EdgeTally } from '#codec'
-import type { Packer, Unpacker } from './packing.ts'
+import type { EdgeCounters } from '#codec'
+import type { VarintReader, VarintWriter } from './packing.ts'
 import { LatencySketch } from './sketch.ts'
 
 /** The source and destination services that identify an edge in the traffic graph. */
-export type EdgeEnds = Pick<EdgeTally, 'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'>
+export type EdgeServicePair = Pick<
+  EdgeCounters,
+  'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'
+>
 
 /** The counter fields that the calling service's proxy reports. */
-export const CALLER_COUNTS = [
+export const CALLER_COUNTER_FIELDS = [
   'OpenConnections',
   'Requests',
   'Errors',
@@ -20,19 +23,19 @@ export const CALLER_COUNTS = [
   'DeniedAtCaller',
 ] as const
 /** The counter fields that the destination service's proxy reports. */
-export const CALLEE_COUNTS = ['DeniedAtCallee', 'DeniedRequests'] as const
-/** The names of all counter fields of an `EdgeTally`, in the order in which they are packed. */
-export const COUNTS = [...CALLER_COUNTS, ...CALLEE_COUNTS] as const
+export const CALLEE_COUNTER_FIELDS = ['DeniedAtCallee', 'DeniedRequests'] as const
+/** The names of all counter fields of an `EdgeCounters`, in the order in which they are packed. */
+export const COUNTER_FIELDS = [...CALLER_COUNTER_FIELDS, ...CALLEE_COUNTER_FIELDS] as const
 
-/** The numeric counter fields of an `EdgeTally`, as a mutable record. */
-export type Counts = { -readonly [Name in (typeof COUNTS)[number]]: EdgeTally[Name] }
+/** The numeric counter fields of an `EdgeCounters`, as a mutable record. */
+export type CounterValues = { -readonly [Name in (typeof COUNTER_FIELDS)[number]]: EdgeCounters[Name] }
 
 /** The position of each count in `Tally.counts`. */
-export const AT = Object.fromEntries(COUNTS.map((name, at) => [name, at])) as Readonly<Counts>
+export const COUNTER_INDEX = Object.fromEntries(COUNTER_FIELDS.map((name, at) => [name, at])) as Readonly<CounterValues>
 
 /** A reusable accumulator for traffic counters and a latency histogram. */
 export class Tally {
-  readonly counts = new Float64Array(COUNTS.length)
+  readonly counts = new Float64Array(COUNTER_FIELDS.length)
   readonly latency = new LatencySketch()
 
   clear(): void {
@@ -45,7 +48,7 @@ export class Tally {
   }
 
   /** Encodes the tally in three parts: a bit mask of the non-zero counters, their values, and the latency histogram. */
-  pack(packer: Packer): void {
+  pack(packer: VarintWriter): void {
     const { counts } = this
     let mask = 0
     for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) mask |= 1 << at
@@ -58,9 +61,9 @@ export class Tally {
    * Decodes a packed tally up to the byte offset `end`, and adds it to this tally. `OpenConnections` is a gauge, so it
    * is replaced instead of added; tallies must therefore be unpacked in time order.
    */
-  unpack(unpacker: Unpacker, end: number): void {
+  unpack(unpacker: VarintReader, end: number): void {
     const { counts } = this
-    counts[AT.OpenConnections] = 0
+    counts[COUNTER_INDEX.OpenConnections] = 0
     for (let mask = unpacker.uint(), at = 0; mask !== 0; mask >>= 1, at++) {
       if (mask & 1) counts[at] = (counts[at] ?? 0) + unpacker.uint()
     }

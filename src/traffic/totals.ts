@@ -7,21 +7,21 @@
  */
 import { splitQualifiedName } from '#base'
 import type { TrafficSample } from '#codec'
-import { type Account, Quota, type QuotaLimits } from './quota.ts'
-import { AT, COUNTS, type EdgeEnds, type Tally } from './tally.ts'
+import { Quota, type QuotaAccount, type QuotaLimits } from './quota.ts'
+import { COUNTER_FIELDS, COUNTER_INDEX, type EdgeServicePair, type Tally } from './tally.ts'
 
 /** The label value that replaces service and datacenter names once the series limit is reached. */
-export const OTHER = '(other)'
+export const OVERFLOW_LABEL = '(other)'
 
 /** The upper bounds of the latency histogram, in milliseconds. */
 const BOUNDS_MS = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, Number.POSITIVE_INFINITY]
 const MS_PER_S = 1000
 
 /** The counters of one set of labels. */
-export class Series {
-  readonly ends: EdgeEnds
+export class PrometheusSeries {
+  readonly ends: EdgeServicePair
   readonly labels: string
-  readonly counts = new Float64Array(COUNTS.length)
+  readonly counts = new Float64Array(COUNTER_FIELDS.length)
   readonly buckets = new Float64Array(BOUNDS_MS.length)
   /** The edges that add to this series, with their open connections. */
   readonly edges = new Set<{ readonly open: number }>()
@@ -34,7 +34,7 @@ export class Series {
    */
   hasCaller = false
 
-  constructor(ends: EdgeEnds, labels: string, refund: () => void) {
+  constructor(ends: EdgeServicePair, labels: string, refund: () => void) {
     this.ends = ends
     this.labels = labels
     this.refund = refund
@@ -56,11 +56,11 @@ export class Series {
 const quoted = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')}"`
 
 function endLabels(end: string, service: string, datacenter: string): string {
-  const namespace = service === OTHER ? OTHER : splitQualifiedName(service).namespace
+  const namespace = service === OVERFLOW_LABEL ? OVERFLOW_LABEL : splitQualifiedName(service).namespace
   return `${end}=${quoted(service)},${end}_namespace=${quoted(namespace)},${end}_datacenter=${quoted(datacenter)}`
 }
 
-const labelsOf = (ends: EdgeEnds): string =>
+const labelsOf = (ends: EdgeServicePair): string =>
   `${endLabels('source', ends.Source, ends.SourceDatacenter)},${endLabels('destination', ends.Destination, ends.DestinationDatacenter)}`
 
 /** The limits of `TrafficTotals`. */
@@ -81,7 +81,7 @@ export interface SeriesLimits {
 /** Assigns each edge (a source and destination service) to a Prometheus series, within the cardinality limits. */
 export class TrafficTotals {
   readonly #quotas: Readonly<Record<keyof SeriesLimits, Quota>>
-  readonly #series = new Map<string, Series>()
+  readonly #series = new Map<string, PrometheusSeries>()
 
   constructor({ edgeSeries, deniedSeries, destinationSeries }: SeriesLimits) {
     this.#quotas = {
@@ -91,7 +91,7 @@ export class TrafficTotals {
     }
   }
 
-  all(): Iterable<Series> {
+  all(): Iterable<PrometheusSeries> {
     return this.#series.values()
   }
 
@@ -103,12 +103,12 @@ export class TrafficTotals {
    * @param own - the quota to charge if the edge gets a dedicated series
    */
   acquire(
-    ends: EdgeEnds,
-    accounts: Readonly<Record<keyof SeriesLimits, Account>>,
+    ends: EdgeServicePair,
+    accounts: Readonly<Record<keyof SeriesLimits, QuotaAccount>>,
     own: 'edgeSeries' | 'deniedSeries',
-  ): Series {
-    const toDestination = { ...ends, Source: OTHER, SourceDatacenter: OTHER }
-    const rest = { ...toDestination, Destination: OTHER, DestinationDatacenter: OTHER }
+  ): PrometheusSeries {
+    const toDestination = { ...ends, Source: OVERFLOW_LABEL, SourceDatacenter: OVERFLOW_LABEL }
+    const rest = { ...toDestination, Destination: OVERFLOW_LABEL, DestinationDatacenter: OVERFLOW_LABEL }
     return (
       this.#within(ends, this.#quotas[own], accounts[own]) ??
       this.#within(toDestination, this.#quotas.destinationSeries, accounts.destinationSeries) ??
@@ -117,22 +117,22 @@ export class TrafficTotals {
     )
   }
 
-  release(series: Series, edge: { readonly open: number }): void {
+  release(series: PrometheusSeries, edge: { readonly open: number }): void {
     series.edges.delete(edge)
     if (series.edges.size > 0) return
     this.#series.delete(series.labels)
     series.refund()
   }
 
-  #within(ends: EdgeEnds, quota: Quota, account: Account): Series | undefined {
+  #within(ends: EdgeServicePair, quota: Quota, account: QuotaAccount): PrometheusSeries | undefined {
     const known = this.#series.get(labelsOf(ends))
     if (known !== undefined || !quota.allows(account, 1)) return known
     quota.charge(account, 1)
     return this.#create(ends, () => quota.charge(account, -1))
   }
 
-  #create(ends: EdgeEnds, refund: () => void): Series {
-    const series = new Series(ends, labelsOf(ends), refund)
+  #create(ends: EdgeServicePair, refund: () => void): PrometheusSeries {
+    const series = new PrometheusSeries(ends, labelsOf(ends), refund)
     this.#series.set(series.labels, series)
     return series
   }
@@ -146,19 +146,24 @@ export interface TrafficMetric {
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
   readonly help: string
-  readonly lines: (series: Series) => readonly Line[]
+  readonly lines: (series: PrometheusSeries) => readonly Line[]
 }
 
-const isHttp = (series: Series): boolean => series.counts[AT.Requests] !== 0
-const hasCaller = (series: Series): boolean => series.hasCaller
+const isHttp = (series: PrometheusSeries): boolean => series.counts[COUNTER_INDEX.Requests] !== 0
+const hasCaller = (series: PrometheusSeries): boolean => series.hasCaller
 
-function counter(name: string, at: number, applies: (series: Series) => boolean, help: string): TrafficMetric {
+function counter(
+  name: string,
+  at: number,
+  applies: (series: PrometheusSeries) => boolean,
+  help: string,
+): TrafficMetric {
   return { name, type: 'counter', help, lines: (series) => (applies(series) ? [['', '', series.counts[at] ?? 0]] : []) }
 }
 
 const BUCKET_LABELS = BOUNDS_MS.map((ms) => `,le="${Number.isFinite(ms) ? ms / MS_PER_S : '+Inf'}"`)
 
-function histogramLines(series: Series): Line[] {
+function histogramLines(series: PrometheusSeries): Line[] {
   if (!isHttp(series)) return []
   let count = 0
   const buckets = BUCKET_LABELS.map((label, at): Line => {
@@ -168,19 +173,19 @@ function histogramLines(series: Series): Line[] {
   return [...buckets, ['_sum', '', series.sumMs / MS_PER_S], ['_count', '', Math.round(count)]]
 }
 
-function denialLines(series: Series): Line[] {
-  const atCallee = series.counts[AT.DeniedAtCallee] ?? 0
+function denialLines(series: PrometheusSeries): Line[] {
+  const atCallee = series.counts[COUNTER_INDEX.DeniedAtCallee] ?? 0
   const lines: Line[] = atCallee > 0 ? [['', ',reporter="destination"', atCallee]] : []
-  if (series.hasCaller) lines.push(['', ',reporter="source"', series.counts[AT.DeniedAtCaller] ?? 0])
+  if (series.hasCaller) lines.push(['', ',reporter="source"', series.counts[COUNTER_INDEX.DeniedAtCaller] ?? 0])
   return lines
 }
 
 /** The metrics that `trafficPrometheusText` writes. */
 export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
-  counter('hanse_traffic_requests_total', AT.Requests, isHttp, 'HTTP and gRPC requests.'),
+  counter('hanse_traffic_requests_total', COUNTER_INDEX.Requests, isHttp, 'HTTP and gRPC requests.'),
   counter(
     'hanse_traffic_errors_total',
-    AT.Errors,
+    COUNTER_INDEX.Errors,
     isHttp,
     'Requests that got a 5xx response, a gRPC server error or no response, or timed out.',
   ),
@@ -196,20 +201,30 @@ export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
     help: 'Requests, or TCP connections, that an intention denied.',
     lines: denialLines,
   },
-  counter('hanse_traffic_connections_total', AT.Connections, hasCaller, 'Connections that were opened.'),
-  counter('hanse_traffic_failed_connections_total', AT.FailedConnections, hasCaller, 'Failed connection attempts.'),
+  counter('hanse_traffic_connections_total', COUNTER_INDEX.Connections, hasCaller, 'Connections that were opened.'),
+  counter(
+    'hanse_traffic_failed_connections_total',
+    COUNTER_INDEX.FailedConnections,
+    hasCaller,
+    'Failed connection attempts.',
+  ),
   {
     name: 'hanse_traffic_open_connections',
     type: 'gauge',
     help: 'Connections that are open.',
     lines: (series) => (series.hasCaller ? [['', '', [...series.edges].reduce((sum, { open }) => sum + open, 0)]] : []),
   },
-  counter('hanse_traffic_sent_bytes_total', AT.BytesSent, hasCaller, 'Bytes from the caller to the callee.'),
-  counter('hanse_traffic_received_bytes_total', AT.BytesReceived, hasCaller, 'Bytes from the callee to the caller.'),
+  counter('hanse_traffic_sent_bytes_total', COUNTER_INDEX.BytesSent, hasCaller, 'Bytes from the caller to the callee.'),
+  counter(
+    'hanse_traffic_received_bytes_total',
+    COUNTER_INDEX.BytesReceived,
+    hasCaller,
+    'Bytes from the callee to the caller.',
+  ),
 ]
 
 /** Checks whether an ACL token has `service:read` on a service. */
-export interface ServiceReader {
+export interface ServiceReadAuthorizer {
   serviceRead(name: string): boolean
   serviceReadAll(): boolean
 }
@@ -219,8 +234,8 @@ export interface ServiceReader {
  * its destination. Hidden series are not aggregated, because the aggregate would decrease whenever one of them expired,
  * and Prometheus would see a counter reset.
  */
-export function trafficPrometheusText(all: Iterable<Series>, reader: ServiceReader): string {
-  const reads = (name: string) => (name === OTHER ? reader.serviceReadAll() : reader.serviceRead(name))
+export function trafficPrometheusText(all: Iterable<PrometheusSeries>, reader: ServiceReadAuthorizer): string {
+  const reads = (name: string) => (name === OVERFLOW_LABEL ? reader.serviceReadAll() : reader.serviceRead(name))
   const shown = [...all].filter(({ ends }) => reads(ends.Source) && reads(ends.Destination))
   let text = ''
   for (const { name, type, help, lines } of TRAFFIC_METRICS) {

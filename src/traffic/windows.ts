@@ -20,7 +20,7 @@ const COARSEST = { slotMs: 3 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
  * The retention tiers. Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the
  * one before.
  */
-export const TIERS = [
+export const RETENTION_TIERS = [
   { slotMs: SECOND_MS, ageMs: MINUTE_MS + 2 * SECOND_MS },
   { slotMs: 20 * SECOND_MS, ageMs: 5 * MINUTE_MS + 2 * SECOND_MS },
   { slotMs: MINUTE_MS, ageMs: 15 * MINUTE_MS + 2 * SECOND_MS },
@@ -28,16 +28,16 @@ export const TIERS = [
 ] as const
 
 /** Extra retention beyond each tier's `ageMs`, to allow for query latency and clock skew between servers. */
-export const TIER_MARGIN_MS = 8 * SECOND_MS
+export const RETENTION_MARGIN_MS = 8 * SECOND_MS
 
 /** Maximum number of time intervals that `seriesBounds` returns. */
-export const MAX_STEPS = 32
+export const MAX_SERIES_STEPS = 32
 
 /** Rounds a time down to the start of its slot. */
 export const slotStart = (ms: number, slotMs: number): number => Math.floor(ms / slotMs) * slotMs
 
 const slotMsAt = (ms: number, nowMs: number): number =>
-  (TIERS.find(({ ageMs }) => nowMs - ms <= ageMs) ?? COARSEST).slotMs
+  (RETENTION_TIERS.find(({ ageMs }) => nowMs - ms <= ageMs) ?? COARSEST).slotMs
 
 /**
  * Aligns a query's time window to the boundaries of the stored slots, and returns its start and end. The window is

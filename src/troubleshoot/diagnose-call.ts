@@ -4,13 +4,19 @@
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
-import { intentionHop } from './diagnose-intention.ts'
-import { issuerHop } from './diagnose-issuer.ts'
-import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './diagnose-service.ts'
-import { gatewayHops, healthHop, healthyInstancesOf } from './diagnose-target.ts'
+import { diagnoseIntention } from './diagnose-intention.ts'
+import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
+import {
+  diagnoseRegistration,
+  diagnoseSidecars,
+  failedQueryHop,
+  preferHealthyNodes,
+  sidecarRegistrationOf,
+} from './diagnose-service.ts'
+import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
 import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
-import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
-import { routeHops } from './routes/routed-call.ts'
+import { brokenHop, type Hop, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import { diagnoseRoutes } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Whether a call works, and why. */
@@ -19,7 +25,7 @@ export interface CallDiagnosis {
   readonly Destination: string
   /** The source service's datacenter. */
   readonly Datacenter: string
-  /** `unknown`: nothing visible is broken, but not everything could be checked. */
+  /** `unknownHop`: nothing visible is broken, but not everything could be checked. */
   readonly Verdict: 'works' | 'broken' | 'unknown'
   /** A one-sentence summary. */
   readonly Text: string
@@ -54,15 +60,15 @@ const hasNoBlockingHop = (hops: readonly Hop[]) => hops.every(({ State }) => Sta
 
 function callerHops(facts: CallFacts): readonly Hop[] {
   const { caller, nowMs, upstreamId, clusters: ways } = facts
-  const registered = registrationHops(caller)
+  const registered = diagnoseRegistration(caller)
   if (!hasNoBlockingHop(registered)) return registered
-  const speakers = onHealthyNodes(valueOr(caller.meshEndpoints, []))
+  const callerEndpoints = preferHealthyNodes(valueOr(caller.meshEndpoints, []))
   const clusters = ways.map(({ cluster }) => cluster)
   const concerns = (resource: string) =>
     resource === upstreamId || resource.startsWith(`${upstreamId}:`) || clusters.some((name) => resource.endsWith(name))
-  const sidecars = speakers.flatMap(registrationOf)
+  const sidecars = callerEndpoints.flatMap(sidecarRegistrationOf)
   const upstream = sidecars.length === 0 ? [] : [upstreamHop(facts, sidecars)]
-  return [...registered, ...proxyHops(caller, speakers, { nowMs, concerns }), ...upstream]
+  return [...registered, ...diagnoseSidecars(caller, callerEndpoints, { nowMs, concerns }), ...upstream]
 }
 
 function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): Hop {
@@ -70,13 +76,13 @@ function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]):
   const without = sidecars.find((sidecar) => !findUpstream(sidecar, question) && sidecar.Proxy.Mode !== 'transparent')
   if (without) {
     const which = sidecars.length === 1 ? `the sidecar of ${source}` : `sidecar "${without.ID}" of ${source}`
-    return broken('upstream', `${which} has no upstream ${destination}`, upstreamRemedy(question))
+    return brokenHop('upstream', `${which} has no upstream ${destination}`, upstreamRemedy(question))
   }
   const found = sidecars.flatMap((sidecar) => findUpstream(sidecar, question) ?? [])[0]
-  if (!found) return works('upstream', `${source} calls ${destination} by name, through its transparent proxy`)
+  if (!found) return workingHop('upstream', `${source} calls ${destination} by name, through its transparent proxy`)
   const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = found
   const at = LocalBindSocketPath || formatHostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)
-  return works('upstream', `${source} calls ${destination} at ${at}`)
+  return workingHop('upstream', `${source} calls ${destination} at ${at}`)
 }
 
 function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['question']) {
@@ -108,13 +114,13 @@ function caHop(datacenter: string, result: Fetched<IndexedCARoots>, nowMs: numbe
   if (!active) {
     const Hint = "the datacenter's servers need connect { enabled = true }; a secondary gets its CA from the primary"
     const text = `${datacenter} has no certificate authority, so no sidecar can get a certificate`
-    return broken('certificate', text, { Hint, Command: 'hanse federation status' })
+    return brokenHop('certificate', text, { Hint, Command: 'hanse federation status' })
   }
   if (Date.parse(active.NotAfter) < nowMs) {
     const text = `the root certificate of ${datacenter} expired at ${active.NotAfter}`
-    return broken('certificate', text, { Command: 'hanse federation status' })
+    return brokenHop('certificate', text, { Command: 'hanse federation status' })
   }
-  return works('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
+  return workingHop('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
 }
 
 function trustHop(
@@ -127,45 +133,45 @@ function trustHop(
     { name: datacenter, roots: own },
     { name, roots: valueOr(result, undefined) },
   ]
-  const rejected = issuerHop(here, there) ?? issuerHop(there, here)
+  const rejected = diagnoseIssuerTrust(here, there) ?? diagnoseIssuerTrust(there, here)
   if (rejected) return rejected
   if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${name}`, result)
   const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
     (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
   const theirs = result.value
   if (own?.TrustDomain === theirs.TrustDomain && trusts(own, theirs) && trusts(theirs, own)) {
-    return works('certificate', `${datacenter} and ${name} trust each other's certificates`)
+    return workingHop('certificate', `${datacenter} and ${name} trust each other's certificates`)
   }
   const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
-  return broken('certificate', text, { Command: 'hanse federation status' })
+  return brokenHop('certificate', text, { Command: 'hanse federation status' })
 }
 
 function routingHops(facts: CallFacts): readonly Hop[] {
   const { question, routed, mayCallParent } = facts
   const { source, destination } = question
-  const hops = [...(routed ? [] : chainHops(facts)), ...routeHops(facts)]
+  const hops = [...(routed ? [] : chainHops(facts)), ...diagnoseRoutes(facts)]
   if (mayCallParent === undefined || valueOr(mayCallParent, true)) return hops
   const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
-  const Command = `hanse intention create -allow ${shellWord(source)} ${shellWord(destination)}`
-  return [broken('intention', text, { Command }), ...hops]
+  const Command = `hanse intention create -allow ${shellQuote(source)} ${shellQuote(destination)}`
+  return [brokenHop('intention', text, { Command }), ...hops]
 }
 
 function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop[] {
   const { source, destination, target } = question
-  const Command = `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}`
+  const Command = `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}`
   if (!('value' in chain)) return [failedQueryHop('chain', `the discovery chain of ${destination}`, chain)]
   const targets = ways.flatMap((way) => way.targets)
   if (targets.length === 0)
-    return [broken('chain', `the config entries of ${destination} resolve to no target`, { Command })]
+    return [brokenHop('chain', `the config entries of ${destination} resolve to no target`, { Command })]
   if (target !== '' && !targets.some((each) => each.target.Datacenter === target)) {
     const places = [...new Set(targets.map((each) => each.target.Datacenter))].join(', ')
     const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
-    return [broken('upstream', text, upstreamRemedy(question))]
+    return [brokenHop('upstream', text, upstreamRemedy(question))]
   }
   const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(describeTarget))].join(', ')
   const by = `${destination} uses protocol ${chain.value.Protocol}`
-  if (chain.value.Default) return [works('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
-  return [works('chain', `${by}; config entries route to ${ends}`, { Command })]
+  if (chain.value.Default) return [workingHop('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
+  return [workingHop('chain', `${by}; config entries route to ${ends}`, { Command })]
 }
 
 function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
@@ -182,18 +188,18 @@ function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[
   const end = targets.find((each) => healthyInstancesOf(each).length > 0) ?? first
   if (end === first) return targetHops(facts, end)
   const text = `${describeTarget(first)} has no healthy instance: calls fail over to ${describeTarget(end)}`
-  return [warning('endpoints', text, { Hint: healthHop(first).Text }), ...targetHops(facts, end)]
+  return [warningHop('endpoints', text, { Hint: diagnoseTargetHealth(first).Text }), ...targetHops(facts, end)]
 }
 
 function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
-  const allowed = intentionHop(facts, end)
-  const gateways = gatewayHops(facts, end)
-  const registered = registrationHops(end.service)
+  const allowed = diagnoseIntention(facts, end)
+  const gateways = diagnoseMeshGateways(facts, end)
+  const registered = diagnoseRegistration(end.service)
   if (!hasNoBlockingHop(registered)) return [allowed, ...gateways, ...registered]
-  const health = healthHop(end)
+  const health = diagnoseTargetHealth(end)
   if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
   const concerns = (resource: string) => /^public_listener|^local_app/.test(resource)
-  const proxies = proxyHops(end.service, healthyInstancesOf(end), { nowMs: facts.nowMs, concerns })
+  const proxies = diagnoseSidecars(end.service, healthyInstancesOf(end), { nowMs: facts.nowMs, concerns })
   return [allowed, ...gateways, ...registered, ...proxies, health]
 }
 
@@ -217,17 +223,17 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
     const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although healthy instances exist`
     const Hint = `the sidecar's token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
     return [
-      broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),
+      brokenHop('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellQuote(source)}` }),
     ]
   }
   const unready = proxies.length > received.length
   if (unready)
-    return [unknown('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
+    return [unknownHop('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
   const healthy = received[0]?.clusters
     .filter(({ Name }) => names.has(Name))
     .reduce((sum, { Healthy }) => sum + Healthy, 0)
   return [
-    works(
+    workingHop(
       'endpoints',
       `the sidecar of ${source} has ${healthy} healthy endpoint${healthy === 1 ? '' : 's'} for the upstream`,
     ),

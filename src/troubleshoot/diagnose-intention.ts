@@ -12,27 +12,27 @@ import {
   POD_MANAGED_BY,
   serviceSpiffeId,
 } from '#mesh'
-import { failedQueryHop, registrationOf } from './diagnose-service.ts'
+import { failedQueryHop, sidecarRegistrationOf } from './diagnose-service.ts'
 import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
-import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
+import { brokenHop, type Hop, shellQuote, unknownHop, workingHop } from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
-export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
+export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
   const { source, datacenter, request } = facts.question
   const name = target.Service
-  const pair = `${shellWord(source)} ${shellWord(name)}`
+  const pair = `${shellQuote(source)} ${shellQuote(name)}`
   if (!('value' in isAllowed)) return failedQueryHop('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
     const Hint = `to see which intention applies, use a token with intentions:read on "${name}"`
-    if (isAllowed.value) return works('intention', `${source} may call ${name}`, { Hint })
+    if (isAllowed.value) return workingHop('intention', `${source} may call ${name}`, { Hint })
     if (isL7Protocol(protocolOf(facts)))
-      return unknown(
+      return unknownHop(
         'intention',
         `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
         { Hint },
       )
-    return broken('intention', `${source} may not call ${name}`, {
+    return brokenHop('intention', `${source} may not call ${name}`, {
       Hint,
       Command: `hanse intention create -replace -allow ${pair}`,
     })
@@ -41,11 +41,12 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   if (!intention) {
     if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
       const text = `${source} has no route to itself: the default policy does not make a service its own upstream`
-      return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
+      return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
     }
-    if (isAllowed.value) return works('intention', `no intention matches this call, and the default policy allows it`)
+    if (isAllowed.value)
+      return workingHop('intention', `no intention matches this call, and the default policy allows it`)
     const text = `no intention allows ${source} to call ${name}`
-    return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
+    return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
   }
   const trustDomain = valueOr(facts.authority, undefined)?.TrustDomain ?? ''
   const rules = {
@@ -59,20 +60,20 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   const passes = authorizeRequest(rules, serviceSpiffeId(trustDomain, datacenter, source), request)
   const which = `the intention from ${callersOf(intention)} to "${intention.DestinationName}"`
   if (!decidesByRequest(intention)) {
-    if (passes) return works('intention', `${which} allows it`)
-    return broken('intention', `${which} denies it`, remedyOf(intention, source, name))
+    if (passes) return workingHop('intention', `${which} allows it`)
+    return brokenHop('intention', `${which} denies it`, remedyOf(intention, source, name))
   }
   if (!isL7Protocol(protocolOf(facts))) {
     const text = `${which} has L7 permissions, but ${name} uses protocol ${protocolOf(facts)}`
     const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
-    return broken('intention', text, { Hint, Command: readCommand(intention) })
+    return brokenHop('intention', text, { Hint, Command: readCommand(intention) })
   }
   const what = `${request.method} ${request.target}`
-  if (passes) return works('intention', `${which} has L7 permissions, which allow ${what}`)
+  if (passes) return workingHop('intention', `${which} has L7 permissions, which allow ${what}`)
   const Hint = intention.JWT
     ? 'some requests are allowed only with a JWT'
     : 'a different request may be allowed: try -method and -path'
-  return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
+  return brokenHop('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
 }
 
 /**
@@ -81,7 +82,7 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
  */
 function needsIntentionToItself({ question, caller }: CallFacts, datacenter: string): boolean {
   if (foldCase(question.source) !== foldCase(question.destination) || datacenter !== question.datacenter) return false
-  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(registrationOf)
+  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(sidecarRegistrationOf)
   if (sidecars.some(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)) return false
   return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
 }
@@ -95,7 +96,7 @@ const callersOf = ({ SourceName, SourceDatacenter }: Intention): string =>
   SourceDatacenter === '' ? `"${SourceName}"` : `"${SourceName}" in "${SourceDatacenter}"`
 
 const readCommand = ({ DestinationName }: Intention): string =>
-  `hanse config read -kind service-intentions -name ${shellWord(DestinationName)}`
+  `hanse config read -kind service-intentions -name ${shellQuote(DestinationName)}`
 
 /**
  * Returns the fix: an allow intention for exactly this source and destination. The new intention takes precedence over
@@ -110,5 +111,5 @@ function remedyOf(intention: Intention, source: string, name: string) {
   const isExact = !isWildcardName(SourceName) && !isWildcardName(DestinationName)
   const where = SourceDatacenter === '' ? '' : ` -source-datacenter=${SourceDatacenter}`
   const flags = isExact ? `-replace -allow${where}` : '-allow'
-  return { Command: `hanse intention create ${flags} ${shellWord(source)} ${shellWord(name)}` }
+  return { Command: `hanse intention create ${flags} ${shellQuote(source)} ${shellQuote(name)}` }
 }

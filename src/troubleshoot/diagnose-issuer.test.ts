@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { keyIdOf } from '#ca'
 import { CARoot, createCertificateAuthority, IndexedCARoots, IssuerPolicy, MeshIssuer } from '#codec'
-import { issuerHop } from './diagnose-issuer.ts'
+import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
 
 const { certPem: CertPEM } = createCertificateAuthority({ days: 1, domain: 'consul' })
 const Issuers = [MeshIssuer.of({ Datacenter: 'dc2', Subject: 'CN=dc2.1', CertPEM })]
@@ -20,12 +20,18 @@ const dc2 = (SigningKeyID: string) => ({
 })
 
 test('an issuer that is not recorded breaks a call only while the policy is enforced', () => {
-  assert.equal(issuerHop(dc1({ Enforced: true, Issuers }), dc2(keyIdOf(new X509Certificate(CertPEM)))), undefined)
-  assert.equal(issuerHop(dc1({ Issuers }), dc2('01:02')), undefined)
-  assert.match(issuerHop(dc1({ Enforced: true, Issuers }), dc2('01:02'))?.Text ?? '', /key 01:02.*: CN=dc2\.1$/)
+  assert.equal(
+    diagnoseIssuerTrust(dc1({ Enforced: true, Issuers }), dc2(keyIdOf(new X509Certificate(CertPEM)))),
+    undefined,
+  )
+  assert.equal(diagnoseIssuerTrust(dc1({ Issuers }), dc2('01:02')), undefined)
+  assert.match(
+    diagnoseIssuerTrust(dc1({ Enforced: true, Issuers }), dc2('01:02'))?.Text ?? '',
+    /key 01:02.*: CN=dc2\.1$/,
+  )
 })
 
 test('an evicted datacenter is named although it does not respond', () => {
-  const hop = issuerHop(dc1({ RevokedDatacenters: ['dc2'] }), { name: 'dc2', roots: undefined })
+  const hop = diagnoseIssuerTrust(dc1({ RevokedDatacenters: ['dc2'] }), { name: 'dc2', roots: undefined })
   assert.equal(hop?.Text, 'dc1 rejects dc2, which has left the federation or was evicted')
 })

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
 import { keyIdOf } from '#ca'
 import type { IndexedCARoots } from '#codec'
-import { broken, type Hop } from './hop.ts'
+import { brokenHop, type Hop } from './hop.ts'
 
 /** A datacenter's name and CA roots. `roots` is undefined if the ConnectCA.Roots query failed. */
 export interface DatacenterRoots {
@@ -19,13 +19,13 @@ const REMEDY = { Command: 'hanse federation members' }
  * Returns a failed diagnosis step if proxies in the datacenter `verifier` reject the certificates currently issued by
  * the datacenter `signer`.
  */
-export function issuerHop(verifier: DatacenterRoots, signer: DatacenterRoots): Hop | undefined {
+export function diagnoseIssuerTrust(verifier: DatacenterRoots, signer: DatacenterRoots): Hop | undefined {
   const policy = verifier.roots?.IssuerPolicy
   const isNamed = (datacenter: string) => (name: string) => foldCase(name) === foldCase(datacenter)
   // If `verifier` itself has left the federation or was evicted, its proxies do not enforce the issuer policy.
   if (!policy || policy.RevokedDatacenters?.some(isNamed(verifier.name))) return undefined
   if (policy.RevokedDatacenters?.some(isNamed(signer.name))) {
-    return broken(
+    return brokenHop(
       'certificate',
       `${verifier.name} rejects ${signer.name}, which has left the federation or was evicted`,
       REMEDY,
@@ -37,5 +37,5 @@ export function issuerHop(verifier: DatacenterRoots, signer: DatacenterRoots): H
   if (issuers.some(({ CertPEM }) => keyIdOf(new X509Certificate(CertPEM)) === keyId)) return undefined
   const accepted = issuers.map(({ Subject }) => Subject).join(', ') || 'none'
   const text = `${signer.name} signs with the key ${keyId}, which is not one of the issuers that ${verifier.name} accepts for it: ${accepted}`
-  return broken('certificate', text, { ...REMEDY, Hint: 'both datacenters must be able to reach the primary' })
+  return brokenHop('certificate', text, { ...REMEDY, Hint: 'both datacenters must be able to reach the primary' })
 }

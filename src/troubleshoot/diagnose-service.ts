@@ -4,7 +4,7 @@
  */
 import type { CheckServiceNode, NodeService, ProxiesReply, ProxyStatus } from '#codec'
 import { type Fetched, type FetchFailure, type ServiceFacts, valueOr } from './facts.ts'
-import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
+import { brokenHop, type Hop, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
 
 /** The ID of the health check that every node with an agent has. */
 const NODE_CHECK = 'serfHealth'
@@ -22,24 +22,27 @@ function registerRemedy(name: string, datacenter: string) {
 }
 
 /** Checks that a service has instances and sidecars. If either is missing, further checks are pointless. */
-export function registrationHops(service: ServiceFacts): readonly Hop[] {
+export function diagnoseRegistration(service: ServiceFacts): readonly Hop[] {
   const { name, datacenter, instances, meshEndpoints } = service
   if (!('value' in instances))
     return [failedQueryHop('registration', `whether ${name} is registered in ${datacenter}`, instances)]
-  const speaking = valueOr(meshEndpoints, [])
-  const count = Math.max(instances.value.length, speaking.length)
+  const endpoints = valueOr(meshEndpoints, [])
+  const count = Math.max(instances.value.length, endpoints.length)
   if (count === 0) {
     if (instances.isPartial) return [filteredHop('registration', `instance of ${name} in ${datacenter}`, name)]
-    return [broken('registration', `${name} is not registered in ${datacenter}`, registerRemedy(name, datacenter))]
+    return [brokenHop('registration', `${name} is not registered in ${datacenter}`, registerRemedy(name, datacenter))]
   }
-  const registered = works('registration', `${name} is registered in ${datacenter}: ${pluralize(count, 'instance')}`)
+  const registered = workingHop(
+    'registration',
+    `${name} is registered in ${datacenter}: ${pluralize(count, 'instance')}`,
+  )
   if (!('value' in meshEndpoints))
     return [registered, failedQueryHop('sidecar', `whether ${name} has a sidecar`, meshEndpoints)]
-  if (speaking.length > 0) return [registered]
+  if (endpoints.length > 0) return [registered]
   if (meshEndpoints.isPartial)
     return [registered, filteredHop('sidecar', `sidecar of ${name}`, `${name}-sidecar-proxy`)]
   const text = `${name} has no sidecar in ${datacenter}: it is not in the mesh`
-  return [registered, broken('sidecar', text, registerRemedy(name, datacenter))]
+  return [registered, brokenHop('sidecar', text, registerRemedy(name, datacenter))]
 }
 
 /** Returns the hop for a query that failed. */
@@ -49,15 +52,15 @@ export function failedQueryHop(
   { error, isUnknownDatacenter: isNowhere }: FetchFailure,
 ): Hop {
   if (isNowhere)
-    return broken(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
+    return brokenHop(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
       Command: 'hanse catalog datacenters',
     })
-  return unknown(name, `cannot check ${what}: ${error.message}`)
+  return unknownHop(name, `cannot check ${what}: ${error.message}`)
 }
 
 function filteredHop(name: Hop['Name'], what: string, service: string): Hop {
   const Hint = `the token needs service:read on "${service}" and node:read on its node`
-  return unknown(name, `no ${what} is visible with this token, although some may exist`, { Hint })
+  return unknownHop(name, `no ${what} is visible with this token, although some may exist`, { Hint })
 }
 
 /** Whether a proxy is connected to a server, as far as that is known. */
@@ -103,7 +106,7 @@ const isSidecar = ({ Service }: CheckServiceNode) => Service?.Kind === 'connect-
  *
  * @param concerns - whether the call depends on the xDS resource with this name
  */
-export function proxyHops(
+export function diagnoseSidecars(
   { name, proxies }: ServiceFacts,
   meshEndpoints: readonly CheckServiceNode[],
   { nowMs, concerns }: { readonly nowMs: number; readonly concerns: (resource: string) => boolean },
@@ -111,7 +114,7 @@ export function proxyHops(
   const sidecars = meshEndpoints.filter(isSidecar)
   if (sidecars.length === 0) {
     const isNative = meshEndpoints.some(({ Service }) => Service?.Connect.Native)
-    return isNative ? [works('sidecar', `${name} is connect-native and needs no sidecar`)] : []
+    return isNative ? [workingHop('sidecar', `${name} is connect-native and needs no sidecar`)] : []
   }
   const found = sidecars.map((sidecar) => ({ sidecar, following: connectionOf(sidecar, proxies) }))
   const absent = found.find(({ following: connection }) => connection.kind === 'absent')
@@ -126,7 +129,7 @@ export function proxyHops(
   if (expired) {
     const text = `the certificate of sidecar "${expired.ID}" expired at ${expired.CertificateEnds}`
     return [
-      broken('certificate', text, {
+      brokenHop('certificate', text, {
         Hint: 'to find out why the certificate was not renewed, check the log of the server that the sidecar is connected to',
         Command: 'hanse monitor',
       }),
@@ -134,10 +137,10 @@ export function proxyHops(
   }
   const why = found.flatMap(({ following: connection }) => (connection.kind === 'unknown' ? [connection.why] : []))[0]
   if (why !== undefined)
-    return [...nacks, unknown('sidecar', `cannot determine whether the sidecar of ${name} is running: ${why}`)]
+    return [...nacks, unknownHop('sidecar', `cannot determine whether the sidecar of ${name} is running: ${why}`)]
   return [
     ...nacks,
-    works(
+    workingHop(
       'sidecar',
       connectionText(
         name,
@@ -160,9 +163,9 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
 
 function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
   const id = Service?.Proxy.DestinationServiceID || name
-  return broken('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
+  return brokenHop('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
     Hint: 'start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration',
-    Command: startCommand(id),
+    Command: sidecarStartCommand(id),
   })
 }
 
@@ -171,8 +174,8 @@ function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
  *
  * @param id - the ID of the service instance
  */
-export function startCommand(id: string): string {
-  return `hanse connect proxy -sidecar-for ${shellWord(id)}`
+export function sidecarStartCommand(id: string): string {
+  return `hanse connect proxy -sidecar-for ${shellQuote(id)}`
 }
 
 function nackHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: string) => boolean): readonly Hop[] {
@@ -181,8 +184,8 @@ function nackHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: stri
     const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()
     const text = `Envoy "${ID}" on node ${Node} rejected its ${what} (NACK): ${Reason}`
     const Hint = 'Envoy keeps running without this update; fix the setting that the error names'
-    if (!names.some(concerns)) return warning('sidecar', `${text} (this call is not affected)`, { Hint })
-    return broken('sidecar', text, { Hint, Command: 'hanse connect status' })
+    if (!names.some(concerns)) return warningHop('sidecar', `${text} (this call is not affected)`, { Hint })
+    return brokenHop('sidecar', text, { Hint, Command: 'hanse connect status' })
   })
 }
 
@@ -191,7 +194,7 @@ function hasExpired(time: string, nowMs: number): boolean {
 }
 
 /** Returns the source service's sidecars to check: those on healthy nodes, or all of them if no node is healthy. */
-export function onHealthyNodes(meshEndpoints: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
+export function preferHealthyNodes(meshEndpoints: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
   const living = meshEndpoints.filter(
     ({ Checks }) => !(Checks ?? []).some(({ ServiceID, Status }) => ServiceID === '' && Status === 'critical'),
   )
@@ -199,6 +202,6 @@ export function onHealthyNodes(meshEndpoints: readonly CheckServiceNode[]): read
 }
 
 /** Returns the registration if the instance is a sidecar. */
-export function registrationOf({ Service }: CheckServiceNode): readonly NodeService[] {
+export function sidecarRegistrationOf({ Service }: CheckServiceNode): readonly NodeService[] {
   return Service?.Kind === 'connect-proxy' ? [Service] : []
 }

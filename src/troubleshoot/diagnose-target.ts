@@ -6,9 +6,9 @@ import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
 import { meshGatewayModeOf } from '#mesh'
-import { failedQueryHop, startCommand } from './diagnose-service.ts'
+import { failedQueryHop, sidecarStartCommand } from './diagnose-service.ts'
 import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
-import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
+import { brokenHop, type Hop, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
@@ -24,16 +24,16 @@ export function healthyInstancesOf({ target, chosen }: TargetFacts): readonly Ch
 }
 
 /** Checks that a target has a healthy instance. */
-export function healthHop(facts: TargetFacts): Hop {
+export function diagnoseTargetHealth(facts: TargetFacts): Hop {
   const { target, chosen, service } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
   if (!('value' in chosen)) return failedQueryHop('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
-    if (chosen.isPartial) return unknown('endpoints', `the instances of ${where} are not visible with this token`)
+    if (chosen.isPartial) return unknownHop('endpoints', `the instances of ${where} are not visible with this token`)
     const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
-    const Command = `hanse config read -kind service-resolver -name ${shellWord(name)}`
-    return broken('endpoints', text, {
+    const Command = `hanse config read -kind service-resolver -name ${shellQuote(name)}`
+    return brokenHop('endpoints', text, {
       Hint: 'register instances that match the filter, or change the filter',
       Command,
     })
@@ -43,12 +43,12 @@ export function healthHop(facts: TargetFacts): Hop {
     const all = chosen.value.length
     const count =
       healthy.length === all ? pluralize(all, 'instance') : `${healthy.length} of ${pluralize(all, 'instance')}`
-    return works('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
+    return workingHop('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
   }
   const { text, ...remedy } = failureOf(chosen.value, valueOr(service.instances, []))
   const none =
     chosen.value.length === 1 ? `the only instance of ${where} is not healthy` : `no instance of ${where} is healthy`
-  return broken('endpoints', `${none}: ${text}`, remedy)
+  return brokenHop('endpoints', `${none}: ${text}`, remedy)
 }
 
 interface Failure {
@@ -79,13 +79,13 @@ function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: Health
     return {
       text: `"${ServiceID}" is in maintenance`,
       Hint,
-      Command: `hanse maint -disable -service ${shellWord(ServiceID)}`,
+      Command: `hanse maint -disable -service ${shellQuote(ServiceID)}`,
     }
   }
   const output = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
   const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${output}`
   const isOfSidecar = ServiceID !== '' && ServiceID !== id
-  if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: startCommand(id) }
+  if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: sidecarStartCommand(id) }
   return { text, Hint: `fix the problem that the check reports on node ${Node}` }
 }
 
@@ -100,7 +100,7 @@ const START_GATEWAY =
   'hanse connect proxy -gateway=mesh -register -expose-servers -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443'
 
 /** Checks the mesh gateways on the path, as seen from both datacenters. */
-export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: TargetFacts): readonly Hop[] {
+export function diagnoseMeshGateways(facts: CallFacts, { target, gateways: theirs }: TargetFacts): readonly Hop[] {
   const { datacenter } = facts.question
   const { Datacenter } = target
   if (Datacenter === datacenter || target.Peer !== '') return []
@@ -112,7 +112,7 @@ export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: Targ
   if (mode === 'none') {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
-    return [warning('gateway', text, { Hint })]
+    return [warningHop('gateway', text, { Hint })]
   }
   const needed = mode === 'local' ? [datacenter, Datacenter] : [Datacenter]
   return needed.map((name) => gatewayHop(facts, name, valueOr(theirs, {})))
@@ -124,24 +124,24 @@ function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string,
   const known = gateways.value[of] ?? []
   const side = of === datacenter ? 'lan' : 'wan'
   if (known.length === 0) {
-    if (gateways.isPartial) return unknown('gateway', `the mesh gateways of ${of} are not visible with this token`)
+    if (gateways.isPartial) return unknownHop('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
       const text = `${datacenter} has not received the addresses of the mesh gateways of ${of}`
-      return broken('gateway', text, { Command: 'hanse federation status' })
+      return brokenHop('gateway', text, { Command: 'hanse federation status' })
     }
-    return broken('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })
+    return brokenHop('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })
   }
   const healthy = known.filter((gateway) => isHealthy(gateway, false))
   const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
   if (healthy.length === 0) {
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
-    return broken('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY })
+    return brokenHop('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY })
   }
   const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy
   if (reachable.length === 0 && first) {
     const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
-    return broken('gateway', text, { Command: 'hanse federation status' })
+    return brokenHop('gateway', text, { Command: 'hanse federation status' })
   }
-  return works('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
+  return workingHop('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
 }

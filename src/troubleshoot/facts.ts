@@ -10,7 +10,7 @@ import type {
   Intention,
   ProxiesReply,
 } from '#codec'
-import type { CallRequest } from '#mesh'
+import type { MatchableRequest } from '#mesh'
 import type { PortRoutes, RoutedCall } from './routes/route-facts.ts'
 
 /** A query's result, or its error. */
@@ -47,7 +47,7 @@ export interface CallQuery {
    */
   readonly target: string
   /** The HTTP request to diagnose. Used only if the destination is an HTTP service. */
-  readonly request: CallRequest
+  readonly request: MatchableRequest
 }
 
 /** A service in one datacenter. */

@@ -16,7 +16,7 @@ import { gatherChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
 import { gatherRoutes } from './routes/gather-routes.ts'
-import { routedCall, whyRoutesAreIgnored } from './routes/routed-call.ts'
+import { matchCallToRoute, whyRoutesAreIgnored } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
 /** If a splitter has more destinations than this, only those with the largest weights are checked. */
@@ -26,7 +26,11 @@ const MAX_CLUSTERS = 8
  * Gathers the facts about a call. If the token cannot read a fact, that fact holds the query's error instead of a
  * value.
  */
-export async function gatherCall(question: CallQuery, client: TroubleshootClient, clock: Clock): Promise<CallFacts> {
+export async function gatherCallFacts(
+  question: CallQuery,
+  client: TroubleshootClient,
+  clock: Clock,
+): Promise<CallFacts> {
   const { source, datacenter } = question
   const [caller, authority, gateways, deadGateways] = await Promise.all([
     serviceFacts(client, source, datacenter),
@@ -41,7 +45,7 @@ export async function gatherCall(question: CallQuery, client: TroubleshootClient
   const trustDomain = valueOr(authority, undefined)?.TrustDomain ?? ''
   const { id: upstreamId, overrides, chain } = await gatherChain(client, question, { sidecar, trustDomain })
   const routedPorts = overrides.datacenter === datacenter ? (await gatherRoutes(client, question, sidecar)).ports : []
-  const routed = whyRoutesAreIgnored(caller) ? undefined : routedCall(routedPorts, question.request)
+  const routed = whyRoutesAreIgnored(caller) ? undefined : matchCallToRoute(routedPorts, question.request)
   const backends = (routed?.backends ?? []).filter(({ ClusterSet }) => !ClusterSet).slice(0, MAX_CLUSTERS)
   const ofBackends = backends.map(async ({ Service: destination }) => {
     const backend = { ...question, destination, target: '' }

@@ -14,7 +14,7 @@ export type HopName =
   | 'endpoints'
 
 /**
- * The result of a hop. `warning` is a problem that does not break this call. `unknown` means that the token cannot read
+ * The result of a hop. `warningHop` is a problem that does not break this call. `unknownHop` means that the token cannot read
  * the hop's state, or that the state is not reported.
  */
 export type HopState = 'works' | 'warning' | 'broken' | 'unknown'
@@ -37,13 +37,13 @@ const hopOf =
   (State: HopState) =>
   (Name: HopName, Text: string, remedy: Remedy = {}): Hop => ({ Name, State, Text, Hint: '', Command: '', ...remedy })
 
-export const works = hopOf('works')
-export const warning = hopOf('warning')
-export const broken = hopOf('broken')
-export const unknown = hopOf('unknown')
+export const workingHop = hopOf('works')
+export const warningHop = hopOf('warning')
+export const brokenHop = hopOf('broken')
+export const unknownHop = hopOf('unknown')
 
 /** Quotes a name as a single shell word. */
-export function shellWord(text: string): string {
+export function shellQuote(text: string): string {
   return /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }
 

@@ -11,8 +11,8 @@ import { PassThrough } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
-import { callHandler, type HttpHandler } from './http-handler.ts'
-import { runHandler } from './script-handler.ts'
+import { callHttpWatchHandler, type HttpHandler } from './http-handler.ts'
+import { runScriptWatchHandler } from './script-handler.ts'
 
 const ANSWER = { text: '{"a":1}', index: '7' }
 const never = new AbortController().signal
@@ -20,7 +20,12 @@ const never = new AbortController().signal
 function script(words: readonly string[], { shell = true, signal = never } = {}) {
   const stdout = new PassThrough()
   const stderr = new PassThrough()
-  const reason = runHandler({ words, shell }, ANSWER, { env: { PATH: process.env.PATH }, stdout, stderr, signal })
+  const reason = runScriptWatchHandler({ words, shell }, ANSWER, {
+    env: { PATH: process.env.PATH },
+    stdout,
+    stderr,
+    signal,
+  })
   const printed = () => ({ out: String(stdout.read() ?? ''), err: String(stderr.read() ?? '') })
   return { reason, printed, stdout }
 }
@@ -83,7 +88,11 @@ async function listener(
   const { port } = server.address() as AddressInfo
   const url = `${tls ? 'https' : 'http'}://127.0.0.1:${port}/secret-path`
   const call = (more: Partial<HttpHandler> = {}, signal = never) =>
-    callHandler({ url, method: 'POST', headers: {}, timeoutMs: 20_000, skipVerify: false, ...more }, ANSWER, signal)
+    callHttpWatchHandler(
+      { url, method: 'POST', headers: {}, timeoutMs: 20_000, skipVerify: false, ...more },
+      ANSWER,
+      signal,
+    )
   return { calls, call }
 }
 

@@ -7,7 +7,7 @@
 import http from 'node:http'
 import https from 'node:https'
 import { codeOf, messageOf } from '#base'
-import { withBodyLength } from '#client'
+import { withContentLength } from '#client'
 
 export const DEFAULT_HANDLER_TIMEOUT_MS = 10_000
 /** Maximum response bytes to read and discard before the connection is closed. */
@@ -24,7 +24,7 @@ export interface HttpHandler {
 }
 
 /** Sends a result to the handler once. @returns the failure, or undefined on success or cancellation */
-export function callHandler(
+export function callHttpWatchHandler(
   { url, method, headers, timeoutMs, skipVerify }: HttpHandler,
   { text, index }: { readonly text: string; readonly index: string },
   signal: AbortSignal,
@@ -37,7 +37,7 @@ export function callHandler(
     const done = (problem: string | undefined) => resolve(signal.aborted ? undefined : problem)
     const call = request(url, {
       method,
-      headers: withBodyLength({ ...own, ...given }, text),
+      headers: withContentLength({ ...own, ...given }, text),
       agent: false,
       rejectUnauthorized: !skipVerify,
       signal: AbortSignal.any([signal, limit]),

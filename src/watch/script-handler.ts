@@ -24,7 +24,7 @@ export interface ScriptIo {
 }
 
 /** Runs the handler to completion. @returns the failure, or undefined on success or cancellation */
-export async function runHandler(
+export async function runScriptWatchHandler(
   { words, shell }: ScriptHandler,
   { text, index }: { readonly text: string; readonly index: string },
   { env, ...io }: ScriptIo,

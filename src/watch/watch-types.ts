@@ -1,7 +1,7 @@
 /**
  * The watch types: the blocking query behind each type, and the part of its response that the handler receives.
  */
-import { type BlockingQuery, type Query, segment } from '#client'
+import { type BlockingQuery, encodePathSegment, type Query } from '#client'
 import { type JsonValue, parseGoJson } from '#codec'
 import { watchError } from './errors.ts'
 
@@ -57,23 +57,25 @@ const TYPES: Readonly<Record<string, Make>> = {
   services: ({ filter }) => ({ path: '/v1/catalog/services', query: { filter }, pick: whole }),
   nodes: ({ filter }) => ({ path: '/v1/catalog/nodes', query: { filter }, pick: whole }),
   service: ({ service, filter, tag, passingOnly }, type) => ({
-    path: `/v1/health/service/${segment(required(type, 'service', service))}`,
+    path: `/v1/health/service/${encodePathSegment(required(type, 'service', service))}`,
     query: { filter, tag, passing: passingOnly },
     pick: whole,
   }),
   checks: ({ service, state, filter }) => {
-    const path = service ? `/v1/health/checks/${segment(service)}` : `/v1/health/state/${segment(state || 'any')}`
+    const path = service
+      ? `/v1/health/checks/${encodePathSegment(service)}`
+      : `/v1/health/state/${encodePathSegment(state || 'any')}`
     return { path, query: { filter }, pick: whole }
   },
   event: ({ name }) => ({ path: '/v1/event/list', query: { name }, pick: whole, newsBy: 'ID' }),
   connect_roots: () => ({ path: '/v1/agent/connect/ca/roots', query: {}, pick: whole }),
   connect_leaf: ({ service }, type) => ({
-    path: `/v1/agent/connect/ca/leaf/${segment(required(type, 'service', service))}`,
+    path: `/v1/agent/connect/ca/leaf/${encodePathSegment(required(type, 'service', service))}`,
     query: {},
     pick: whole,
   }),
   agent_service: ({ serviceId, service }, type) => ({
-    path: `/v1/agent/service/${segment(required(type, 'service', serviceId || service))}`,
+    path: `/v1/agent/service/${encodePathSegment(required(type, 'service', serviceId || service))}`,
     query: {},
     by: 'hash',
     pick: whole,
@@ -83,7 +85,7 @@ const TYPES: Readonly<Record<string, Make>> = {
 export const WATCH_TYPES: readonly string[] = Object.keys(TYPES)
 
 /** URL-encodes a KV key, leaving its slashes as path separators. */
-const keyPath = (key: string): string => key.split('/').map(segment).join('/')
+const keyPath = (key: string): string => key.split('/').map(encodePathSegment).join('/')
 
 /** Returns the blocking query for a watch. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
 export function watchQueryOf(parameters: WatchParameters): WatchQuery {

@@ -7,7 +7,7 @@
  */
 import { type BackoffLimits, type Clock, messageOf, type Random } from '#base'
 import { blockingResponses, type ClientResponse, type SendQuery, watchWithRetry } from '#client'
-import { goJson, type JsonValue } from '#codec'
+import { encodeGoJson, type JsonValue } from '#codec'
 import type { WatchQuery } from './watch-types.ts'
 
 /** A long backoff, as in Consul's watches, since handlers are not latency-sensitive. */
@@ -48,7 +48,7 @@ export async function runWatch(query: WatchQuery, options: WatchOptions): Promis
     onValue: async ({ response, version }) => {
       const value = newEventsOf(picked(query, response))
       if (value === undefined) return
-      const text = goJson(value)
+      const text = encodeGoJson(value)
       if (text === shown) return
       shown = text
       await handle(text, version)

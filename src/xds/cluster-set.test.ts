@@ -22,7 +22,7 @@ import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
 import { MessageWriter } from './messages.ts'
-import { memberOrder } from './resources/cluster-set.ts'
+import { orderAggregateClusterMembers } from './resources/cluster-set.ts'
 import { resourcesFor } from './resources-for.ts'
 
 const messages = await MessageWriter.load()
@@ -163,7 +163,7 @@ test('a call has enough attempts to get past the gateways of exporters that are 
 test('with session affinity, callers prefer the local datacenter and spread over the others', async (context) => {
   const { cluster } = await importing(context, EVERYWHERE, { properties: { SessionAffinitySeconds: 10 } })
   const orders = Array.from({ length: 20 }, (_, index) =>
-    memberOrder({ Node: NODE, ProxyID: `web-${index}` }, cluster!)
+    orderAggregateClusterMembers({ Node: NODE, ProxyID: `web-${index}` }, cluster!)
       .map(({ Datacenter }) => Datacenter)
       .join(),
   )

@@ -3,7 +3,7 @@
  */
 
 export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
-export { DEFERRED_CREATION } from './bootstrap/deferred-creation.ts'
+export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-creation.ts'
 export { isInjectableToken, loginSecret, type ProxyLogin } from './bootstrap/login.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
 export type { DeltaDependencies } from './delta/serve-delta.ts'

@@ -7,22 +7,29 @@
  * proxy config has a deny rule for it.
  */
 import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
-import { checksIssuers, httpIssuerFilter, L4_ISSUER_VERSION, networkIssuerFilters } from './resources/issuer-rbac.ts'
+import {
+  checksIssuers,
+  httpIssuerFilter,
+  L4_ISSUER_MIN_ENVOY_VERSION,
+  networkIssuerFilters,
+} from './resources/issuer-rbac.ts'
 import {
   isMeshTls,
   issuerSecrets,
-  withAllIssuers,
-  withCallerIssuers,
-  withUpstreamIssuers,
+  trustAllIssuers,
+  trustAllowedCallerIssuers,
+  trustUpstreamIssuers,
 } from './resources/issuer-secrets.ts'
 import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
-import { connectionManagerOf, type Manager, withChains } from './resources/listener-settings.ts'
+import { connectionManagerOf, type Manager, mapFilterChains } from './resources/listener-settings.ts'
 import { type EnvoyBuild, isVersionAtLeast } from './resources/render-context.ts'
 
 export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources, envoy: EnvoyBuild): ProxyResources {
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !checksIssuers(config.IssuerPolicy)) return resources
   const policy = config.IssuerPolicy
-  const l4 = isVersionAtLeast(envoy.version, L4_ISSUER_VERSION) ? networkIssuerFilters(config.TrustDomain, policy) : []
+  const l4 = isVersionAtLeast(envoy.version, L4_ISSUER_MIN_ENVOY_VERSION)
+    ? networkIssuerFilters(config.TrustDomain, policy)
+    : []
   const checked = (chain: FilterChain): FilterChain => {
     const { transport_socket: socket, filters = [] } = chain
     if (!isMeshTls(socket)) return chain
@@ -30,16 +37,18 @@ export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources,
     return {
       ...chain,
       filters: isL7 ? filters.map((filter) => withHttpIssuerFilter(filter, policy)) : [...l4, ...filters],
-      ...(policy.Enforced && { transport_socket: isL7 ? withAllIssuers(socket) : withCallerIssuers(config, socket) }),
+      ...(policy.Enforced && {
+        transport_socket: isL7 ? trustAllIssuers(socket) : trustAllowedCallerIssuers(config, socket),
+      }),
     }
   }
-  const listeners = resources.listeners.map((listener) => withChains(listener, checked))
+  const listeners = resources.listeners.map((listener) => mapFilterChains(listener, checked))
   if (!policy.Enforced) return { ...resources, listeners }
   return {
     ...resources,
     listeners,
     secrets: [...resources.secrets, ...issuerSecrets(config, policy, resources.clusters)],
-    clusters: resources.clusters.map((cluster) => withUpstreamIssuers(config, cluster)),
+    clusters: resources.clusters.map((cluster) => trustUpstreamIssuers(config, cluster)),
   }
 }
 

@@ -8,7 +8,7 @@ import { RENEWAL_LOGIN_META } from '#acl'
 import { type Clock, type Logger, messageOf } from '#base'
 import { ACLLoginRequest, map, parseGoJson, string } from '#codec'
 import { acl, type Endpoints } from '#endpoints'
-import { type GrpcCall, LimitedLog } from '#net'
+import { type GrpcCall, RateLimitedLog } from '#net'
 import {
   LOGIN_BEARER_METADATA_KEY,
   LOGIN_META_METADATA_KEY,
@@ -34,7 +34,7 @@ interface RecentLogin {
 }
 
 /** The dependencies of `LoginRenewal`. */
-export interface RenewalDependencies {
+export interface LoginRenewalDependencies {
   readonly endpoints: Endpoints
   readonly clock: Clock
   readonly log: Logger
@@ -42,14 +42,14 @@ export interface RenewalDependencies {
 
 /** Obtains a new ACL token for an xDS stream whose token no longer exists. */
 export class LoginRenewal {
-  readonly #dependencies: RenewalDependencies
-  readonly #warnings: LimitedLog
+  readonly #dependencies: LoginRenewalDependencies
+  readonly #warnings: RateLimitedLog
   /** Recent logins, keyed by a hash of the credential, oldest first. */
   readonly #recent = new Map<string, RecentLogin>()
 
-  constructor(dependencies: RenewalDependencies) {
+  constructor(dependencies: LoginRenewalDependencies) {
     this.#dependencies = dependencies
-    this.#warnings = new LimitedLog(dependencies.log, dependencies.clock)
+    this.#warnings = new RateLimitedLog(dependencies.log, dependencies.clock)
   }
 
   /**

@@ -6,12 +6,12 @@
  */
 import { messageOf } from '#base'
 import type { ProxyConfig, SidecarConfig } from '#mesh'
+import { withAdditionalInboundGroups } from './additional-inbound-groups.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
-import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
-import { withFurtherGroups } from './further-groups.ts'
+import { gatewayExtensionContext, sidecarExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { jsonObject } from './resources/access-logs.ts'
-import { withRespelledFiles, withSafeFileWatches } from './resources/certificate-files.ts'
+import { withAlternateSecretPaths, withSafeFileWatches } from './resources/certificate-files.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHybridKeyExchange } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
@@ -48,9 +48,9 @@ export function fallbackResourcesFor(proxyConfig: ProxyConfig, context: RenderCo
     accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
     maxHeadersKb: maxHeadersKb(proxyConfig),
   }
-  if (!('Extensions' in proxyConfig)) return withRespelledFiles(customized(proxyConfig, settings, context))
+  if (!('Extensions' in proxyConfig)) return withAlternateSecretPaths(customized(proxyConfig, settings, context))
   const required = withRequiredOnly(proxyConfig)
-  if (required.Kind !== 'connect-proxy') return withRespelledFiles(customized(required, settings, context))
+  if (required.Kind !== 'connect-proxy') return withAlternateSecretPaths(customized(required, settings, context))
   return customized({ ...required, Additional: required.Additional.map(withRequiredOnly) }, settings, context)
 }
 
@@ -76,11 +76,11 @@ function withUserSettings(
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
   if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
   if (proxyConfig.Kind !== 'connect-proxy') {
-    return withExtensions(extendedGateway(proxyConfig), { ...resources, listeners }, context)
+    return withExtensions(gatewayExtensionContext(proxyConfig), { ...resources, listeners }, context)
   }
   const { publicListener, ...overridden } = withEscapeHatches(proxyConfig, { ...resources, listeners }, context)
-  const extended = withExtensions(extendedSidecar(proxyConfig, publicListener), overridden, context)
-  return withFurtherGroups(proxyConfig, extended, settings, context)
+  const extended = withExtensions(sidecarExtensionContext(proxyConfig, publicListener), overridden, context)
+  return withAdditionalInboundGroups(proxyConfig, extended, settings, context)
 }
 
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'

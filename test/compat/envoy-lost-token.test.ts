@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
-import { HttpClient, listOf } from '#client'
+import { HttpClient, nonNullList } from '#client'
 import { ACLTokenListStub } from '#codec'
 import { freePorts } from '#local'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
@@ -16,7 +16,7 @@ import { ACCOUNT_RULE, POD_METHOD, POD_RULE, sidecarOf, type TestPod, tokenRevie
 import { testServers } from '../support/servers.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
-const TOKENS = { path: `/v1/acl/tokens?authmethod=${POD_METHOD}`, kind: listOf(ACLTokenListStub) }
+const TOKENS = { path: `/v1/acl/tokens?authmethod=${POD_METHOD}`, kind: nonNullList(ACLTokenListStub) }
 const POD: TestPod = { namespace: 'shop', name: 'cart-1', uid: 'uid-1', account: 'cart' }
 
 const CLEAN_EXIT = { code: 0, signal: null }

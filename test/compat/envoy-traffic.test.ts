@@ -11,7 +11,7 @@ import { type TestContext, test } from 'node:test'
 import { HttpClient } from '#client'
 import { ACLToken, IssuedCert, ProxyDefaults } from '#codec'
 import { freePorts } from '#local'
-import { figuresOf, mergeTallies, windowBounds } from '#traffic'
+import { computeTrafficStats, mergeEdgeCounters, windowBounds } from '#traffic'
 import { buildBootstrap } from '#xds'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -67,7 +67,9 @@ async function startMesh(context: TestContext) {
     const tallies = started.flatMap(
       ({ agent }) => agent.core.traffic!.read(bounds, ({ Source }) => Source === service).tallies,
     )
-    return Object.fromEntries(mergeTallies(tallies).map((edge) => [edge.Destination, figuresOf([edge], WINDOW_MS)]))
+    return Object.fromEntries(
+      mergeEdgeCounters(tallies).map((edge) => [edge.Destination, computeTrafficStats([edge], WINDOW_MS)]),
+    )
   }
   return { client, put, grpcPorts, callsOf }
 }

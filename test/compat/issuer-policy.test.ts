@@ -10,7 +10,14 @@ import { type AddressInfo, connect as connectTcp, type Server } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { connect, createServer as createTlsServer, type TLSSocket } from 'node:tls'
 import { keyPem } from '#ca'
-import { createCertificateAuthority, FederationMember, MeshIssuer, meshName, type PemPair, signerFromPem } from '#codec'
+import {
+  createCertificateAuthority,
+  encodeMeshSubject,
+  FederationMember,
+  MeshIssuer,
+  type PemPair,
+  signerFromPem,
+} from '#codec'
 import { freePorts } from '#local'
 import { serviceSpiffeId } from '#mesh'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -43,7 +50,10 @@ const [dc1, dc2, dc3] = [issuer('dc1', 'dc1.1'), issuer('dc2', 'dc2.1'), issuer(
 const id = (datacenter: string, service = 'web') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)
 const honest = (of: NamedIssuer) => leafOf(of, [id(of.record.Datacenter)])
 /** Signs as `of`, but spells the issuer's name differently. */
-const respelled = (of: TestIssuer, name: string) => ({ ...of, signer: { ...of.signer, subject: meshName(name) } })
+const respelled = (of: TestIssuer, name: string) => ({
+  ...of,
+  signer: { ...of.signer, subject: encodeMeshSubject(name) },
+})
 
 /** What dc3 can sign in order to pass for a service of dc2. */
 const FORGERIES: Readonly<Record<string, PemPair>> = {

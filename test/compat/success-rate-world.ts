@@ -18,10 +18,10 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import { IssuedCert, type TrafficFigures } from '#codec'
+import { IssuedCert, type TrafficStats } from '#codec'
 import { freePorts } from '#local'
 import { fetchSidecarConfig, reportSidecarTraffic, Sidecar } from '#proxy'
-import { figuresOf, mergeTallies, windowBounds } from '#traffic'
+import { computeTrafficStats, mergeEdgeCounters, windowBounds } from '#traffic'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -242,12 +242,12 @@ export async function startWorld(context: TestContext, callees: readonly Callee[
     },
     clientOf: (caller: string, callee: string) => clients.get(`${caller} ${callee}`)!,
     /** Returns the figures of a caller's calls to some services. */
-    figures(caller: string, services: readonly string[]): TrafficFigures {
+    figures(caller: string, services: readonly string[]): TrafficStats {
       const { tallies } = agent.core.traffic!.read(
         windowBounds(Date.now(), WINDOW_MS),
         ({ Source, Destination }) => Source === caller && services.includes(Destination),
       )
-      return figuresOf(mergeTallies(tallies), WINDOW_MS)
+      return computeTrafficStats(mergeEdgeCounters(tallies), WINDOW_MS)
     },
   }
 }

@@ -20,6 +20,7 @@ import {
   CASignRequest,
   createCertificate,
   createCertificateRequest,
+  createSigner,
   DCSpecificRequest,
   decode,
   FederationStateRequest,
@@ -27,9 +28,8 @@ import {
   IndexedCARoots,
   IndexedFederationStates,
   type PemPair,
-  RenewRequest,
+  RenewServerCertRequest,
   type Struct,
-  signerFrom,
   string,
   TrustRecordRequest,
 } from '#codec'
@@ -165,7 +165,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
   await t.test('the thief gets no intermediate and no leaf for another datacenter', async () => {
     const pem = decode(string, await asMember.intermediate())
     assert.match(new X509Certificate(pem).subject, /^CN=dc3\.\d+$/)
-    const fresh = { signer: signerFrom(pem, issuerKey, 'reply'), chain: pem }
+    const fresh = { signer: createSigner(pem, issuerKey, 'reply'), chain: pem }
     issuers.push(fresh)
     for (const to of OPEN_TO_DC3) {
       await eventually('the new issuer works', () => worksOnce(dial(to, leafOf(fresh, [id('dc3', 'guest')]))))
@@ -208,7 +208,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
     await Promise.all([asMember['RPC in dc1'](), asMember['RPC in dc2'](), asMember.record(), asMember.state()])
     const onlyDc2 = /only servers of datacenter "dc2"/
     await assert.rejects(rpc('Federation.TrustRecord', TrustRecordRequest, { Member: 'dc2' }), onlyDc2)
-    await assert.rejects(rpc('Federation.RenewCertificate', RenewRequest, { Member: 'dc2' }), onlyDc2)
+    await assert.rejects(rpc('Federation.RenewCertificate', RenewServerCertRequest, { Member: 'dc2' }), onlyDc2)
     const State = { ...ownState, Datacenter: 'dc2' }
     await assert.rejects(rpc('FederationState.Apply', FederationStateRequest, { Op: 'upsert', State }), onlyDc2)
     assert.equal((await stateOf('dc2'))?.MeshGateways?.[0]?.Service?.Port, gateways.dc2)

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { addServerBlock, cacheCorefile } from '#kubernetes'
+import { addServerBlock, buildNodeLocalCorefile } from '#kubernetes'
 import { freePorts } from '#local'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
@@ -54,7 +54,10 @@ test('the block for NodeLocal DNSCache answers on each address of the cache', as
   const addresses = ['127.0.0.1', '127.0.0.2']
   const block = (zone: string) => `${zone}:${port} {\n    bind ${addresses.join(' ')}\n    errors\n}\n`
   const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}` }
-  const text = cacheCorefile(block('cluster.local') + block('.'), forwarded, { clusterDns: [], stub: undefined })
+  const text = buildNodeLocalCorefile(block('cluster.local') + block('.'), forwarded, {
+    clusterDns: [],
+    stub: undefined,
+  })
   const folder = mkdtempSync(join(tmpdir(), 'coredns-'))
   writeFileSync(join(folder, 'Corefile'), text ?? '')
   const coredns = spawn('coredns', ['-conf', join(folder, 'Corefile')], { stdio: ['ignore', 'ignore', 'inherit'] })

@@ -13,7 +13,7 @@
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { TrafficEdge, TrafficFigures, TrafficSummary } from '#codec'
+import type { TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import type { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
@@ -41,12 +41,12 @@ export function deploy(
 
 /** Asserts that a figure is within a tolerance of a range. */
 function assertNear(
-  figures: TrafficFigures,
+  figures: TrafficStats,
   name: string,
   [low, high]: readonly [number, number],
   tolerance: number,
 ): void {
-  const actual = Number(figures[name as keyof TrafficFigures])
+  const actual = Number(figures[name as keyof TrafficStats])
   const isNear = actual >= low * (1 - tolerance) && actual <= high * (1 + tolerance)
   assert.ok(isNear, `${name} must be from ${low} to ${high}: ${JSON.stringify(figures)}`)
 }
@@ -133,7 +133,7 @@ export class KnownTraffic {
     return (Edges ?? []).filter(({ Source }) => this.#loads.some(({ source }) => Source === this.named(source)))
   }
 
-  #figures(edges: readonly TrafficEdge[], source: string, destination: string): TrafficFigures {
+  #figures(edges: readonly TrafficEdge[], source: string, destination: string): TrafficStats {
     const ends = [source, destination].flatMap((each) => [this.named(each), each.startsWith('bank/') ? 'dc2' : 'dc1'])
     const edge = edges.find(
       (each) =>

@@ -13,7 +13,7 @@ import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { createSecureContext, createServer, type TLSSocket } from 'node:tls'
 import { freePorts } from '#local'
-import { DEFERRED_CREATION } from '#xds'
+import { DEFERRED_CLUSTER_CREATION } from '#xds'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -75,7 +75,7 @@ export async function startWorld(): Promise<void> {
     const options = { folder: bed.root, datacenter: world.dc1, id, node: 'clients', binary }
     return startEnvoy(bed.programs, {
       ...options,
-      flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CREATION)],
+      flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CLUSTER_CREATION)],
     })
   })
   await startEnvoy(bed.programs, { folder: bed.root, datacenter: world.dc2, id: 'envoy-gateway' })

@@ -7,19 +7,25 @@ import { posix } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { errorTable } from '#base'
-import { ERRORS_PAGE, type Shown, shownErrors, tableFolder, updateErrorRows } from '../../scripts/docs/error-page.ts'
+import {
+  ERRORS_PAGE,
+  errorTableFolder,
+  type RenderedError,
+  renderErrors,
+  updateErrorRows,
+} from '../../scripts/docs/error-page.ts'
 import { readTree, root } from './checkout.ts'
 import { errorDocViolations, repeatedCodes, strayTables, textComparisons } from './errors-docs.ts'
 
 const sources = readTree('src', ['.ts'])
 
 test('docs/errors.md has every error, with the status and the message that clients see', async () => {
-  const shown = new Map<string, Shown>()
+  const shown = new Map<string, RenderedError>()
   const codes = new Map<string, string[]>()
   for (const path of sources.keys()) {
-    const folder = tableFolder(path)
+    const folder = errorTableFolder(path)
     if (folder === undefined) continue
-    const errors = shownErrors(await import(pathToFileURL(posix.join(root, path)).href))
+    const errors = renderErrors(await import(pathToFileURL(posix.join(root, path)).href))
     for (const [code, error] of errors) shown.set(code, error)
     codes.set(folder, [...(codes.get(folder) ?? []), ...errors.keys()])
   }
@@ -92,12 +98,12 @@ test('updateErrorRows() replaces only the generated cells, and reports missing a
   })
 })
 
-test('shownErrors() reads the tables among the exports of a module, with … for facts', () => {
+test('renderErrors() reads the tables among the exports of a module, with … for facts', () => {
   const table = errorTable({
     A: { status: 400, message: (facts: { names: readonly string[] }) => `Read ${facts.names.join(', ')}` },
     B: { status: 500, message: ({ count }: { count: number }) => `${JSON.stringify(count)} of ${count + 1}` },
   })
-  const shown = shownErrors({ table, other: () => undefined, limit: 5, list: { codes: ['C'] } })
+  const shown = renderErrors({ table, other: () => undefined, limit: 5, list: { codes: ['C'] } })
   assert.deepEqual(
     [...shown].map(([code, { status, message }]) => [code, status, message]),
     [
@@ -113,8 +119,8 @@ test('strayTables() finds a table outside of errors.ts', () => {
   assert.equal(strayTables(tree('src/net/errors.ts')).length, 0)
 })
 
-test('tableFolder() finds the folder of a table', () => {
-  assert.equal(tableFolder('src/net/errors.ts'), 'net')
-  assert.equal(tableFolder('src/codec/x509/x509-errors.ts'), 'codec')
-  assert.equal(tableFolder('src/codec/x509/x509.ts'), undefined)
+test('errorTableFolder() finds the folder of a table', () => {
+  assert.equal(errorTableFolder('src/net/errors.ts'), 'net')
+  assert.equal(errorTableFolder('src/codec/x509/x509-errors.ts'), 'codec')
+  assert.equal(errorTableFolder('src/codec/x509/x509.ts'), undefined)
 })

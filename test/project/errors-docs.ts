@@ -1,11 +1,11 @@
 /**
  * Rules for the error tables: docs/errors.md documents exactly the codes in src/, and each code is declared once.
  */
-import { ERRORS_PAGE, generatedCells, type Shown, tableFolder } from '../../scripts/docs/error-page.ts'
+import { ERRORS_PAGE, errorTableFolder, generatedCells, type RenderedError } from '../../scripts/docs/error-page.ts'
 import type { Tree } from './checkout.ts'
 
 /** Compares the page with the error tables. Rows must be complete, up to date and sorted by code. */
-export function errorDocViolations(shown: ReadonlyMap<string, Shown>, page: string): string[] {
+export function errorDocViolations(shown: ReadonlyMap<string, RenderedError>, page: string): string[] {
   const rows = page.split('\n').filter((line) => /^\| `[A-Z]/.test(line))
   const codes = rows.map((row) => /^\| `([A-Z0-9_]+)`/.exec(row)?.[1] ?? '')
   const wrong = [...shown].flatMap(([code, error]) => {
@@ -49,7 +49,7 @@ export function textComparisons(tree: Tree): string[] {
 /** Finds error tables outside the files that the docs generator reads. */
 export function strayTables(tree: Tree): string[] {
   return [...tree]
-    .filter(([path]) => !path.endsWith('.test.ts') && tableFolder(path) === undefined)
+    .filter(([path]) => !path.endsWith('.test.ts') && errorTableFolder(path) === undefined)
     .filter(([, source]) => /\berrorTable\s*\(/.test(source))
     .map(([path]) => `${path}: an error table belongs in errors.ts, or <topic>-errors.ts, of its folder`)
 }

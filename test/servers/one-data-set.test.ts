@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { startGossip } from '#gossip'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { makeCa, makeCertificate, tlsSettings } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { sharedStore, type TestServer, testServers } from '../support/servers.ts'
@@ -17,7 +17,7 @@ const limit = { timeout: 60_000 }
 /** Gives each server a separate store, as with the embedded store. */
 async function apart(context: TestContext, settings = {}, stores = new Map<string, Engine>()) {
   const servers = await testServers(context, { bootstrap_expect: 1, ...settings }, async (name) => {
-    const store = stores.get(name) ?? (await openMemory())
+    const store = stores.get(name) ?? (await openMemoryStore())
     stores.set(name, store)
     return sharedStore(store)
   })

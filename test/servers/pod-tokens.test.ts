@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { HttpClient, LOGIN, OWN_TOKEN } from '#client'
+import { ACL_TOKEN_SELF, HttpClient, LOGIN } from '#client'
 import { deleteFlatNameTokens } from '#kubernetes'
 import {
   ACCOUNT_RULE,
@@ -118,7 +118,7 @@ test('without pod-bound tokens, service:write is enough for any registration, an
   const { register, login, client } = await cluster(context, [ACCOUNT_RULE])
   await register(sidecarOf(EVIL, 'api'))
   const token = await login(EVIL, {})
-  assert.equal((await client.get(OWN_TOKEN, { token })).KubernetesPod, null)
+  assert.equal((await client.get(ACL_TOKEN_SELF, { token })).KubernetesPod, null)
   await register({ ...sidecarOf(EVIL, 'api', { ID: 'copy' }), SkipNodeUpdate: true }, token)
   await assert.rejects(login(EVIL), /no binding rule for pods/)
 })
@@ -126,12 +126,12 @@ test('without pod-bound tokens, service:write is enough for any registration, an
 test('the token API can neither create nor change a binding', async (context) => {
   const { client, put, register, login, writable } = await cluster(context, [POD_RULE])
   await register(sidecarOf(API, 'prod_api'))
-  const { KubernetesPod } = await client.get(OWN_TOKEN, { token: await login(API) })
+  const { KubernetesPod } = await client.get(ACL_TOKEN_SELF, { token: await login(API) })
   assert.deepEqual(KubernetesPod, { Namespace: 'prod', Name: 'api-1', UID: 'uid-1', Node: 'n1' })
   const created = await put('/v1/acl/token', { Local: true, AuthMethod: POD_METHOD, KubernetesPod })
   assert.deepEqual(await writable(created.SecretID), [])
   const evil = await login(EVIL)
-  const { AccessorID } = await client.get(OWN_TOKEN, { token: evil })
+  const { AccessorID } = await client.get(ACL_TOKEN_SELF, { token: evil })
   const updated = await put(`/v1/acl/token/${AccessorID}`, { Local: true, KubernetesPod })
   assert.equal(updated.KubernetesPod.UID, EVIL.uid)
   assert.deepEqual(await writable(evil), [])

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ROUTE_SECTIONS } from '../../scripts/docs/http-route-table.ts'
-import { servedAs } from '../../scripts/docs/http-routes.ts'
+import { toServerRoute } from '../../scripts/docs/http-routes.ts'
 import { eventually } from '../support/eventually.ts'
 import {
   acl,
@@ -522,7 +522,7 @@ function permissionOf(rule: string): string {
 test('the route reference names the permissions that each route requires', () => {
   const documented = Object.values(ROUTE_SECTIONS).flatMap((routes) => Object.entries(routes))
   for (const [route, row] of Object.entries(ROWS)) {
-    const [, text = ''] = documented.find(([each]) => servedAs(each) === route)?.[1] ?? []
+    const [, text = ''] = documented.find(([each]) => toServerRoute(each) === route)?.[1] ?? []
     const named = text.replace('intention:read', 'intention:read, implied by service:read')
     const required = 'open' in row ? ['none'] : row.needs.map(permissionOf)
     for (const permission of required) assert.ok(named.includes(permission), `${route} requires ${permission}`)

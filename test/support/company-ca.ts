@@ -2,7 +2,13 @@
  * A company's PKI: a root, and intermediate CAs as cert-manager issues them, without a URI SAN.
  */
 import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
-import { createCertificateAuthority, issueMeshCertificate, meshName, type PemPair, signerFromPem } from '#codec'
+import {
+  createCertificateAuthority,
+  encodeMeshSubject,
+  issueMeshCertificate,
+  type PemPair,
+  signerFromPem,
+} from '#codec'
 
 const DAY_MS = 86_400_000
 
@@ -15,7 +21,7 @@ export class CompanyPki {
     const certPem = issueMeshCertificate(
       {
         serial: ++this.#serial,
-        subject: meshName('Example Corp Mesh CA'),
+        subject: encodeMeshSubject('Example Corp Mesh CA'),
         publicKey: createPublicKey(key),
         notBeforeMs: nowMs - 60_000,
         notAfterMs: nowMs + days * DAY_MS,

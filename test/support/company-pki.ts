@@ -5,7 +5,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import { mkdirSync, mkdtempSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemRandom } from '#base'
-import { issueMeshCertificate, meshName, type PemPair, signerFromPem } from '#codec'
+import { encodeMeshSubject, issueMeshCertificate, type PemPair, signerFromPem } from '#codec'
 
 const DAY_MS = 86_400_000
 
@@ -15,7 +15,7 @@ export function intermediateOf(root: PemPair, name: string, { days = 20, fromMs 
   const certPem = issueMeshCertificate(
     {
       serial: BigInt(`0x1${systemRandom.bytes(8).toString('hex')}`),
-      ...{ subject: meshName(name), publicKey, notBeforeMs: fromMs, notAfterMs: fromMs + days * DAY_MS },
+      ...{ subject: encodeMeshSubject(name), publicKey, notBeforeMs: fromMs, notAfterMs: fromMs + days * DAY_MS },
       ...{ use: { authority: true }, uris: [], urisCritical: false },
     },
     signerFromPem(root.certPem, root.keyPem, 'root'),

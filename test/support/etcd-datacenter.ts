@@ -12,7 +12,7 @@ import { systemClock, systemRandom } from '#base'
 import { type ClientResponse, HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
 import { freePorts } from '#local'
-import { type EtcdIdentity, EtcdMembership, type KnownMember } from '#store'
+import { type EtcdIdentity, type EtcdMemberInfo, EtcdMembership } from '#store'
 import { etcdBinary } from './etcd.ts'
 import { eventually } from './eventually.ts'
 import { HANSE, type Program, Programs } from './programs.ts'
@@ -233,7 +233,7 @@ export class EtcdDatacenter {
     }
   }
 
-  members(names: readonly string[]): Promise<readonly KnownMember[]> {
+  members(names: readonly string[]): Promise<readonly EtcdMemberInfo[]> {
     return this.#asMember(names, (membership) => membership.list())
   }
 

@@ -3,7 +3,7 @@
  */
 import { generateKeyPairSync, randomInt } from 'node:crypto'
 import { keyPem } from '#ca'
-import { EMPTY_NAME, issueMeshCertificate, meshName, type PemPair, type Signer, signerFrom } from '#codec'
+import { createSigner, EMPTY_NAME, encodeMeshSubject, issueMeshCertificate, type PemPair, type Signer } from '#codec'
 
 const HOUR_MS = 3_600_000
 
@@ -28,9 +28,9 @@ export function intermediateOf(
 ): TestIssuer {
   const { privateKey, fields } = template()
   const use = { authority: true, ...limit } as const
-  const names = { subject: meshName(commonName), uris: [`spiffe://${trustDomain}`] }
+  const names = { subject: encodeMeshSubject(commonName), uris: [`spiffe://${trustDomain}`] }
   const pem = issueMeshCertificate({ ...fields, ...names, use }, parent.signer)
-  return { signer: signerFrom(pem, privateKey, commonName), chain: pem + parent.chain }
+  return { signer: createSigner(pem, privateKey, commonName), chain: pem + parent.chain }
 }
 
 export function leafOf({ signer, chain }: TestIssuer, uris: readonly string[], dnsNames: string[] = []): PemPair {

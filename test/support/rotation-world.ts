@@ -12,7 +12,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '#base'
-import { type ApiResource, KEYRING, ROTATION } from '#client'
+import { type ApiResource, KEYRING, ROTATION_STATUS } from '#client'
 import { ACLToken, type Rotation } from '#codec'
 import { freePorts } from '#local'
 import { type Datacenter, type DatacenterOptions, type Ports, readEachOther } from './datacenter.ts'
@@ -165,7 +165,7 @@ export class RotationWorld {
   }
 
   async rotation(token: string = this.management): Promise<Rotation | null> {
-    return (await this.read('dc1', token, ROTATION)).Rotation
+    return (await this.read('dc1', token, ROTATION_STATUS)).Rotation
   }
 
   /** Returns the keys of each gossip pool, by "wan" or the datacenter's name. */

@@ -12,7 +12,7 @@ import { type Agent, loadConfig, startAgent } from '#agent'
 import { LogSink, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
 import { freePorts } from '#local'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 
 /** One server's view of a shared store. Closing it releases the server's leases and cancels its subscriptions. */
 export function sharedStore(engine: Engine): Engine {
@@ -80,7 +80,7 @@ export async function testServers(
   openStore?: (server: string) => Promise<Engine>,
 ): Promise<TestServers> {
   const root = mkdtempSync(join(tmpdir(), 'hanse-servers-'))
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const running: TestServer[] = []
   const portsOf = new Map<string, Ports>()
   context.after(async () => {

@@ -7,10 +7,10 @@ import { useEdit } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { apiPath, apiRequest, setToken } from '../server/request.ts'
-import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, idOf, isBuiltin } from './access.ts'
-import { AccessFacts, UsedBy } from './access-facts.tsx'
+import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, aclRecordId, isBuiltin } from './access.ts'
+import { AclRecordDetails, UsedBy } from './access-facts.tsx'
 import { AccessFields } from './access-fields.tsx'
 import { AccessPreview } from './access-preview.tsx'
 import { usePreview } from './preview.ts'
@@ -19,17 +19,17 @@ const SECRET = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 interface EditorProps {
   readonly datacenter: string
-  readonly kind: AccessName
+  readonly kind: AclKindName
   /** The record to edit, or the initial values of a new one. */
-  readonly record: AccessRecord
+  readonly record: AclRecord
   readonly isNew: boolean
 }
 
 export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
-  const { one, record: path }: AccessKind = ACCESS_KINDS[kind]
-  const id = idOf(record)
+  const { one, record: path }: AclKind = ACL_KINDS[kind]
+  const id = aclRecordId(record)
   const isHere = kind === 'tokens' && record.Local === true
-  const owningDatacenter = isHere ? datacenter : facts.primaryDatacenter
+  const owningDatacenter = isHere ? datacenter : serverInfo.primaryDatacenter
   const edit = useEdit({ record, draftOf: isNew ? duplicateOf : contentOf, path: apiPath(owningDatacenter, path, id) })
   const { draft } = edit
   const [statusText, setStatusText] = useState('')
@@ -44,7 +44,7 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
     try {
       if (isNew) {
         const made = await apiRequest(apiPath(datacenter, path), { method: 'PUT', body: JSON.stringify(draft) })
-        goTo(pathTo(datacenter, 'acls', kind, idOf(await made.json())))
+        goTo(pathTo(datacenter, 'acls', kind, aclRecordId(await made.json())))
         return
       }
       await edit.save((changed) => changed)
@@ -60,7 +60,7 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
   return (
     <>
       {!mayWrite && <MissingPermission right="acl:write" />}
-      {!isNew && <AccessFacts record={record} />}
+      {!isNew && <AclRecordDetails record={record} />}
       {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <div class="with-preview">
         <form onSubmit={save}>
@@ -119,13 +119,13 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
 }
 
 /** Strips the indexes and hash, which differ between datacenters. */
-function contentOf(record: AccessRecord): AccessRecord {
+function contentOf(record: AclRecord): AclRecord {
   const { CreateIndex: _made, ModifyIndex: _changed, Hash: _hash, ...content } = record
   return content
 }
 
 /** Copies a record for duplication, without its identifying fields. */
-function duplicateOf(record: AccessRecord): AccessRecord {
+function duplicateOf(record: AclRecord): AclRecord {
   const { Description, Rules, Datacenters, Policies, Roles, Local } = record
   const { ServiceIdentities, NodeIdentities, TemplatedPolicies } = record
   const links = { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }

@@ -6,18 +6,18 @@ import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
-import { ACCESS_KINDS, type AccessName, type AccessRecord, idOf, labelOf } from './access.ts'
+import { ACL_KINDS, type AclKindName, type AclRecord, aclRecordId, aclRecordLabel } from './access.ts'
 
 /** Maximum number of tokens or roles listed; the full list page is searchable. */
 const MAX_NAMED = 12
 
 /** Shows the record's read-only fields. */
-export function AccessFacts({ record }: { readonly record: AccessRecord }) {
+export function AclRecordDetails({ record }: { readonly record: AclRecord }) {
   const { SecretID, CreateTime, ExpirationTime, Local, AuthMethod = '' } = record
   return (
     <DefinitionList
       rows={[
-        [record.AccessorID === undefined ? 'ID' : 'AccessorID', <Copyable key="id" text={idOf(record)} />],
+        [record.AccessorID === undefined ? 'ID' : 'AccessorID', <Copyable key="id" text={aclRecordId(record)} />],
         ['SecretID', SecretID === undefined ? '' : <Secret key="secret" text={SecretID} />],
         ['Valid in', SecretID === undefined ? '' : Local ? 'this datacenter' : 'all datacenters'],
         ['Auth method', AuthMethod],
@@ -47,8 +47,8 @@ interface UsedByProps {
 
 /** Lists the tokens and roles that link to a policy or role. */
 export function UsedBy({ datacenter, kind, id }: UsedByProps) {
-  const { one } = ACCESS_KINDS[kind]
-  const users: readonly AccessName[] = kind === 'policies' ? ['tokens', 'roles'] : ['tokens']
+  const { one } = ACL_KINDS[kind]
+  const users: readonly AclKindName[] = kind === 'policies' ? ['tokens', 'roles'] : ['tokens']
   return (
     <section aria-labelledby="used-heading">
       <h2 id="used-heading">Users of this {one}</h2>
@@ -63,23 +63,23 @@ export function UsedBy({ datacenter, kind, id }: UsedByProps) {
 
 interface UsersProps {
   readonly datacenter: string
-  readonly kind: AccessName
+  readonly kind: AclKindName
   readonly filter: Readonly<Record<string, string>>
 }
 
 function Users({ datacenter, kind, filter }: UsersProps) {
-  const { title, list } = ACCESS_KINDS[kind]
-  const { value } = useLive<readonly AccessRecord[]>(withQuery(apiPath(datacenter, list), filter))
+  const { title, list } = ACL_KINDS[kind]
+  const { value } = useLive<readonly AclRecord[]>(withQuery(apiPath(datacenter, list), filter))
   if (value === undefined) return null
   return (
     <p>
       <span class="soft">{title}: </span>
       {value.length === 0 && 'none'}
       {value.slice(0, MAX_NAMED).map((record, index) => (
-        <span key={idOf(record)}>
+        <span key={aclRecordId(record)}>
           {index > 0 && ', '}
-          <a href={pathTo(datacenter, 'acls', kind, idOf(record))}>
-            <bdi>{labelOf(record)}</bdi>
+          <a href={pathTo(datacenter, 'acls', kind, aclRecordId(record))}>
+            <bdi>{aclRecordLabel(record)}</bdi>
           </a>
         </span>
       ))}

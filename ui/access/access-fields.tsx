@@ -8,24 +8,24 @@ import type { Problem } from '../parts/languages.ts'
 import { MultiSelect } from '../parts/multi-select.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, isBuiltin, type Link } from './access.ts'
+import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, isBuiltin, type Link } from './access.ts'
 import { IdentitiesField } from './identities-field.tsx'
 
 const LIFETIMES = { '': 'never', '1h': '1 hour', '24h': '1 day', '168h': '1 week', '720h': '30 days' }
 
 interface FieldsProps {
   readonly datacenter: string
-  readonly kind: AccessName
-  readonly record: AccessRecord
+  readonly kind: AclKindName
+  readonly record: AclRecord
   readonly isNew: boolean
   readonly isReadOnly: boolean
   /** The syntax error in the policy's rules, if any. */
   readonly problem: Problem | undefined
-  readonly onChange: (fields: AccessRecord) => void
+  readonly onChange: (fields: AclRecord) => void
 }
 
 export function AccessFields({ datacenter, kind, record, isNew, isReadOnly, problem, onChange }: FieldsProps) {
-  const { fields }: AccessKind = ACCESS_KINDS[kind]
+  const { fields }: AclKind = ACL_KINDS[kind]
   const datacenters = useDatacenters()
   const isFixed = isReadOnly || (kind === 'policies' && isBuiltin(record))
   return (
@@ -133,12 +133,12 @@ interface LinksProps {
 
 /** A picker for policies or roles. */
 function Links({ datacenter, kind, chosen, onChange }: LinksProps) {
-  const { value = [] } = useLive<readonly Link[]>(apiPath(datacenter, ACCESS_KINDS[kind].list))
+  const { value = [] } = useLive<readonly Link[]>(apiPath(datacenter, ACL_KINDS[kind].list))
   const names = new Map([...chosen, ...value].map(({ ID, Name }) => [ID, Name]))
   return (
     <MultiSelect
-      label={ACCESS_KINDS[kind].title}
-      addLabel={`Add a ${ACCESS_KINDS[kind].one}`}
+      label={ACL_KINDS[kind].title}
+      addLabel={`Add a ${ACL_KINDS[kind].one}`}
       values={chosen.map(({ ID }) => ID)}
       options={names}
       onChange={(ids) => onChange(ids.map((ID) => ({ ID, Name: names.get(ID) ?? '' })))}

@@ -9,28 +9,28 @@ import { goTo, pathTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, token } from '../server/request.ts'
-import { ACCESS_KINDS, type AccessName, type AccessRecord, grantsOf, idOf, labelOf } from './access.ts'
+import { ACL_KINDS, type AclKindName, type AclRecord, aclRecordId, aclRecordLabel, grantLabels } from './access.ts'
 import { AccessEditor } from './access-editor.tsx'
 import { AccessTabs } from './access-tabs.tsx'
 
 interface AccessProps {
   readonly datacenter: string
-  readonly kind: AccessName
+  readonly kind: AclKindName
 }
 
-const NAMES = Object.keys(ACCESS_KINDS) as readonly AccessName[]
+const NAMES = Object.keys(ACL_KINDS) as readonly AclKindName[]
 
 /** The kind of ACL record (tokens, policies or roles) that a URL segment names; defaults to tokens. */
-export function accessKind(name: string): AccessName {
+export function parseAclKind(name: string): AclKindName {
   return NAMES.find((each) => each === name) ?? 'tokens'
 }
 
 /** Lists all records of one kind. */
 export function AccessPage({ datacenter, kind }: AccessProps) {
-  const { title, list, one } = ACCESS_KINDS[kind]
-  const live = useLive<readonly AccessRecord[]>(apiPath(datacenter, list))
+  const { title, list, one } = ACL_KINDS[kind]
+  const live = useLive<readonly AclRecord[]>(apiPath(datacenter, list))
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
-  const { value: own } = useLive<AccessRecord>(token.value === '' ? undefined : TOKEN_SELF_PATH)
+  const { value: own } = useLive<AclRecord>(token.value === '' ? undefined : TOKEN_SELF_PATH)
   const create = mayWrite && (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', kind, 'create'))}>
       Create
@@ -48,8 +48,10 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
       >
         {(records) => {
           const shown = records
-            .filter((record) => [labelOf(record), idOf(record), ...grantsOf(record)].some((text) => isFound(text)))
-            .toSorted((left, right) => labelOf(left).localeCompare(labelOf(right)))
+            .filter((record) =>
+              [aclRecordLabel(record), aclRecordId(record), ...grantLabels(record)].some((text) => isFound(text)),
+            )
+            .toSorted((left, right) => aclRecordLabel(left).localeCompare(aclRecordLabel(right)))
           return (
             <FilteredRows
               all={records.length}
@@ -57,13 +59,13 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
               many={title.toLowerCase()}
               label={title}
               items={shown}
-              keyOf={idOf}
+              keyOf={aclRecordId}
             >
               {(record) => (
                 <Row
                   record={record}
-                  isOwn={idOf(record) === own?.AccessorID}
-                  href={pathTo(datacenter, 'acls', kind, idOf(record))}
+                  isOwn={aclRecordId(record) === own?.AccessorID}
+                  href={pathTo(datacenter, 'acls', kind, aclRecordId(record))}
                 />
               )}
             </FilteredRows>
@@ -79,17 +81,17 @@ function isFound(text: string): boolean {
 }
 
 interface RowProps {
-  readonly record: AccessRecord
+  readonly record: AclRecord
   /** Whether this is the token that the user is logged in with. */
   readonly isOwn: boolean
   readonly href: string
 }
 
 function Row({ record, isOwn, href }: RowProps) {
-  const notes = record.Name === undefined ? grantsOf(record) : [record.Description ?? '', ...grantsOf(record)]
+  const notes = record.Name === undefined ? grantLabels(record) : [record.Description ?? '', ...grantLabels(record)]
   return (
     <a href={href}>
-      <bdi class="name">{labelOf(record)}</bdi>
+      <bdi class="name">{aclRecordLabel(record)}</bdi>
       {isOwn && <span class="badge">Yours</span>}
       {record.Local && <span class="badge">This datacenter only</span>}
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
@@ -104,11 +106,11 @@ function Row({ record, isOwn, href }: RowProps) {
 
 /** Shows one record, or a new one if the ID is "create". `like` is the ID of the record to duplicate. */
 export function AccessRecordPage({ datacenter, kind, id, like }: AccessProps & { id: string; like: string }) {
-  const { title, one, record } = ACCESS_KINDS[kind]
+  const { title, one, record } = ACL_KINDS[kind]
   const isNew = id === 'create'
   const sourceId = isNew ? like : id
-  const live = useLive<AccessRecord>(sourceId === '' ? undefined : apiPath(datacenter, record, sourceId))
-  const name = isNew ? `Create a ${one}` : live.value === undefined ? title : labelOf(live.value)
+  const live = useLive<AclRecord>(sourceId === '' ? undefined : apiPath(datacenter, record, sourceId))
+  const name = isNew ? `Create a ${one}` : live.value === undefined ? title : aclRecordLabel(live.value)
   return (
     <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'acls', kind)}>{title}</a>}>
       <QueryResult live={sourceId === '' ? { value: {} } : live} needs="acl:read">

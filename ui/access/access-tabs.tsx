@@ -3,11 +3,11 @@
  */
 
 import { pathTo } from '../parts/router.ts'
-import { ACCESS_KINDS } from './access.ts'
+import { ACL_KINDS } from './access.ts'
 
 /** @param props.current - the active tab's URL segment */
 export function AccessTabs({ datacenter, current }: { readonly datacenter: string; readonly current: string }) {
-  const titles = [...Object.entries(ACCESS_KINDS).map(([name, { title }]) => [name, title] as const), AUTH_METHODS]
+  const titles = [...Object.entries(ACL_KINDS).map(([name, { title }]) => [name, title] as const), AUTH_METHODS]
   return (
     <nav class="tabs" aria-label="Access control">
       <ul>

@@ -24,7 +24,7 @@ export interface Identities {
 }
 
 /** A token, policy or role. Unknown fields are preserved on save. */
-export interface AccessRecord extends Identities {
+export interface AclRecord extends Identities {
   readonly ID?: string
   readonly AccessorID?: string
   /** Tokens only; redacted unless the user has acl:write. */
@@ -50,7 +50,7 @@ export interface AccessRecord extends Identities {
 }
 
 /** The labels, API paths and editable fields of one kind of record. */
-export interface AccessKind {
+export interface AclKind {
   readonly title: string
   readonly one: string
   readonly list: string
@@ -58,7 +58,7 @@ export interface AccessKind {
   readonly fields: readonly ('Name' | 'Rules' | 'Datacenters' | 'Policies' | 'Roles' | 'Identities' | 'Lifetime')[]
 }
 
-export const ACCESS_KINDS = {
+export const ACL_KINDS = {
   tokens: {
     title: 'Tokens',
     one: 'token',
@@ -80,27 +80,27 @@ export const ACCESS_KINDS = {
     record: '/v1/acl/role',
     fields: ['Name', 'Policies', 'Identities'],
   },
-} as const satisfies Readonly<Record<string, AccessKind>>
+} as const satisfies Readonly<Record<string, AclKind>>
 /** The URL segment for a kind of ACL record: tokens, policies or roles. */
-export type AccessName = keyof typeof ACCESS_KINDS
+export type AclKindName = keyof typeof ACL_KINDS
 
 /** Whether a policy is built in, so that its rules cannot be changed. */
-export function isBuiltin({ ID = '' }: AccessRecord): boolean {
+export function isBuiltin({ ID = '' }: AclRecord): boolean {
   return ID.startsWith('00000000-0000-0000-0000-')
 }
 
 /** The ID used in a record's API path. */
-export function idOf({ AccessorID, ID = '' }: AccessRecord): string {
+export function aclRecordId({ AccessorID, ID = '' }: AclRecord): string {
   return AccessorID ?? ID
 }
 
 /** A record's display name. Tokens have no name, so they fall back to the description or ID. */
-export function labelOf(record: AccessRecord): string {
-  return record.Name || record.Description || idOf(record)
+export function aclRecordLabel(record: AclRecord): string {
+  return record.Name || record.Description || aclRecordId(record)
 }
 
 /** The names of the policies, roles and identities granted to a token or role. */
-export function grantsOf({ Policies, Roles, ...identities }: AccessRecord): readonly string[] {
+export function grantLabels({ Policies, Roles, ...identities }: AclRecord): readonly string[] {
   return [
     ...(Policies ?? []).map(({ Name }) => Name),
     ...(Roles ?? []).map(({ Name }) => `role ${Name}`),

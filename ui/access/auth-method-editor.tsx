@@ -10,7 +10,7 @@ import { MissingPermission, usePermission } from '../parts/permissions.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import { type AuthMethod, shortDuration } from './auth-method.ts'
-import { AuthMethodFields, exampleOf, type MethodDraft } from './auth-method-fields.tsx'
+import { AuthMethodFields, exampleAuthMethodConfig, type MethodDraft } from './auth-method-fields.tsx'
 import { BindingRules } from './binding-rules.tsx'
 
 const METHOD = '/v1/acl/auth-method'
@@ -23,7 +23,7 @@ interface EditorProps {
 
 function draftOf(record: AuthMethod): MethodDraft {
   const { Config, MaxTokenTTL = '', CreateIndex: _made, ModifyIndex: _changed, ...method } = record
-  const config = Config ? JSON.stringify(Config, undefined, 2) : exampleOf(method.Type)
+  const config = Config ? JSON.stringify(Config, undefined, 2) : exampleAuthMethodConfig(method.Type)
   return { ...method, MaxTokenTTL: shortDuration(MaxTokenTTL), config }
 }
 

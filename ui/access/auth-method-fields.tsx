@@ -2,7 +2,7 @@
  * Form fields for an auth method.
  */
 import { CodeField } from '../parts/code-field.tsx'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { AUTH_METHOD_TYPES, type AuthMethod } from './auth-method.ts'
 
 /** An auth method being edited. */
@@ -22,7 +22,7 @@ interface FieldsProps {
 }
 
 /** The example configuration for an auth method type. */
-export function exampleOf(type: string): string {
+export function exampleAuthMethodConfig(type: string): string {
   return JSON.stringify(AUTH_METHOD_TYPES[type]?.config ?? {}, undefined, 2)
 }
 
@@ -80,7 +80,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejecti
           >
             <option value="local">{datacenter} only</option>
             {/* Only the primary can issue global tokens. */}
-            {datacenter === facts.primaryDatacenter && <option value="global">all datacenters</option>}
+            {datacenter === serverInfo.primaryDatacenter && <option value="global">all datacenters</option>}
           </select>
         </label>
       </div>
@@ -99,7 +99,9 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejecti
 function TypeField({ draft: { Type, config }, onChange }: Pick<FieldsProps, 'draft' | 'onChange'>) {
   const choose = (type: string) => {
     // Switch to the new type's example configuration, unless the user has edited the configuration.
-    onChange(config === exampleOf(Type) ? { Type: type, config: exampleOf(type) } : { Type: type })
+    onChange(
+      config === exampleAuthMethodConfig(Type) ? { Type: type, config: exampleAuthMethodConfig(type) } : { Type: type },
+    )
   }
   return (
     <>

@@ -42,7 +42,7 @@ export const AUTH_METHOD_TYPES: Readonly<Record<string, AuthMethodType>> = {
 }
 
 /** The identity attributes available to a method's binding rules, for selectors and bind name interpolation. */
-export function variablesOf({ Type, Config }: Pick<AuthMethod, 'Type' | 'Config'>): readonly string[] {
+export function bindingRuleVariables({ Type, Config }: Pick<AuthMethod, 'Type' | 'Config'>): readonly string[] {
   if (Type === 'kubernetes') return ['serviceaccount.namespace', 'serviceaccount.name', 'serviceaccount.uid']
   return Object.values(Config?.['ClaimMappings'] ?? {}).map((name) => `value.${name}`)
 }

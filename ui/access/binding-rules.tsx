@@ -5,9 +5,9 @@ import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { QueryResult } from '../parts/parts.tsx'
 import { useLive } from '../server/live.ts'
-import { overwrite } from '../server/overwrite.ts'
+import { writeIfUnchanged } from '../server/overwrite.ts'
 import { apiPath, apiRequest, withQuery } from '../server/request.ts'
-import { type AuthMethod, variablesOf } from './auth-method.ts'
+import { type AuthMethod, bindingRuleVariables } from './auth-method.ts'
 
 const RULE = '/v1/acl/binding-rule'
 
@@ -146,7 +146,7 @@ interface RuleDialogProps {
 function RuleDialog({ datacenter, method, rule, onClose }: RuleDialogProps) {
   const [type, setType] = useState(rule.BindType)
   const isNew = rule.ID === ''
-  const variables = variablesOf(method)
+  const variables = bindingRuleVariables(method)
   const save = async (form: FormData) => {
     const text = (name: string) => String(form.get(name) ?? '').trim()
     const body = {
@@ -159,7 +159,13 @@ function RuleDialog({ datacenter, method, rule, onClose }: RuleDialogProps) {
       Description: text('description'),
     }
     if (isNew) await apiRequest(apiPath(datacenter, RULE), { method: 'PUT', body: JSON.stringify(body) })
-    else await overwrite({ path: apiPath(datacenter, RULE, rule.ID), draftOf: contentOf, shown: contentOf(rule), body })
+    else
+      await writeIfUnchanged({
+        path: apiPath(datacenter, RULE, rule.ID),
+        draftOf: contentOf,
+        shown: contentOf(rule),
+        body,
+      })
   }
   return (
     <Dialog

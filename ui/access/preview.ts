@@ -5,7 +5,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { Problem } from '../parts/languages.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
-import type { AccessRecord } from './access.ts'
+import type { AclRecord } from './access.ts'
 
 /** Debounce for preview requests while the user types. */
 const DEBOUNCE_MS = 300
@@ -35,7 +35,7 @@ export interface Preview {
   readonly problem?: Problem
 }
 
-export function usePreview(datacenter: string, record: AccessRecord, question: AccessCheck): Preview | undefined {
+export function usePreview(datacenter: string, record: AclRecord, question: AccessCheck): Preview | undefined {
   const [preview, setPreview] = useState<Preview>()
   const { Rules = '', Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = record
   const Holder = { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }

@@ -17,11 +17,11 @@ import {
   CONFIG_READ_PERMISSIONS,
   CREATABLE_KINDS,
   entryKindDescription,
-  exampleOf,
-  indexInPrimary,
+  exampleEntryJson,
+  fetchPrimaryModifyIndex,
+  formatEntryJson,
   nameOfEntry,
   parseEntry,
-  textOfEntry,
   writeEntry,
   writePermission,
 } from './config-entry.ts'
@@ -50,7 +50,7 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
           isManagedByKubernetes(entry.Meta) ? (
             <>
               <ManagedByKubernetes kind={kind} name={name} meta={entry.Meta} />
-              <Code text={textOfEntry(entry)} language="json" />
+              <Code text={formatEntryJson(entry)} language="json" />
             </>
           ) : (
             <>
@@ -58,18 +58,18 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
               <TextEditor
                 label={LABEL}
                 what={`${kind} ${name}`}
-                text={textOfEntry(entry)}
+                text={formatEntryJson(entry)}
                 language="json"
                 version={entry.ModifyIndex}
                 isReadOnly={!mayWrite}
                 save={async (typed) => {
                   const named = entry.Name === undefined ? {} : { Name: name }
                   const changed = { ...parseEntry(typed), Kind: kind, ...named }
-                  const cas = await indexInPrimary(entry)
+                  const cas = await fetchPrimaryModifyIndex(entry)
                   return cas !== undefined && writeEntry(datacenter, changed, cas)
                 }}
                 remove={async () => {
-                  const cas = await indexInPrimary(entry)
+                  const cas = await fetchPrimaryModifyIndex(entry)
                   if (cas === undefined) return false
                   return (await (await apiRequest(withQuery(path, { cas }), { method: 'DELETE' })).json()) === true
                 }}
@@ -98,9 +98,9 @@ function permissionFor(text: string, kind: string) {
 
 export function CreateConfigEntry({ datacenter }: { readonly datacenter: string }) {
   const [kind, setKind] = useState(currentRoute.value.query.get('kind') ?? 'service-defaults')
-  const [text, setText] = useState(exampleOf(kind))
+  const [text, setText] = useState(exampleEntryJson(kind))
   const [rejection, setRejection] = useState('')
-  const isExample = text === exampleOf(kind)
+  const isExample = text === exampleEntryJson(kind)
   const needed = permissionFor(text, kind)
   const mayWrite = usePermission({ datacenter, ...needed })
   const submit = async (event: SubmitEvent) => {
@@ -130,7 +130,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
               const { value } = currentTarget
               setKind(value)
               // Switch to the new kind's example, unless the user has edited the text.
-              if (isExample) setText(exampleOf(value))
+              if (isExample) setText(exampleEntryJson(value))
               setRejection('')
             }}
           >
@@ -149,7 +149,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
           rejection={rejection}
           aside={
             !isExample && (
-              <button type="button" class="small" onClick={() => setText(exampleOf(kind))}>
+              <button type="button" class="small" onClick={() => setText(exampleEntryJson(kind))}>
                 Reset to the example
               </button>
             )

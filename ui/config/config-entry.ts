@@ -2,8 +2,8 @@
  * Helpers for editing a config entry as JSON and writing it with check-and-set.
  */
 
-import { facts } from '../server/facts.ts'
-import { isSame } from '../server/overwrite.ts'
+import { serverInfo } from '../server/facts.ts'
+import { isJsonEqual } from '../server/overwrite.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 
@@ -13,20 +13,20 @@ export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateways and
 
 /** The permission needed to write an entry, and the resource name that it applies to. */
 export function writePermission(kind: string, name: string): { readonly right: string; readonly on: string } {
-  const write = facts.entryKinds[kind]?.write ?? 'mesh'
+  const write = serverInfo.entryKinds[kind]?.write ?? 'mesh'
   return { right: `${write}:write`, on: write === 'mesh' ? '' : name }
 }
 
-export const entryKindDescription = (kind: string): string | undefined => facts.entryKinds[kind]?.about
+export const entryKindDescription = (kind: string): string | undefined => serverInfo.entryKinds[kind]?.about
 
 /** The kinds that users can create. */
-export const CREATABLE_KINDS: readonly string[] = Object.keys(facts.entryKinds).filter(
-  (kind) => facts.entryKinds[kind]?.example !== undefined,
+export const CREATABLE_KINDS: readonly string[] = Object.keys(serverInfo.entryKinds).filter(
+  (kind) => serverInfo.entryKinds[kind]?.example !== undefined,
 )
 
 /** The example entry for a kind, as JSON text. */
-export function exampleOf(kind: string): string {
-  return JSON.stringify(facts.entryKinds[kind]?.example ?? { Kind: kind, Name: '' }, undefined, 2)
+export function exampleEntryJson(kind: string): string {
+  return JSON.stringify(serverInfo.entryKinds[kind]?.example ?? { Kind: kind, Name: '' }, undefined, 2)
 }
 
 /** The name used in an entry's API path. */
@@ -35,7 +35,12 @@ export function nameOfEntry({ Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>):
 }
 
 /** Formats an entry as JSON, without the server-set fields. */
-export function textOfEntry({ CreateIndex: _made, ModifyIndex: _changed, Hash: _hash, ...entry }: ConfigEntry): string {
+export function formatEntryJson({
+  CreateIndex: _made,
+  ModifyIndex: _changed,
+  Hash: _hash,
+  ...entry
+}: ConfigEntry): string {
   return JSON.stringify(entry, undefined, 2)
 }
 
@@ -56,11 +61,11 @@ export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
  *
  * @returns undefined if the entry has changed or been deleted since it was displayed
  */
-export async function indexInPrimary(shown: ConfigEntry): Promise<number | undefined> {
-  const path = apiPath(facts.primaryDatacenter, CONFIG_ENTRIES_PATH, shown.Kind, nameOfEntry(shown))
+export async function fetchPrimaryModifyIndex(shown: ConfigEntry): Promise<number | undefined> {
+  const path = apiPath(serverInfo.primaryDatacenter, CONFIG_ENTRIES_PATH, shown.Kind, nameOfEntry(shown))
   if (!(await existsAt(path))) return undefined
   const now: ConfigEntry = await (await apiRequest(path)).json()
-  return isSame(parseEntry(textOfEntry(now)), parseEntry(textOfEntry(shown))) ? now.ModifyIndex : undefined
+  return isJsonEqual(parseEntry(formatEntryJson(now)), parseEntry(formatEntryJson(shown))) ? now.ModifyIndex : undefined
 }
 
 /**

@@ -5,7 +5,7 @@
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
@@ -38,7 +38,7 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
         }
       >
         {(entries) => {
-          const kind = selectedValue(choice)
+          const kind = selectedFilterValue(choice)
           const shown = entries
             .filter(({ Kind }) => kind === '' || kind === Kind)
             .filter((entry) => `${entry.Kind} ${nameOfEntry(entry)}`.toLowerCase().includes(searchText()))

@@ -4,14 +4,14 @@
 import { useRef } from 'preact/hooks'
 import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, samePageIn } from '../parts/router.ts'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useLocalFederationStatus } from './federation.ts'
 
 export function DatacenterBadges({ datacenter }: { readonly datacenter: string }) {
   return (
     <>
-      {datacenter === facts.primaryDatacenter && <span class="badge">Primary</span>}
-      {datacenter === facts.datacenter && <span class="badge">Local</span>}
+      {datacenter === serverInfo.primaryDatacenter && <span class="badge">Primary</span>}
+      {datacenter === serverInfo.datacenter && <span class="badge">Local</span>}
     </>
   )
 }

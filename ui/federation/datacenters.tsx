@@ -3,9 +3,9 @@
  */
 
 import { HealthMark } from '../parts/health.tsx'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { DatacenterBadges } from './datacenter-menu.tsx'
-import { type DatacenterView, healthOfDatacenter, statusOf } from './federation.ts'
+import { type DatacenterView, findDatacenterStatus, healthOfDatacenter } from './federation.ts'
 import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Lists the datacenters. A reachable datacenter is shown with the status that it reports about itself. */
@@ -20,7 +20,7 @@ export function Datacenters({ views }: { readonly views: readonly DatacenterView
             <th scope="col">Name</th>
             <th scope="col">Servers</th>
             <th scope="col">Mesh gateways</th>
-            {hasOthers && <th scope="col">Replication from {facts.primaryDatacenter}</th>}
+            {hasOthers && <th scope="col">Replication from {serverInfo.primaryDatacenter}</th>}
           </tr>
         </thead>
         <tbody>
@@ -40,7 +40,7 @@ interface RowProps {
 }
 
 function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
-  const status = statusOf(name, views)
+  const status = findDatacenterStatus(name, views)
   // Only secondaries replicate, and only from the primary.
   const copied = live.value?.Datacenters.find(({ Replication }) => Replication !== null)
   return (
@@ -56,7 +56,7 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
       <td data-label="Servers">{status === undefined ? 'unknown' : serverCountsText(status)}</td>
       <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <Gateways status={status} />}</td>
       {hasOthers && (
-        <td data-label={`Replication from ${facts.primaryDatacenter}`}>
+        <td data-label={`Replication from ${serverInfo.primaryDatacenter}`}>
           {copied !== undefined && <ReplicationState status={copied} />}
         </td>
       )}

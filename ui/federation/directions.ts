@@ -3,13 +3,13 @@
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import { type Health, worstFirst } from '../parts/health.tsx'
-import { sumOfFigures, volumeText } from '../parts/traffic-figures.ts'
+import { formatTrafficVolume, sumTrafficStats } from '../parts/traffic-figures.ts'
 import type { TrafficFigures, TrafficSummary } from '../server/traffic.ts'
 import { type DatacenterView, healthOfDatacenter } from './federation.ts'
 import { type DatacenterCoordinates, roundTripMs } from './round-trip.ts'
 
 /** One direction of a link. */
-export interface Direction {
+export interface LinkDirection {
   readonly from: string
   readonly to: string
   readonly health: Health
@@ -30,7 +30,7 @@ export interface Direction {
 export interface Link {
   /** The names of both datacenters, joined as they appear in the page URL. */
   readonly key: string
-  readonly directions: readonly [Direction, Direction]
+  readonly directions: readonly [LinkDirection, LinkDirection]
   /** The health of the worse direction. */
   readonly health: Health
   /** Round-trip time between the two datacenters' servers; undefined if unknown. */
@@ -38,16 +38,16 @@ export interface Link {
 }
 
 /** The link's total throughput in bytes per second, in both directions; undefined if no gateway reports traffic. */
-export function rateOf({ directions }: Link): number | undefined {
+export function linkThroughput({ directions }: Link): number | undefined {
   const reported = directions.flatMap(({ traffic }) => (traffic === undefined ? [] : [traffic]))
   if (reported.length === 0) return undefined
   return reported.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
 }
 
 /** The link's calls in both directions; undefined if none were observed. */
-export function callsOf({ directions }: Link): TrafficFigures | undefined {
-  const sum = sumOfFigures(directions.flatMap(({ calls }) => calls ?? []))
-  return volumeText(sum) === '' ? undefined : sum
+export function linkCallStats({ directions }: Link): TrafficFigures | undefined {
+  const sum = sumTrafficStats(directions.flatMap(({ calls }) => calls ?? []))
+  return formatTrafficVolume(sum) === '' ? undefined : sum
 }
 
 /** Returns a function that adds up the calls from one datacenter to another. */
@@ -60,7 +60,7 @@ function callsLookup(summary: TrafficSummary | undefined): (from: string, to: st
     if (coverage?.Status !== 'ok' && coverage?.Status !== 'partial') return undefined
     const found = edges.get(`${from} ${to}`) ?? []
     // If ACLs filtered the results, an empty list does not prove that the link is idle, so return undefined (unknown).
-    return found.length === 0 && coverage.IsFiltered ? undefined : sumOfFigures(found.map(({ Figures }) => Figures))
+    return found.length === 0 && coverage.IsFiltered ? undefined : sumTrafficStats(found.map(({ Figures }) => Figures))
   }
 }
 
@@ -68,7 +68,7 @@ function callsLookup(summary: TrafficSummary | undefined): (from: string, to: st
 const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
 
 /** One link for each pair of datacenters, least healthy first. */
-export function linksOf(
+export function buildDatacenterLinks(
   views: readonly DatacenterView[],
   coordinates: readonly DatacenterCoordinates[],
   traffic?: TrafficSummary,
@@ -87,10 +87,10 @@ export function linksOf(
   return links.sort((left, right) => worstFirst(left.health, right.health))
 }
 
-function directionOf({ from, live }: DatacenterView, to: string, calls: Direction['calls']): Direction {
+function directionOf({ from, live }: DatacenterView, to: string, calls: LinkDirection['calls']): LinkDirection {
   const status = live.error === undefined ? live.value?.Datacenters.find(({ Name }) => Name === to) : undefined
   const traffic = live.error === undefined ? live.value?.Traffic[to] : undefined
-  const known = (health: Health, words: string): Direction => ({ from, to, health, words, status, traffic, calls })
+  const known = (health: Health, words: string): LinkDirection => ({ from, to, health, words, status, traffic, calls })
   if (live.error !== undefined) {
     return known('unknown', UNKNOWN_REASONS[live.error.status] ?? `unknown: ${from} is not responding`)
   }

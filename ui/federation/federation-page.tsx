@@ -4,12 +4,12 @@
 
 import { HealthMark } from '../parts/health.tsx'
 import { Page, QueryResult } from '../parts/parts.tsx'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { CertificateCalendar } from './calendar.tsx'
 import { Datacenters } from './datacenters.tsx'
 import { Failures } from './failures.tsx'
 import { type DatacenterView, useDatacenterViews } from './federation.ts'
-import { Problems, problemsIn } from './federation-problems.tsx'
+import { collectProblems, Problems } from './federation-problems.tsx'
 import { Links } from './links.tsx'
 import { Members } from './members.tsx'
 import { useMembership } from './membership.ts'
@@ -21,7 +21,7 @@ import { describeBrokenLinks } from './verdict.ts'
 export function FederationPage({ datacenter }: { readonly datacenter: string }) {
   const views = useDatacenterViews()
   const membership = useMembership()
-  const own = views.find(({ from }) => from === facts.datacenter)?.live ?? {}
+  const own = views.find(({ from }) => from === serverInfo.datacenter)?.live ?? {}
   return (
     <Page title="Federation" datacenter={datacenter}>
       <QueryResult live={own} needs="agent:read">
@@ -46,7 +46,7 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
 const isRejected = (status: number): boolean => status === 403 || status === 501
 
 function Summary({ views }: { readonly views: readonly DatacenterView[] }) {
-  const problems = problemsIn(views)
+  const problems = collectProblems(views)
   const silent = views.filter(({ live }) => live.error !== undefined && !isRejected(live.error.status))
   const broken =
     describeBrokenLinks(views) ??

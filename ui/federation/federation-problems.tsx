@@ -4,7 +4,7 @@
 
 import { HealthMark } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { degradedReason } from '../server/request.ts'
 import type { DatacenterView } from './federation.ts'
 
@@ -21,10 +21,10 @@ export function PrimaryBanner() {
     <div class="banner critical">
       <p role="alert">
         <strong>
-          Datacenter {facts.datacenter} cannot reach its primary, <bdi>{facts.primaryDatacenter}</bdi>.
+          Datacenter {serverInfo.datacenter} cannot reach its primary, <bdi>{serverInfo.primaryDatacenter}</bdi>.
         </strong>{' '}
         Services continue to run with the local data. Until the primary is back, changes to{' '}
-        {facts.accessControl
+        {serverInfo.accessControl
           ? 'intentions, config entries, policies, roles and global tokens'
           : 'intentions and config entries'}{' '}
         are rejected.
@@ -45,7 +45,7 @@ interface FederationProblem {
 }
 
 /** Collects the problems from all datacenters, merging identical ones. */
-export function problemsIn(views: readonly DatacenterView[]): readonly FederationProblem[] {
+export function collectProblems(views: readonly DatacenterView[]): readonly FederationProblem[] {
   const found = views.flatMap(({ from, live: { value } }) =>
     [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])].map((problem) => ({
       from,

@@ -3,7 +3,7 @@
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import type { Health } from '../parts/health.tsx'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { type Live, useLive, useLiveQueries } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 
@@ -12,8 +12,8 @@ const STATUS = '/v1/internal/federation-status'
 /** Watches the datacenter names: the primary first, then the local one, then the rest by name. */
 export function useDatacenters(): readonly string[] {
   const { value = [] } = useLive<readonly string[]>('/v1/catalog/datacenters')
-  const rank = (name: string) => (name === facts.primaryDatacenter ? 0 : name === facts.datacenter ? 1 : 2)
-  const names = new Set([facts.primaryDatacenter, facts.datacenter, ...value])
+  const rank = (name: string) => (name === serverInfo.primaryDatacenter ? 0 : name === serverInfo.datacenter ? 1 : 2)
+  const names = new Set([serverInfo.primaryDatacenter, serverInfo.datacenter, ...value])
   return [...names].sort(
     (left, right) => rank(left) - rank(right) || left.localeCompare(right, undefined, { numeric: true }),
   )
@@ -33,7 +33,7 @@ export interface DatacenterView {
 /** Watches every datacenter's view of the federation. */
 export function useDatacenterViews(): readonly DatacenterView[] {
   const names = useDatacenters()
-  const paths = names.map((name) => (name === facts.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
+  const paths = names.map((name) => (name === serverInfo.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
   const lives = useLiveQueries<FederationStatus>(paths)
   return names.map((from, index) => ({ from, live: lives[index] ?? {} }))
 }
@@ -42,7 +42,7 @@ export function useDatacenterViews(): readonly DatacenterView[] {
  * The status that a datacenter reports about itself. If the datacenter is unreachable, returns the status that another
  * datacenter reports about it.
  */
-export function statusOf(name: string, views: readonly DatacenterView[]): DatacenterStatus | undefined {
+export function findDatacenterStatus(name: string, views: readonly DatacenterView[]): DatacenterStatus | undefined {
   const itselfFirst = views.toSorted((left, right) => Number(right.from === name) - Number(left.from === name))
   return itselfFirst.flatMap(({ live: { value, error } }) =>
     error === undefined ? (value?.Datacenters.filter(({ Name }) => Name === name) ?? []) : [],

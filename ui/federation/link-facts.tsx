@@ -5,24 +5,27 @@ import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize, RelativeTime } from '../parts/parts.tsx'
-import { figuresText } from '../parts/traffic-figures.ts'
-import { Elapsed, msText, rateText } from '../parts/units.tsx'
+import { formatTrafficStats } from '../parts/traffic-figures.ts'
+import { Elapsed, formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
-import type { Direction, Link } from './directions.ts'
+import type { Link, LinkDirection } from './directions.ts'
 import type { DatacenterView } from './federation.ts'
 import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
 
-export function LinkFacts({ link, views }: { readonly link: Link; readonly views: readonly DatacenterView[] }) {
+export function LinkDetails({ link, views }: { readonly link: Link; readonly views: readonly DatacenterView[] }) {
   const { directions, rttMs: tookMs } = link
-  const withStatus = (render: (status: DatacenterStatus) => ComponentChildren) => (direction: Direction) =>
+  const withStatus = (render: (status: DatacenterStatus) => ComponentChildren) => (direction: LinkDirection) =>
     direction.status === undefined ? <span class="soft">unknown</span> : render(direction.status)
-  const rows: readonly (readonly [string, (direction: Direction) => ComponentChildren])[] = [
+  const rows: readonly (readonly [string, (direction: LinkDirection) => ComponentChildren])[] = [
     ['State', (direction) => <State direction={direction} />],
-    ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : msText(tookMs))],
-    ['Service calls', ({ calls }) => (calls === undefined ? <span class="soft">unknown</span> : figuresText(calls))],
+    ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : formatMilliseconds(tookMs))],
+    [
+      'Service calls',
+      ({ calls }) => (calls === undefined ? <span class="soft">unknown</span> : formatTrafficStats(calls)),
+    ],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
     ['Servers (gossip)', withStatus(serverCountsText)],
     ['Remote mesh gateways', withStatus((status) => <Gateways status={status} />)],
@@ -55,7 +58,7 @@ export function LinkFacts({ link, views }: { readonly link: Link; readonly views
   )
 }
 
-function State({ direction: { health, words, status } }: { readonly direction: Direction }) {
+function State({ direction: { health, words, status } }: { readonly direction: LinkDirection }) {
   if (status === undefined) return <HealthMark health={health} words={words} />
   const { OK, Since, LastSuccessSeconds, LastError } = status.RPC
   return (
@@ -73,12 +76,12 @@ function State({ direction: { health, words, status } }: { readonly direction: D
   )
 }
 
-function Traffic({ direction: { traffic } }: { readonly direction: Direction }) {
+function Traffic({ direction: { traffic } }: { readonly direction: LinkDirection }) {
   if (traffic === undefined) return <span class="soft">not reported by any gateway</span>
   const { Connections, SentPerSecond, ReceivedPerSecond } = traffic
   return (
     <>
-      {rateText(SentPerSecond)} sent, {rateText(ReceivedPerSecond)} received
+      {formatByteRate(SentPerSecond)} sent, {formatByteRate(ReceivedPerSecond)} received
       <div class="soft">{pluralize(Connections, 'open connection')}</div>
     </>
   )

@@ -6,12 +6,25 @@ import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { DatacenterStatus } from '#client'
 import { pluralize } from '../parts/parts.tsx'
-import { errorShare, figuresText, percentText, trafficHealth, volumeText } from '../parts/traffic-figures.ts'
-import { msText, rateText } from '../parts/units.tsx'
+import {
+  errorRate,
+  formatTrafficStats,
+  formatTrafficVolume,
+  percentText,
+  trafficHealth,
+} from '../parts/traffic-figures.ts'
+import { formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import type { TrafficFigures } from '../server/traffic.ts'
-import { callsOf, type Link, rateOf } from './directions.ts'
+import { type Link, linkCallStats, linkThroughput } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
-import { type LinkHalfPaths, linkHalfPaths, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
+import {
+  chooseMapSizes,
+  type LinkHalfPaths,
+  layOutDatacenters,
+  linkHalfPaths,
+  type MapSizes,
+  type Point,
+} from './map-layout.ts'
 
 /** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
@@ -29,8 +42,8 @@ export interface LinkMapProps {
 /** Draws the federation. The adjacent list has the same information for keyboard and screen reader users. */
 export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: LinkMapProps) {
   const drawing = useRef<SVGSVGElement>(null)
-  const sizes = sizesFor(datacenters.length, useWidth(drawing))
-  const places = positionsFor(datacenters.length, sizes)
+  const sizes = chooseMapSizes(datacenters.length, useWidth(drawing))
+  const places = layOutDatacenters(datacenters.length, sizes)
   const placeOf = (name: string) => places[datacenters.findIndex((each) => each.name === name)] ?? [0, 0]
   const halvesOf = ({ directions: [{ from, to }] }: Link) =>
     linkHalfPaths(placeOf(from), placeOf(to), sizes, datacenters.length)
@@ -78,9 +91,10 @@ function useWidth(element: RefObject<Element>): number {
 /** The link's tooltip, since there is no room for labels where lines cross. */
 function tooltipOf({ directions, rttMs: tookMs }: Link): string {
   const lines = directions.map(
-    ({ from, to, words, calls }) => `${from} → ${to}: ${words}${calls === undefined ? '' : `, ${figuresText(calls)}`}`,
+    ({ from, to, words, calls }) =>
+      `${from} → ${to}: ${words}${calls === undefined ? '' : `, ${formatTrafficStats(calls)}`}`,
   )
-  return [...lines, ...(tookMs === undefined ? [] : [`round trip ${msText(tookMs)}`])].join('\n')
+  return [...lines, ...(tookMs === undefined ? [] : [`round trip ${formatMilliseconds(tookMs)}`])].join('\n')
 }
 
 /** Line width on a log scale: one more pixel per tenfold throughput above 1 kB/s. */
@@ -88,7 +102,7 @@ const widthOf = (rate: number) => 1.5 + Math.min(5, Math.max(0, Math.log10(Math.
 
 function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalfPaths }) {
   const [there, back] = link.directions
-  const width = widthOf(rateOf(link) ?? 0)
+  const width = widthOf(linkThroughput(link) ?? 0)
   return (
     <>
       <path class="around" d={`${halves.from} ${halves.to}`} />
@@ -106,9 +120,9 @@ function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalf
 
 /** Shows the round-trip time on the line, the service calls above it, and the throughput below it. */
 function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }) {
-  const rate = rateOf(link)
+  const rate = linkThroughput(link)
   if (link.health === 'critical') return null
-  const calls = callsOf(link)
+  const calls = linkCallStats(link)
   return (
     <>
       {calls !== undefined && (
@@ -118,12 +132,12 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
       )}
       {link.rttMs !== undefined && (
         <text class="label" x={x} y={y + 4}>
-          {msText(link.rttMs)}
+          {formatMilliseconds(link.rttMs)}
         </text>
       )}
       {rate !== undefined && (
         <text class="label rate" x={x} y={y + 22}>
-          {rateText(rate)}
+          {formatByteRate(rate)}
         </text>
       )}
     </>
@@ -135,8 +149,8 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
  * problem.
  */
 function callsText(calls: TrafficFigures): string {
-  const share = errorShare(calls)
-  return share ? `${volumeText(calls)}, ${percentText(share)} errors` : volumeText(calls)
+  const share = errorRate(calls)
+  return share ? `${formatTrafficVolume(calls)}, ${percentText(share)} errors` : formatTrafficVolume(calls)
 }
 
 interface DatacenterBoxProps {

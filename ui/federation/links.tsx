@@ -4,12 +4,12 @@
 import { useRef } from 'preact/hooks'
 import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, setParameter } from '../parts/router.ts'
-import { Elapsed, msText } from '../parts/units.tsx'
+import { Elapsed, formatMilliseconds } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
 import { useTraffic } from '../server/traffic.ts'
-import { type Link, linksOf } from './directions.ts'
-import { type DatacenterView, statusOf } from './federation.ts'
-import { LinkFacts } from './link-facts.tsx'
+import { buildDatacenterLinks, type Link } from './directions.ts'
+import { type DatacenterView, findDatacenterStatus } from './federation.ts'
+import { LinkDetails } from './link-facts.tsx'
 import { LinkMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
 
@@ -22,7 +22,7 @@ const MIN_FOR_FILTER = 4
 export function Links({ views }: { readonly views: readonly DatacenterView[] }) {
   const { value: coordinates = [] } = useLive<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
   const traffic = useTraffic({ group: 'datacenter' })
-  const links = linksOf(views, coordinates, traffic.error === undefined ? traffic.value : undefined)
+  const links = buildDatacenterLinks(views, coordinates, traffic.error === undefined ? traffic.value : undefined)
   const { query } = currentRoute.value
   const names = views.map(({ from }) => from)
   const end = names.length < MIN_FOR_FILTER ? undefined : names.find((name) => name === query.get('of'))
@@ -43,7 +43,7 @@ export function Links({ views }: { readonly views: readonly DatacenterView[] }) 
       <div class={links.length === 1 ? 'card links single' : 'card links'}>
         {views.length <= MAX_DRAWN && (
           <LinkMap
-            datacenters={names.map((name) => ({ name, status: statusOf(name, views) }))}
+            datacenters={names.map((name) => ({ name, status: findDatacenterStatus(name, views) }))}
             links={listed}
             chosen={links.length > 1 ? chosen : undefined}
             onLink={chooseOnMap}
@@ -66,7 +66,7 @@ export function Links({ views }: { readonly views: readonly DatacenterView[] }) 
             </ul>
           </div>
         )}
-        {chosen !== undefined && <LinkFacts link={chosen} views={views} />}
+        {chosen !== undefined && <LinkDetails link={chosen} views={views} />}
       </div>
     </section>
   )
@@ -110,7 +110,7 @@ function Row({ link, end }: { readonly link: Link; readonly end: string | undefi
           </span>
         ))}
       </span>
-      <span class="soft">{since ? <Elapsed since={since} /> : tookMs !== undefined && msText(tookMs)}</span>
+      <span class="soft">{since ? <Elapsed since={since} /> : tookMs !== undefined && formatMilliseconds(tookMs)}</span>
     </>
   )
 }

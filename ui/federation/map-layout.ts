@@ -27,7 +27,7 @@ const MIN_WIDTH = 460
  * Chooses sizes by the number of datacenters.
  * @param room - the available width in pixels
  */
-export function sizesFor(count: number, room: number): MapSizes {
+export function chooseMapSizes(count: number, room: number): MapSizes {
   if (count === 2) return { width: Math.max(MIN_WIDTH, room), height: 64, box: [190, 60], letters: 19 }
   if (count <= 6) return { width: 600, height: 300, box: [160, 56], letters: 15 }
   return { width: 780, height: 560, box: [142, 48], letters: 13 }
@@ -37,7 +37,7 @@ export function sizesFor(count: number, room: number): MapSizes {
 export type Point = readonly [number, number]
 
 /** Places datacenters on an ellipse that touches all sides of the map. */
-export function positionsFor(count: number, { width, height, box }: MapSizes): readonly Point[] {
+export function layOutDatacenters(count: number, { width, height, box }: MapSizes): readonly Point[] {
   const start = count === 2 ? Math.PI : -Math.PI / 2
   const points = Array.from({ length: count }, (_, index): Point => {
     const angle = start + (2 * Math.PI * index) / count

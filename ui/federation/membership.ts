@@ -2,7 +2,7 @@
  * Hook for the federation's trust data: the member datacenters, the security features in effect, and any key or CA
  * rotation in progress.
  */
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 
@@ -63,8 +63,8 @@ export const isTimeSet = (at: string): boolean => Date.parse(at) > 0
  */
 export function useMembership(): Live<Membership> {
   const [local = {}] = useLiveQueries<Membership>([MEMBERS], { polls: true })
-  const dc = local.value?.Primary ?? facts.datacenter
-  const [primary] = useLiveQueries<Membership>(dc === facts.datacenter ? [] : [withQuery(MEMBERS, { dc })], {
+  const dc = local.value?.Primary ?? serverInfo.datacenter
+  const [primary] = useLiveQueries<Membership>(dc === serverInfo.datacenter ? [] : [withQuery(MEMBERS, { dc })], {
     polls: true,
   })
   return primary?.value !== undefined && primary.error === undefined ? primary : local

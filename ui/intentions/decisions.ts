@@ -7,7 +7,7 @@ import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'
-import { wildcardOf } from './namespaces.ts'
+import { namespaceWildcardFor } from './namespaces.ts'
 
 /** A call from a service in one datacenter to another service in any datacenter. */
 export interface ServicePair {
@@ -37,7 +37,10 @@ export interface Decision {
 }
 
 /** Watches the intention decisions for these pairs in a datacenter. */
-export function useDecisions(datacenter: string, pairs: readonly ServicePair[]): (pair: ServicePair) => Decision {
+export function useIntentionDecisions(
+  datacenter: string,
+  pairs: readonly ServicePair[],
+): (pair: ServicePair) => Decision {
   const names = [...new Set(pairs.map(({ destination }) => destination))].sort()
   const query = new URLSearchParams([['by', 'destination'], ...names.map((name) => ['name', name]), ['dc', datacenter]])
   const { value, error } = useLive<Readonly<Record<string, readonly Intention[]>>>(
@@ -71,16 +74,16 @@ function decidingIntention(
   intentions: readonly Intention[],
   { source, sourceDatacenter }: ServicePair,
 ): Intention | undefined {
-  const fitting = intentions
+  const matching = intentions
     .filter(
       ({ SourceName, SourcePeer }) =>
-        !SourcePeer && [source, wildcardOf(source), '*'].some((name) => isSameName(SourceName, name)),
+        !SourcePeer && [source, namespaceWildcardFor(source), '*'].some((name) => isSameName(SourceName, name)),
     )
     .filter((each) => appliesToDatacenter(each, sourceDatacenter))
   // The list is sorted by precedence. An older config entry may list the same source twice, in different letter case;
   // the stricter intention wins.
-  const [first] = fitting
-  const equals = fitting.filter(
+  const [first] = matching
+  const equals = matching.filter(
     ({ Precedence, SourceName, SourceDatacenter }) =>
       Precedence === first?.Precedence &&
       isSameName(SourceName, first.SourceName) &&

@@ -5,8 +5,8 @@ import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, setParameter } from '../parts/router.ts'
-import { type Decision, type ServicePair, useDecisions } from './decisions.ts'
-import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
+import { type Decision, type ServicePair, useIntentionDecisions } from './decisions.ts'
+import { intentionServiceLabel, intentionUrl, sourceLabelOf } from './intention.ts'
 import { ServiceNames } from './intention-fields.tsx'
 
 /** Debounce for requests while the user types. */
@@ -29,7 +29,7 @@ export function IntentionCheck({ datacenter }: { readonly datacenter: string }) 
   }, [source, destination])
   const isWhole = settled.source !== '' && settled.destination !== ''
   const pair: ServicePair = { ...settled, sourceDatacenter }
-  const decide = useDecisions(datacenter, isWhole ? [pair] : [])
+  const decide = useIntentionDecisions(datacenter, isWhole ? [pair] : [])
   const isSettled = settled.source === source && settled.destination === destination
   const field = (word: string, name: string, label: string, value: string) => (
     <span class="part">
@@ -82,7 +82,7 @@ function Verdict({ datacenter, decision }: { readonly datacenter: string; readon
       'by the default policy'
     ) : (
       <a href={intentionUrl(datacenter, intention)}>
-        <bdi>{sourceLabelOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
+        <bdi>{sourceLabelOf(intention)}</bdi> → <bdi>{intentionServiceLabel(intention.DestinationName)}</bdi>
       </a>
     )
   if (verdict === 'per request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />

@@ -9,18 +9,18 @@ import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.
 import { Page, QueryResult } from '../parts/parts.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
 import { currentRoute, goTo, pathTo } from '../parts/router.ts'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
 import { apiRequest } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import {
-  bodyOf,
   createIntention,
-  draftOf,
   intentionPath,
   intentionPathFromSegments,
-  nameOf,
+  intentionRequestBody,
+  intentionServiceLabel,
   sourceLabelOf,
+  toIntentionDraft,
 } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
 import { useNamespaces } from './namespaces.ts'
@@ -42,7 +42,7 @@ export function IntentionPage({ datacenter, names }: IntentionProps) {
   const { value } = live
   const namespaceOf = useNamespaces(value ? [value.SourceName, value.DestinationName] : [])
   const title = value
-    ? `${sourceLabelOf(value, namespaceOf)} → ${nameOf(value.DestinationName, namespaceOf)}`
+    ? `${sourceLabelOf(value, namespaceOf)} → ${intentionServiceLabel(value.DestinationName, namespaceOf)}`
     : 'Intention'
   return (
     <Page
@@ -68,8 +68,8 @@ interface EditorProps {
 }
 
 function Editor({ datacenter, intention, isNew }: EditorProps) {
-  const path = intentionPath(facts.primaryDatacenter, draftOf(intention))
-  const edit = useEdit({ record: intention, draftOf, path })
+  const path = intentionPath(serverInfo.primaryDatacenter, toIntentionDraft(intention))
+  const edit = useEdit({ record: intention, draftOf: toIntentionDraft, path })
   const { draft } = edit
   const [statusText, setStatusText] = useState('')
   const [isDeleting, setDeleting] = useState(false)
@@ -86,7 +86,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
         await createIntention(datacenter, draft)
         return goTo(all)
       }
-      await edit.save(bodyOf)
+      await edit.save(intentionRequestBody)
       setStatusText('Saved.')
     } catch (thrown) {
       setStatusText(`Not saved: ${(thrown as Error).message}`)
@@ -131,7 +131,8 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
         >
           <p>
             Calls from <bdi>{sourceLabelOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
-            <bdi>{nameOf(destination)}</bdi> will be decided by the next matching intention, or by the default policy.
+            <bdi>{intentionServiceLabel(destination)}</bdi> will be decided by the next matching intention, or by the
+            default policy.
           </p>
         </Dialog>
       )}

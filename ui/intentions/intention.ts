@@ -21,7 +21,7 @@ export interface IntentionDraft {
 }
 
 /** Creates a draft from an existing or new intention. */
-export function draftOf(intention: Partial<Intention>): IntentionDraft {
+export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft {
   const {
     SourceName = '',
     SourceDatacenter = '',
@@ -73,7 +73,7 @@ export function intentionUrl(datacenter: string, intention: Intention): string {
  */
 export async function createIntention(datacenter: string, draft: IntentionDraft): Promise<void> {
   const path = intentionPath(datacenter, draft)
-  const body = JSON.stringify(bodyOf(draft))
+  const body = JSON.stringify(intentionRequestBody(draft))
   if (await existsAt(path)) throw new Error('This intention already exists: edit it instead')
   await apiRequest(withQuery(path, { cas: 0 }), { method: 'PUT', body })
 }
@@ -82,7 +82,7 @@ export async function createIntention(datacenter: string, draft: IntentionDraft)
  * Builds the request body for a draft.
  * @throws Error for an L7 intention without permissions
  */
-export function bodyOf(draft: IntentionDraft): object {
+export function intentionRequestBody(draft: IntentionDraft): object {
   const { action, permissions, description: Description, sourceDatacenter } = draft
   if (action === 'requests' && permissions.length === 0) throw new Error('Add a permission, or allow or deny all calls')
   const what = action === 'requests' ? { Permissions: permissions } : { Action: action }
@@ -108,12 +108,12 @@ export function sourceLabelOf(
   { SourceName, SourceDatacenter }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>,
   namespaceOf?: NamespaceLookup,
 ): string {
-  const name = nameOf(SourceName, namespaceOf)
+  const name = intentionServiceLabel(SourceName, namespaceOf)
   return SourceDatacenter ? `${name} in ${SourceDatacenter}` : name
 }
 
 /** The display name of a service in an intention. */
-export function nameOf(service: string, namespaceOf?: NamespaceLookup): string {
+export function intentionServiceLabel(service: string, namespaceOf?: NamespaceLookup): string {
   const namespace = wildcardNamespace(service)
   if (namespace !== undefined) return `every service of namespace ${namespace}`
   return service === '*' ? 'every service' : serviceLabel(service, namespaceOf?.(service))

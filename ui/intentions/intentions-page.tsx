@@ -5,17 +5,17 @@ import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
-import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
+import { intentionServiceLabel, intentionUrl, sourceLabelOf } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 import {
   ANY_NAMESPACE,
+  buildNamespaceFilter,
   DEFAULT_NAMESPACE,
   type NamespaceLookup,
-  namespaceChoice,
   serviceLabel,
   useNamespaces,
   wildcardNamespace,
@@ -29,9 +29,9 @@ const CALLS = {
 
 export function IntentionsPage({ datacenter }: { readonly datacenter: string }) {
   const live = useLive<readonly Intention[]>(apiPath(datacenter, '/v1/connect/intentions'))
-  const names = (live.value ?? []).flatMap(endsOf)
+  const names = (live.value ?? []).flatMap(sourceAndDestinationNames)
   const namespaceOf = useNamespaces(names)
-  const namespaces = namespaceChoice(names.map((name) => wildcardNamespace(name) ?? namespaceOf(name)))
+  const namespaces = buildNamespaceFilter(names.map((name) => wildcardNamespace(name) ?? namespaceOf(name)))
   const create = (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'intentions', 'create'))}>
       Create
@@ -69,7 +69,7 @@ function actionOf({ Action }: Intention): string {
 }
 
 /** An intention's source and destination. */
-export function endsOf({ SourceName, DestinationName }: Intention): readonly string[] {
+export function sourceAndDestinationNames({ SourceName, DestinationName }: Intention): readonly string[] {
   return [SourceName, DestinationName]
 }
 
@@ -79,11 +79,12 @@ interface ListProps extends Omit<IntentionRowProps, 'intention'> {
 }
 
 function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
-  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedValue(namespaces)
+  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedFilterValue(namespaces)
   const isInNamespace = (name: string) =>
     name !== '*' && (wildcardNamespace(name) ?? namespaceOf(name) ?? DEFAULT_NAMESPACE) === namespace
-  const labelsOf = (each: Intention) => endsOf(each).map((name) => serviceLabel(name, namespaceOf(name)))
-  const [text, action] = [searchText(), selectedValue(CALLS)]
+  const labelsOf = (each: Intention) =>
+    sourceAndDestinationNames(each).map((name) => serviceLabel(name, namespaceOf(name)))
+  const [text, action] = [searchText(), selectedFilterValue(CALLS)]
   const shown = useMemo(
     () =>
       intentions
@@ -93,7 +94,7 @@ function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
             .includes(text),
         )
         .filter((each) => action === 'any' || action === actionOf(each))
-        .filter((each) => namespace === ANY_NAMESPACE || endsOf(each).some(isInNamespace))
+        .filter((each) => namespace === ANY_NAMESPACE || sourceAndDestinationNames(each).some(isInNamespace))
         .toSorted((left, right) => right.Precedence - left.Precedence),
     [intentions, text, action, namespace, namespaceOf],
   )
@@ -127,7 +128,7 @@ export function IntentionRow({ datacenter, intention, namespaceOf }: IntentionRo
         <bdi>{sourceLabelOf(intention, namespaceOf)}</bdi>
         <span aria-hidden="true">→</span>
         <span class="unseen"> to </span>
-        <bdi>{nameOf(DestinationName, namespaceOf)}</bdi>
+        <bdi>{intentionServiceLabel(DestinationName, namespaceOf)}</bdi>
       </span>
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
       {isManagedByKubernetes(Meta) && <span class="badge">Managed by Kubernetes</span>}

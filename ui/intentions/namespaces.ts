@@ -28,7 +28,7 @@ export function wildcardNamespace(name: string): string | undefined {
  * Returns the intention wildcard for a service's namespace, by the same rule as the server: `prod_*` for `prod_api`,
  * and `default_*` for `api`.
  */
-export function wildcardOf(service: string): string {
+export function namespaceWildcardFor(service: string): string {
   return `${QUALIFIED.exec(service.toLowerCase())?.[1] ?? DEFAULT_NAMESPACE}_*`
 }
 
@@ -65,20 +65,20 @@ export function useNamespaces(services: readonly string[], { infersUnlisted = fa
 }
 
 /** Returns a service's name without its namespace. */
-export function localName(service: string, namespace: string | undefined): string {
+export function nameWithoutNamespace(service: string, namespace: string | undefined): string {
   return namespace === undefined ? service : service.slice(namespace.length + 1)
 }
 
 /** Returns `<namespace>/<service>`, as the CLI accepts it, or the name itself if it is not qualified. */
 export function serviceLabel(service: string, namespace: string | undefined): string {
-  return namespace === undefined ? service : `${namespace}/${localName(service, namespace)}`
+  return namespace === undefined ? service : `${namespace}/${nameWithoutNamespace(service, namespace)}`
 }
 
 /** The value of the namespace filter that matches everything. No namespace has this name. */
 export const ANY_NAMESPACE = '*'
 
 /** The filter for namespaces; undefined if everything is in the `default` namespace. */
-export function namespaceChoice(namespaces: readonly (string | undefined)[]): ListFilter | undefined {
+export function buildNamespaceFilter(namespaces: readonly (string | undefined)[]): ListFilter | undefined {
   const names = [...new Set(namespaces.map((name) => name ?? DEFAULT_NAMESPACE))].sort()
   if (names.every((name) => name === DEFAULT_NAMESPACE)) return undefined
   const options = Object.fromEntries(names.map((name) => [name, name]))

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks'
 import { CodeField } from '../parts/code-field.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
 import { goTo } from '../parts/router.ts'
-import { keyPath, keyUrl, languageOf, writeKey } from './keys.ts'
+import { guessLanguage, keyPath, keyUrl, writeKey } from './keys.ts'
 
 interface CreateProps {
   readonly datacenter: string
@@ -52,7 +52,7 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
         Slashes separate folders: <code>app/colour</code> is a key in the folder <code>app</code>. End the name with a
         slash to create an empty folder.
       </p>
-      {!isFolder && <CodeField label="Value" text={value} language={languageOf(name, value)} onInput={setValue} />}
+      {!isFolder && <CodeField label="Value" text={value} language={guessLanguage(name, value)} onInput={setValue} />}
       {!mayWrite && <MissingPermission right="key:write" on={key} />}
       <footer>
         <button type="submit" class="main" disabled={!mayWrite}>

@@ -10,7 +10,7 @@ import { TextEditor } from '../parts/text-editor.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import type { KeyEntry, Session } from '../server/responses.ts'
-import { bytesOf, folderOf, keyPath, keyUrl, languageOf, textOf, writeKey } from './keys.ts'
+import { decodeBase64, decodeUtf8, guessLanguage, keyPath, keyUrl, parentFolderOf, writeKey } from './keys.ts'
 
 /** Number of bytes shown for a binary value. */
 const MAX_BYTES_SHOWN = 256
@@ -33,11 +33,11 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const mayWrite = usePermission({ datacenter, right: 'key:write', on: name })
   const [chosen, setChosen] = useState<Language | 'text'>()
   const path = keyPath(datacenter, name)
-  const bytes = bytesOf(entry.Value)
+  const bytes = decodeBase64(entry.Value)
   // A key whose `Flags` exceeds Number.MAX_SAFE_INTEGER is read-only: JavaScript rounds the number, and saving would
   // write the rounded value.
-  const text = Number.isSafeInteger(entry.Flags) ? textOf(bytes) : undefined
-  const language = chosen ?? languageOf(name, text ?? '') ?? 'text'
+  const text = Number.isSafeInteger(entry.Flags) ? decodeUtf8(bytes) : undefined
+  const language = chosen ?? guessLanguage(name, text ?? '') ?? 'text'
   return (
     <>
       {!mayWrite && <MissingPermission right="key:write" on={name} />}
@@ -59,7 +59,7 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
         isReadOnly={!mayWrite}
         save={(body, over) => writeKey(withQuery(path, { flags: entry.Flags }), over, { method: 'PUT', body })}
         remove={(over) => writeKey(path, over, { method: 'DELETE' })}
-        onDeleted={() => goTo(keyUrl(datacenter, folderOf(name)))}
+        onDeleted={() => goTo(keyUrl(datacenter, parentFolderOf(name)))}
       />
     </>
   )

@@ -12,7 +12,7 @@ import { useLive } from '../server/live.ts'
 import { apiRequest, RequestError } from '../server/request.ts'
 import { CreateKey } from './key-create.tsx'
 import { KeyEditor } from './key-editor.tsx'
-import { folderOf, keyPath, keyUrl } from './keys.ts'
+import { keyPath, keyUrl, parentFolderOf } from './keys.ts'
 
 interface KeysProps {
   readonly datacenter: string
@@ -39,7 +39,7 @@ export function KeysPage({ datacenter, names }: KeysProps) {
     )
   }
   if (last === 'edit' && key !== last) {
-    const folder = folderOf(before)
+    const folder = parentFolderOf(before)
     return (
       <Page
         title={before.slice(folder.length)}
@@ -101,7 +101,7 @@ function Folder({ datacenter, folder }: FolderProps) {
     <Page
       title={isRoot ? 'Key/Value' : (folder.split('/').at(-2) ?? folder)}
       datacenter={datacenter}
-      above={isRoot ? undefined : <Breadcrumbs datacenter={datacenter} folder={folderOf(folder)} />}
+      above={isRoot ? undefined : <Breadcrumbs datacenter={datacenter} folder={parentFolderOf(folder)} />}
       actions={actions}
     >
       <Search label="Search in this folder" choices={[]} />
@@ -153,7 +153,7 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   }, [])
   const done = async () => {
     await apiRequest(keyPath(datacenter, folder, { recurse: '' }), { method: 'DELETE' })
-    goTo(keyUrl(datacenter, folderOf(folder)))
+    goTo(keyUrl(datacenter, parentFolderOf(folder)))
   }
   if (problem !== '') {
     return (

@@ -27,7 +27,7 @@ export function keyUrl(datacenter: string, key: string): string {
 }
 
 /** The parent folder of a key or folder; empty for the root. */
-export function folderOf(key: string): string {
+export function parentFolderOf(key: string): string {
   return key.slice(0, key.lastIndexOf('/', key.length - 2) + 1)
 }
 
@@ -40,7 +40,7 @@ export async function writeKey(path: string, cas: number, how: { method: 'PUT' |
 }
 
 /** Guesses a value's language from the key's extension, or else from the start of the value. */
-export function languageOf(key: string, value: string): Language | undefined {
+export function guessLanguage(key: string, value: string): Language | undefined {
   const ending = /\.(json|ya?ml|hcl)$/i.exec(key)?.[1]?.toLowerCase()
   if (ending !== undefined) return ending === 'json' || ending === 'hcl' ? ending : 'yaml'
   if (/^\s*[{[]/.test(value)) return 'json'
@@ -49,12 +49,12 @@ export function languageOf(key: string, value: string): Language | undefined {
 }
 
 /** Decodes a base64 value from the API. */
-export function bytesOf(base64: string | null): Uint8Array {
+export function decodeBase64(base64: string | null): Uint8Array {
   return Uint8Array.from(atob(base64 ?? ''), (character) => character.charCodeAt(0))
 }
 
 /** Decodes bytes as UTF-8; undefined if they are not valid text. */
-export function textOf(bytes: Uint8Array): string | undefined {
+export function decodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
   } catch {

@@ -5,7 +5,7 @@
 import { serviceLabel } from '../intentions/namespaces.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { InstanceName, isSyntheticNode, nodeLabel, podOf } from '../parts/pods.tsx'
+import { InstanceName, isSyntheticNode, nodeLabel, podFromMeta } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
@@ -151,7 +151,7 @@ function InstanceRows({ label, datacenter, node, services, checks }: RunningProp
   return (
     <Rows label={label} items={services} keyOf={({ ID }) => ID}>
       {({ ID, Service, Address, Port, Meta, Proxy: proxy }) => {
-        const pod = podOf(Meta)
+        const pod = podFromMeta(Meta)
         const name = proxy?.DestinationServiceName || Service
         const namespace = pod !== undefined && name.startsWith(`${pod.Namespace}_`) ? pod.Namespace : undefined
         return (

@@ -2,11 +2,11 @@
  * The list page for a datacenter's nodes, which marks servers and the leader.
  */
 import { useMemo } from 'preact/hooks'
-import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { FailingChecks, HEALTH_LABELS, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { nodeLabel } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
-import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { NodeSummary } from '../server/responses.ts'
@@ -41,20 +41,23 @@ interface ListProps {
 
 function List({ datacenter, nodes, leader }: ListProps) {
   const text = searchText()
-  const health = selectedValue(HEALTH)
+  const health = selectedFilterValue(HEALTH)
   const shown = useMemo(
     () =>
       nodes
-        .filter((node) => health === 'any' || healthOf(node) === health)
+        .filter((node) => health === 'any' || healthOfCheckCounts(node) === health)
         .filter(({ Node, Address }) => Node.toLowerCase().includes(text) || Address.includes(text))
-        .sort((left, right) => worstFirst(healthOf(left), healthOf(right)) || left.Node.localeCompare(right.Node)),
+        .sort(
+          (left, right) =>
+            worstFirst(healthOfCheckCounts(left), healthOfCheckCounts(right)) || left.Node.localeCompare(right.Node),
+        ),
     [nodes, text, health],
   )
   return (
     <FilteredRows all={nodes.length} one="node" label="Nodes" items={shown} keyOf={({ Node }) => Node}>
       {(node) => (
         <a href={pathTo(datacenter, 'nodes', node.Node)}>
-          <HealthMark health={healthOf(node)} />
+          <HealthMark health={healthOfCheckCounts(node)} />
           <bdi class="name">{nodeLabel(node.Node, node.IsSyntheticNode)}</bdi>
           {node.IsSyntheticNode && <ExternalSourceBadge source="kubernetes" />}
           {node.ServerPort > 0 && <span class="badge">{leader === addressOf(node) ? 'Leader' : 'Server'}</span>}

@@ -6,7 +6,7 @@ import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
-import { msText } from '../parts/units.tsx'
+import { formatMilliseconds } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 
@@ -64,7 +64,7 @@ export function RoundTripChart({
           {Object.entries({ Nearest: msAt(0), Median: msAt(0.5), Farthest: farthest }).map(([name, ms]) => (
             <div key={name}>
               <dt>{name}</dt>
-              <dd>{msText(ms)}</dd>
+              <dd>{formatMilliseconds(ms)}</dd>
             </div>
           ))}
         </dl>
@@ -75,14 +75,14 @@ export function RoundTripChart({
         </svg>
         <p class="soft scale" aria-hidden="true">
           <span>0 ms</span>
-          <span>{msText(farthest)}</span>
+          <span>{formatMilliseconds(farthest)}</span>
         </p>
       </div>
       <Rows label="Round-trip times" items={times} keyOf={({ name }) => name}>
         {({ name, ms }) => (
           <a href={pathTo(datacenter, 'nodes', name, 'round-trip-time')}>
             <bdi class="name">{name}</bdi>
-            <span class="count">{msText(ms)}</span>
+            <span class="count">{formatMilliseconds(ms)}</span>
           </a>
         )}
       </Rows>

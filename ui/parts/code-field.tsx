@@ -117,7 +117,7 @@ interface LinesProps extends CodeProps {
 function Lines({ text, language, languages, wrong }: LinesProps) {
   const lines =
     language !== undefined && languages !== undefined && text.length <= MAX_COLOURED_CHARACTERS
-      ? languages.linesOf(text, language)
+      ? languages.tokenizeLines(text, language)
       : text.split('\n').map((line) => [{ text: line, kind: '' }])
   return (
     <pre>

@@ -3,7 +3,7 @@
  * conflicts.
  */
 import { useState } from 'preact/hooks'
-import { canonicalJson, EditConflictError, isSame, overwrite } from '../server/overwrite.ts'
+import { canonicalJson, EditConflictError, isJsonEqual, writeIfUnchanged } from '../server/overwrite.ts'
 import { apiRequest } from '../server/request.ts'
 
 interface EditOptions<R, D> {
@@ -61,7 +61,7 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
     },
     save: async (bodyOf) => {
       try {
-        const response = await overwrite({ path, draftOf, shown: base, body: bodyOf(draft) })
+        const response = await writeIfUnchanged({ path, draftOf, shown: base, body: bodyOf(draft) })
         begin(typeof response === 'object' ? draftOf(response as R) : draft)
       } catch (thrown) {
         if (thrown instanceof EditConflictError) setRejected(true)
@@ -76,6 +76,6 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
  */
 function merged<D extends object>(base: D, mine: D, theirs: D): D {
   const names = Object.keys({ ...theirs, ...mine }) as (keyof D)[]
-  const kept = names.filter((name) => !isSame(mine[name], base[name]) && isSame(theirs[name], base[name]))
+  const kept = names.filter((name) => !isJsonEqual(mine[name], base[name]) && isJsonEqual(theirs[name], base[name]))
   return { ...theirs, ...Object.fromEntries(kept.map((name) => [name, mine[name]])) }
 }

@@ -40,7 +40,7 @@ export function HealthMark({ health, words }: { readonly health: Health; readonl
 }
 
 /** Aggregates check counts to the worst status. */
-export function healthOf({ ChecksWarning, ChecksCritical }: CheckCounts): Health {
+export function healthOfCheckCounts({ ChecksWarning, ChecksCritical }: CheckCounts): Health {
   if (ChecksCritical > 0) return 'critical'
   return ChecksWarning > 0 ? 'warning' : 'passing'
 }

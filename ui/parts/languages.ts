@@ -37,7 +37,7 @@ const KINDS: Readonly<Record<string, HighlightToken['kind']>> = {
 }
 
 /** Splits a text into lines of tokens. */
-export function linesOf(text: string, language: Language): readonly (readonly HighlightToken[])[] {
+export function tokenizeLines(text: string, language: Language): readonly (readonly HighlightToken[])[] {
   const lines: HighlightToken[][] = [[]]
   const add = (tokens: TokenStream, kind: HighlightToken['kind']) => {
     for (const token of tokens) {
@@ -71,7 +71,7 @@ const CLOSES: Readonly<Record<string, string>> = { '}': '{', ']': '[', ')': '(' 
 /** Finds an unmatched bracket, ignoring strings and comments. */
 function bracketProblem(text: string): Problem | undefined {
   const open: { readonly bracket: string; readonly line: number }[] = []
-  for (const [index, pieces] of linesOf(text, 'hcl').entries()) {
+  for (const [index, pieces] of tokenizeLines(text, 'hcl').entries()) {
     const code = pieces.map((piece) => (piece.kind === '' ? piece.text : '')).join(' ')
     for (const [bracket] of code.matchAll(/[{}[\]()]/g)) {
       const opens = CLOSES[bracket]

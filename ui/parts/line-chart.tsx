@@ -29,7 +29,7 @@ export interface LineChartProps {
 const SIZE = 100
 
 /** Formats a time of day in the user's time zone. */
-export function clockText(ms: number): string {
+export function formatTimeOfDay(ms: number): string {
   return new Date(ms).toLocaleTimeString(undefined, { timeStyle: 'medium' })
 }
 
@@ -65,7 +65,7 @@ export function LineChart({ title, steps, lines, format, emptyTop }: LineChartPr
     <figure class="card chart">
       <figcaption>
         <h3>{title}</h3>
-        {step !== undefined && <span class="soft">{clockText(step.EndMs)}</span>}
+        {step !== undefined && <span class="soft">{formatTimeOfDay(step.EndMs)}</span>}
       </figcaption>
       <dl>
         {lines.map(({ name, look, values, overall }) => (
@@ -88,7 +88,7 @@ export function LineChart({ title, steps, lines, format, emptyTop }: LineChartPr
           viewBox={`0 0 ${SIZE} ${SIZE}`}
           preserveAspectRatio="none"
           role="img"
-          aria-label={`${title} from ${clockText(startMs)} to ${clockText(endMs)}, at most ${format(peak)}`}
+          aria-label={`${title} from ${formatTimeOfDay(startMs)} to ${formatTimeOfDay(endMs)}, at most ${format(peak)}`}
           onPointerMove={({ clientX, currentTarget }) => {
             const { left, width } = currentTarget.getBoundingClientRect()
             setPointer((SIZE * (clientX - left)) / width)
@@ -102,8 +102,8 @@ export function LineChart({ title, steps, lines, format, emptyTop }: LineChartPr
           ))}
         </svg>
         <p class="soft" aria-hidden="true">
-          <span>{clockText(startMs)}</span>
-          <span>{clockText(endMs)}</span>
+          <span>{formatTimeOfDay(startMs)}</span>
+          <span>{formatTimeOfDay(endMs)}</span>
         </p>
       </div>
     </figure>

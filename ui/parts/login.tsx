@@ -3,7 +3,7 @@
  */
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
 import { apiRequest, RequestError, setToken, token } from '../server/request.ts'
 
@@ -19,7 +19,7 @@ interface OwnToken {
 
 /** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
 export function Account() {
-  if (!facts.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
+  if (!serverInfo.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
   if (token.value === '') {
     return (
       <button type="button" onClick={() => (isLoginOpen.value = true)}>

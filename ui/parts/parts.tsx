@@ -4,7 +4,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { currentMs } from '../server/clock.ts'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import type { Live } from '../server/live.ts'
 import { token } from '../server/request.ts'
 import { isLoginOpen } from './login.tsx'
@@ -115,7 +115,7 @@ function Failure({ error, needs }: { readonly error: { status: number; message: 
       {error.status !== 404 && <p>Retrying automatically.</p>}
       {error.status >= 500 && (
         <p>
-          <a href={`/ui/${encodeURIComponent(facts.datacenter)}/federation`}>Check the federation for problems</a>
+          <a href={`/ui/${encodeURIComponent(serverInfo.datacenter)}/federation`}>Check the federation for problems</a>
         </p>
       )}
     </Notice>

@@ -3,7 +3,7 @@
  * assumed to be allowed, since the server enforces it anyway.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 import { apiPath, apiRequest, RequestError, token } from '../server/request.ts'
 
 /** Debounce for permission checks while the user types a name. */
@@ -23,7 +23,7 @@ export function usePermission({ datacenter, right, on = '' }: PermissionCheck): 
   const hasChecked = useRef(false)
   const secret = token.value
   useEffect(() => {
-    if (!facts.accessControl) return
+    if (!serverInfo.accessControl) return
     const stop = new AbortController()
     const [Resource, Access] = right.split(':')
     const check = async () => {

@@ -12,7 +12,7 @@ const NODE_SUFFIX = /(?<=.)-virtual$/
  * Reads the pod's name and namespace from a service instance's metadata. Returns undefined if the instance is not a
  * pod.
  */
-export function podOf(meta: Meta): Pod | undefined {
+export function podFromMeta(meta: Meta): Pod | undefined {
   const { 'pod-name': Name, 'k8s-namespace': Namespace } = meta ?? {}
   return Name && Namespace ? { Name, Namespace } : undefined
 }

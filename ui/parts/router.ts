@@ -3,7 +3,7 @@
  * work.
  */
 import { computed, signal } from '@preact/signals'
-import { facts } from '../server/facts.ts'
+import { serverInfo } from '../server/facts.ts'
 
 export const PAGES = [
   'federation',
@@ -47,7 +47,7 @@ export function parseRoute(text: string): UiRoute {
     .split('/')
     .map(decode)
   const named = PAGE_ALIASES.get(page) ?? (page || 'federation')
-  return { datacenter: datacenter || facts.datacenter, page: named, names, query: searchParams }
+  return { datacenter: datacenter || serverInfo.datacenter, page: named, names, query: searchParams }
 }
 
 function decode(part: string): string {

@@ -24,7 +24,7 @@ function valuesOf({ options }: ListFilter): string[] {
 }
 
 /** A filter's current value from the URL. */
-export function selectedValue(filter: ListFilter): string {
+export function selectedFilterValue(filter: ListFilter): string {
   const [first = ''] = valuesOf(filter)
   const value = currentRoute.value.query.get(filter.name) ?? first
   return Object.hasOwn(filter.options, value) ? value : first
@@ -59,7 +59,7 @@ export function FilterSelect({ filter }: { readonly filter: ListFilter }) {
     <label>
       <span>{filter.label}</span>
       <select
-        value={selectedValue(filter)}
+        value={selectedFilterValue(filter)}
         onChange={({ currentTarget: { value } }) => {
           setParameter(filter.name, value === valuesOf(filter)[0] ? '' : value)
         }}

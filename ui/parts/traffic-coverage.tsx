@@ -19,7 +19,7 @@ interface CoverageProps {
 }
 
 /** Warns about datacenters whose traffic data is missing, partial or truncated. Renders nothing if there are none. */
-export function CoverageBanner({ datacenters }: CoverageProps) {
+export function MissingTrafficBanner({ datacenters }: CoverageProps) {
   const marked = (datacenters ?? []).filter(({ Status, IsTruncated }) => Status !== 'ok' || IsTruncated)
   if (marked.length === 0) return null
   return (
@@ -38,7 +38,7 @@ export function CoverageBanner({ datacenters }: CoverageProps) {
 }
 
 /** Lists the services for which at least one proxy sends no traffic reports. */
-export function SilentServices({ datacenters }: CoverageProps) {
+export function NonReportingServicesNotice({ datacenters }: CoverageProps) {
   const silent = (datacenters ?? []).flatMap(({ Datacenter, SilentServices: names }) =>
     (names ?? []).map((name) => `${name} in ${Datacenter}`),
   )

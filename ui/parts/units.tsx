@@ -5,14 +5,14 @@ import { currentMs } from '../server/clock.ts'
 import { exactTime, toLargestUnit } from './parts.tsx'
 
 /** Formats a duration in milliseconds. Values below 10 ms get one decimal place. */
-export function msText(ms: number): string {
+export function formatMilliseconds(ms: number): string {
   return ms < 10 ? `${ms.toFixed(1)} ms` : `${Math.round(ms)} ms`
 }
 
 const RATES = ['B/s', 'kB/s', 'MB/s', 'GB/s', 'TB/s'] as const
 
 /** Formats bytes per second with two or three significant digits. */
-export function rateText(bytesPerSecond: number): string {
+export function formatByteRate(bytesPerSecond: number): string {
   const step = Math.min(RATES.length - 1, Math.floor(Math.log10(Math.max(bytesPerSecond, 1)) / 3))
   const value = bytesPerSecond / 1_000 ** step
   return `${value < 10 && step > 0 ? value.toFixed(1) : Math.round(value)} ${RATES[step]}`

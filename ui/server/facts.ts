@@ -12,7 +12,7 @@ export interface EntryKind {
 }
 
 /** Information about the server that serves the UI. */
-export interface Facts {
+export interface ServerInfo {
   readonly datacenter: string
   readonly primaryDatacenter: string
   /** Whether ACLs are enabled, in which case anonymous users may see nothing. */
@@ -22,4 +22,4 @@ export interface Facts {
 }
 
 const text = document.querySelector<HTMLMetaElement>('meta[name="hanse"]')?.content ?? '{}'
-export const facts: Facts = JSON.parse(text)
+export const serverInfo: ServerInfo = JSON.parse(text)

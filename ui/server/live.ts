@@ -6,7 +6,7 @@
  */
 import { effect, type Signal, signal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
-import { apiRequest, changes, RequestError, token, withQuery } from './request.ts'
+import { apiRequest, RequestError, token, withQuery, writeCounter } from './request.ts'
 import { settings } from './settings.ts'
 
 const WAIT = '50s'
@@ -186,12 +186,12 @@ async function untilVisible(ended: AbortSignal): Promise<void> {
  * @returns index 0, so that the next request is not a blocking query
  */
 async function changed(ended: AbortSignal): Promise<0> {
-  const before = changes.value
+  const before = writeCounter.value
   let stop = () => {}
   await new Promise<void>((resolve) => {
     ended.addEventListener('abort', () => resolve(), { once: true })
     stop = effect(() => {
-      if (changes.value !== before || settings.value.isLive) resolve()
+      if (writeCounter.value !== before || settings.value.isLive) resolve()
     })
   })
   stop()

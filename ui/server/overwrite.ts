@@ -2,7 +2,7 @@
  * Check-and-set writes that only overwrite the version that the user saw. A stale form cannot restore something that
  * another client has removed, even with live updates off.
  */
-import { apiRequest, changes, RequestError, withQuery } from './request.ts'
+import { apiRequest, RequestError, withQuery, writeCounter } from './request.ts'
 
 const HTTP_CONFLICT = 409
 /**
@@ -40,21 +40,21 @@ export function canonicalJson(value: unknown): string {
 }
 
 /** Whether two values are equal as JSON. */
-export const isSame = (one: unknown, other: unknown): boolean => canonicalJson(one) === canonicalJson(other)
+export const isJsonEqual = (one: unknown, other: unknown): boolean => canonicalJson(one) === canonicalJson(other)
 
 /**
  * Writes a record and returns the response.
  * @throws EditConflictError if the record differs from the version shown; RequestError
  */
-export async function overwrite<R extends { readonly ModifyIndex?: number }, D>(
+export async function writeIfUnchanged<R extends { readonly ModifyIndex?: number }, D>(
   how: CasUpdate<R, D>,
 ): Promise<unknown> {
   const { path, draftOf, shown, body } = how
   for (let tries = 1; ; tries++) {
     const now: R = await (await apiRequest(path)).json()
-    if (!isSame(draftOf(now), shown)) {
+    if (!isJsonEqual(draftOf(now), shown)) {
       // Trigger a refresh on pages without live updates.
-      changes.value++
+      writeCounter.value++
       throw new EditConflictError()
     }
     try {

@@ -14,7 +14,7 @@ export function setToken(secret: string): void {
 }
 
 /** Incremented after every write from this UI, so that views refresh. */
-export const changes = signal(0)
+export const writeCounter = signal(0)
 
 /**
  * The `X-Hanse-Degraded` header of the last response, e.g. "primary "dc1" unreachable since …"; empty while healthy.
@@ -58,7 +58,7 @@ export async function apiRequest(path: string, options: ApiRequestOptions = {}):
   }
   degradedReason.value = response.headers.get('X-Hanse-Degraded') ?? ''
   if (response.ok) {
-    if ((init.method ?? 'GET') !== 'GET') changes.value++
+    if ((init.method ?? 'GET') !== 'GET') writeCounter.value++
     return response
   }
   throw new RequestError(

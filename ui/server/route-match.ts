@@ -35,7 +35,7 @@ const TESTS = {
 } as const
 
 /** Describes the requests that a route matches. The default route matches all requests that no other route matches. */
-export function matchText(match: RouteMatch | null | undefined): string {
+export function describeRouteMatch(match: RouteMatch | null | undefined): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match?.HTTP ?? {}
   const conditions = [
     (Methods ?? []).join(' or '),

@@ -101,7 +101,7 @@ export type TrafficQuery = {
   readonly group?: 'datacenter'
 }
 
-const EARLIER_RELEASE = new RequestError(
+const TRAFFIC_UNSUPPORTED_ERROR = new RequestError(
   404,
   'The server that responded runs an earlier release of Hanse, which does not collect traffic.',
 )
@@ -112,7 +112,7 @@ const EARLIER_RELEASE = new RequestError(
  */
 function usePolled<T>(path: string, query: TrafficQuery): Live<T> {
   const live = useLive<T>(withQuery(path, query), { polls: true })
-  return live.error?.status === 404 ? { ...live, error: EARLIER_RELEASE } : live
+  return live.error?.status === 404 ? { ...live, error: TRAFFIC_UNSUPPORTED_ERROR } : live
 }
 
 /** Watches the services and edges that match a query. */

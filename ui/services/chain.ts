@@ -4,7 +4,7 @@
  * A branch that skips a column crosses that column in a lane of its own, so that no line is hidden behind a step.
  */
 import type { ChainNode, ChainTarget, DiscoveryChain } from '../server/responses.ts'
-import { matchText } from '../server/route-match.ts'
+import { describeRouteMatch } from '../server/route-match.ts'
 
 /** A step of the chain, and the config entry that defines it. */
 export interface ChainStep {
@@ -33,7 +33,7 @@ export interface Lane {
 const ORDER: readonly ChainNode['Type'][] = ['router', 'splitter', 'resolver']
 
 /** Arranges a chain's steps in columns, ordered to minimize crossing lines. */
-export function columnsOf(chain: DiscoveryChain): readonly (readonly (ChainStep | Lane)[])[] {
+export function layOutChainColumns(chain: DiscoveryChain): readonly (readonly (ChainStep | Lane)[])[] {
   const columns: (readonly (ChainStep | Lane)[])[] = []
   let wanted: readonly string[] = [chain.StartNode]
   for (const type of ORDER) {
@@ -53,7 +53,10 @@ function stepOf(chain: DiscoveryChain, id: string, node: ChainNode): ChainStep {
   if (node.Type === 'resolver') return resolverOf(chain, id, node)
   const branches =
     node.Type === 'router'
-      ? (node.Routes ?? []).map(({ Definition, NextNode }) => ({ text: matchText(Definition?.Match), to: NextNode }))
+      ? (node.Routes ?? []).map(({ Definition, NextNode }) => ({
+          text: describeRouteMatch(Definition?.Match),
+          to: NextNode,
+        }))
       : (node.Splits ?? []).map(({ Weight, NextNode }) => ({ text: `${Weight} %`, to: NextNode }))
   return { id, type: node.Type, name: node.Name.replace(/\.default\.default$/, ''), hasEntry: true, branches }
 }

@@ -5,21 +5,21 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Decision, ServicePair } from '../intentions/decisions.ts'
 import {
-  bodyOf,
   createIntention,
-  draftOf,
   intentionPath,
+  intentionRequestBody,
+  intentionServiceLabel,
   intentionUrl,
   isSameName,
-  nameOf,
   sourceLabelOf,
+  toIntentionDraft,
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { ManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { facts } from '../server/facts.ts'
-import { EditConflictError, overwrite } from '../server/overwrite.ts'
+import { serverInfo } from '../server/facts.ts'
+import { EditConflictError, writeIfUnchanged } from '../server/overwrite.ts'
 
-export interface EdgeIntentionProps {
+export interface EdgeIntentionDialogProps {
   readonly datacenter: string
   readonly pair: ServicePair
   readonly decision: Decision
@@ -42,7 +42,14 @@ export function describeCall({ source, sourceDatacenter, destination }: ServiceP
  * Explains the current intention decision for a call, and lets the user change it. By default, the change applies only
  * to calls from the source service's datacenter.
  */
-export function EdgeIntention({ datacenter, pair, decision, proposesAllow, onClose, children }: EdgeIntentionProps) {
+export function EdgeIntentionDialog({
+  datacenter,
+  pair,
+  decision,
+  proposesAllow,
+  onClose,
+  children,
+}: EdgeIntentionDialogProps) {
   const { source, sourceDatacenter, destination } = pair
   const { verdict, intention, managed } = decision
   const isExact =
@@ -63,12 +70,12 @@ export function EdgeIntention({ datacenter, pair, decision, proposesAllow, onClo
     // would take precedence over the intention being saved, so report a conflict.
     if (isForAll && exact?.SourceDatacenter) throw new EditConflictError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
-    const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
+    const shown = toIntentionDraft(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
     const action = form.get('action') === 'deny' ? 'deny' : 'allow'
     const draft = { ...shown, action, description: String(form.get('description') ?? '') } as const
     if (begun === undefined) return createIntention(datacenter, draft)
-    const path = intentionPath(facts.primaryDatacenter, shown)
-    await overwrite({ path, draftOf, shown, body: bodyOf(draft) })
+    const path = intentionPath(serverInfo.primaryDatacenter, shown)
+    await writeIfUnchanged({ path, draftOf: toIntentionDraft, shown, body: intentionRequestBody(draft) })
   }
   return (
     <Dialog
@@ -160,5 +167,5 @@ function reasonOf({ verdict, intention }: Decision): string {
   if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
-  return `This call is ${verdict} by the intention ${sourceLabelOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
+  return `This call is ${verdict} by the intention ${sourceLabelOf(intention)} → ${intentionServiceLabel(intention.DestinationName)}${from}.`
 }

@@ -7,7 +7,7 @@ import type { ComponentChildren } from 'preact'
 import { serviceLabel, useNamespaces } from '../intentions/namespaces.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { isSyntheticNode, nodeLabel, podOf } from '../parts/pods.tsx'
+import { isSyntheticNode, nodeLabel, podFromMeta } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
@@ -39,7 +39,7 @@ interface InstanceProps extends ServiceProps {
 export function InstancePage({ datacenter, service, node, id, tab }: InstanceProps) {
   const filter = `Node.Node == ${quoted(node)} and Service.ID == ${quoted(id)}`
   const live = useLive<readonly Instance[]>(withQuery(apiPath(datacenter, '/v1/health/service', service), { filter }))
-  const pod = podOf(live.value?.[0]?.Service.Meta)
+  const pod = podFromMeta(live.value?.[0]?.Service.Meta)
   const above = (
     <>
       <a href={pathTo(datacenter, 'services')}>Services</a> <span aria-hidden="true">›</span>{' '}
@@ -85,7 +85,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
   const hrefOf = (name: InstanceTab) =>
     pathTo(datacenter, 'services', Service.Service, 'instances', Node.Node, Service.ID, name)
   const counts: Partial<Record<InstanceTab, number>> = { 'health-checks': checks.length }
-  const pod = podOf(Service.Meta)
+  const pod = podFromMeta(Service.Meta)
   return (
     <>
       <p class="summary">
@@ -255,7 +255,10 @@ interface MetadataProps {
 
 function Metadata({ id, meta, tags }: MetadataProps) {
   // For a pod, add a row with the instance ID, because the page title shows the pod name instead of the ID.
-  const rows = [...(podOf(meta) === undefined ? [] : [['Instance ID', id] as const]), ...Object.entries(meta ?? {})]
+  const rows = [
+    ...(podFromMeta(meta) === undefined ? [] : [['Instance ID', id] as const]),
+    ...Object.entries(meta ?? {}),
+  ]
   const tagRows = (tags ?? []).length === 0 ? [] : [['Tags', (tags ?? []).join(', ')] as const]
   if (rows.length + tagRows.length === 0) return <Notice title="This instance has no tags or metadata" />
   return <DefinitionList rows={[...tagRows, ...rows]} />

@@ -4,12 +4,12 @@
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { HEALTH_LABELS, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
 import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
 import { InstanceName, instanceLabel, nodeLabel } from '../parts/pods.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
-import { type ListFilter, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { type ListFilter, NothingFound, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { InstanceSummary } from '../server/responses.ts'
@@ -70,17 +70,17 @@ export function OtherDatacenters({ datacenter, service }: InstancesProps) {
 
 function List({ datacenter, service, instances }: InstancesProps & { readonly instances: readonly InstanceSummary[] }) {
   const text = searchText()
-  const health = selectedValue(HEALTH)
+  const health = selectedFilterValue(HEALTH)
   const shown = useMemo(
     () =>
       instances
-        .filter((instance) => health === 'any' || healthOf(instance) === health)
+        .filter((instance) => health === 'any' || healthOfCheckCounts(instance) === health)
         .filter(({ ID, Pod, Node, Address }) =>
           [ID, instanceLabel(ID, Pod), Node, Address].some((each) => each.toLowerCase().includes(text)),
         )
         .sort(
           (left, right) =>
-            worstFirst(healthOf(left), healthOf(right)) ||
+            worstFirst(healthOfCheckCounts(left), healthOfCheckCounts(right)) ||
             (instanceLabel(left.ID, left.Pod) < instanceLabel(right.ID, right.Pod) ? -1 : 1),
         ),
     [instances, text, health],
@@ -99,7 +99,7 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
           const { ID, Pod, Node, IsSyntheticNode, Address, Port, Failing } = instance
           return (
             <a href={pathTo(datacenter, 'services', service, 'instances', Node, ID)}>
-              <HealthMark health={healthOf(instance)} />
+              <HealthMark health={healthOfCheckCounts(instance)} />
               <InstanceName id={ID} pod={Pod} />
               <span class="notes soft">
                 on <bdi>{nodeLabel(Node, IsSyntheticNode)}</bdi>

@@ -12,7 +12,7 @@ export interface ServiceRef {
 }
 
 /** A caller or callee with its traffic metrics. The name is empty for services that the token may not read. */
-export interface Peer extends ServiceRef {
+export interface TrafficPeer extends ServiceRef {
   readonly figures: TrafficFigures
 }
 
@@ -22,10 +22,10 @@ export function isSameService(one: ServiceRef, other: ServiceRef): boolean {
 }
 
 /** Splits a summary's edges into the callers and the callees of a service. */
-export function peersOf(
+export function findCallersAndCallees(
   summary: TrafficSummary | undefined,
   service: ServiceRef,
-): { readonly callers: readonly Peer[]; readonly callees: readonly Peer[] } {
+): { readonly callers: readonly TrafficPeer[]; readonly callees: readonly TrafficPeer[] } {
   const edges = (summary?.Edges ?? []).map((edge) => ({
     from: { name: edge.Source, datacenter: edge.SourceDatacenter, figures: edge.Figures },
     to: { name: edge.Destination, datacenter: edge.DestinationDatacenter, figures: edge.Figures },
@@ -40,7 +40,7 @@ export function peersOf(
  * Filters each datacenter's `SilentServices` (services with a proxy that sends no traffic reports) down to `services`,
  * so that a service's page warns only about related services.
  */
-export function coverageAbout(
+export function filterCoverageToServices(
   coverage: readonly TrafficCoverage[],
   services: readonly ServiceRef[],
 ): readonly TrafficCoverage[] {
@@ -77,7 +77,7 @@ export interface ObservedCalls {
 export function useObservedCalls(service: ServiceRef): ObservedCalls {
   const query = { service: service.name, datacenter: service.datacenter }
   const [hour, minute] = [useTraffic({ ...query, window: '1h' }), useTraffic({ ...query, window: '1m' })]
-  const [all, recent] = [peersOf(hour.value, service), peersOf(minute.value, service)]
+  const [all, recent] = [findCallersAndCallees(hour.value, service), findCallersAndCallees(minute.value, service)]
   const isCurrent = minute.value !== undefined && minute.error === undefined
   const withRecentFigures = (side: 'callers' | 'callees') =>
     all[side]

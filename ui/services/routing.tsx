@@ -10,7 +10,7 @@ import { pathTo } from '../parts/router.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ChainTarget, DiscoveryChain } from '../server/responses.ts'
-import { type ChainStep, columnsOf, type Lane } from './chain.ts'
+import { type ChainStep, type Lane, layOutChainColumns } from './chain.ts'
 import { OtherDatacenters } from './instances.tsx'
 import { type TargetHealth, targetHealthText, useTargetHealth } from './target-health.ts'
 
@@ -71,7 +71,7 @@ interface ChainProps {
 }
 
 export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
-  const columns = columnsOf(chain)
+  const columns = layOutChainColumns(chain)
   const heights = columns.map((items) => items.reduce((sum, item) => sum + heightOf(item) + BETWEEN_PX, -BETWEEN_PX))
   const height = Math.max(...heights)
   const placed = columns.map((items, index) => {

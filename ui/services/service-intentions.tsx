@@ -3,7 +3,7 @@
  */
 
 import { appliesToDatacenter } from '../intentions/intention.ts'
-import { endsOf, IntentionRow } from '../intentions/intentions-page.tsx'
+import { IntentionRow, sourceAndDestinationNames } from '../intentions/intentions-page.tsx'
 import { useNamespaces } from '../intentions/namespaces.ts'
 import { QueryResult } from '../parts/parts.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
@@ -56,22 +56,22 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
     withQuery(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
   // An intention whose source is in another datacenter does not apply to calls from this datacenter.
-  const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
+  const applicable = (found: Readonly<Record<string, readonly Intention[]>>) =>
     (found[service] ?? []).filter((each) => by === 'destination' || appliesToDatacenter(each, datacenter))
-  const namespaceOf = useNamespaces(fitting(live.value ?? {}).flatMap(endsOf))
+  const namespaceOf = useNamespaces(applicable(live.value ?? {}).flatMap(sourceAndDestinationNames))
   return (
     <section>
       <h2>{title}</h2>
       <QueryResult
         live={live}
         needs={`intention:read on ${service}`}
-        isEmpty={(found) => fitting(found).length === 0}
+        isEmpty={(found) => applicable(found).length === 0}
         empty={<p class="soft">{none}</p>}
       >
         {(found) => (
           <Rows
             label={title}
-            items={fitting(found)}
+            items={applicable(found)}
             keyOf={({ SourceName, SourceDatacenter = '', DestinationName }) =>
               `${SourceName} ${DestinationName} ${SourceDatacenter}`
             }

@@ -1,7 +1,7 @@
 /**
  * A service's name in a list or a diagram.
  */
-import { localName } from '../intentions/namespaces.ts'
+import { nameWithoutNamespace } from '../intentions/namespaces.ts'
 
 interface ServiceNameProps {
   readonly name: string
@@ -15,7 +15,7 @@ export function ServiceName({ name, namespace }: ServiceNameProps) {
   return (
     <bdi class="name" title={name}>
       <span class="soft">{namespace}/</span>
-      {localName(name, namespace)}
+      {nameWithoutNamespace(name, namespace)}
     </bdi>
   )
 }

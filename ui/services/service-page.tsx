@@ -2,8 +2,8 @@
  * The service page, with tabs for instances, topology, traffic, routing, intentions and tags.
  */
 
-import { localName } from '../intentions/namespaces.ts'
-import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
+import { nameWithoutNamespace } from '../intentions/namespaces.ts'
+import { HEALTH_LABELS, HealthMark, healthOfCheckCounts } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Tabs } from '../parts/tabs.tsx'
@@ -86,7 +86,7 @@ function countOf(tab: ServiceTab, summary: ServiceSummary | undefined): number |
 
 function Summary({ datacenter, summary }: { readonly datacenter: string; readonly summary: ServiceSummary }) {
   const { Name, Namespace, Kind, ExternalSources, ConnectedWithProxy, ChecksCritical, ChecksWarning } = summary
-  const health = healthOf(summary)
+  const health = healthOfCheckCounts(summary)
   const failing = ChecksCritical + ChecksWarning
   return (
     <p class="summary">
@@ -96,7 +96,7 @@ function Summary({ datacenter, summary }: { readonly datacenter: string; readonl
       />
       {Namespace !== undefined && (
         <a href={withQuery(pathTo(datacenter, 'services'), { namespace: Namespace })}>
-          <bdi>{localName(Name, Namespace)}</bdi> in namespace <bdi>{Namespace}</bdi>
+          <bdi>{nameWithoutNamespace(Name, Namespace)}</bdi> in namespace <bdi>{Namespace}</bdi>
         </a>
       )}
       {Object.hasOwn(GATEWAY_KIND_LABELS, Kind) && <span>{GATEWAY_KIND_LABELS[Kind]}</span>}

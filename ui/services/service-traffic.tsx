@@ -5,16 +5,16 @@ import { useState } from 'preact/hooks'
 import { type NamespaceLookup, useNamespaces } from '../intentions/namespaces.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { FilterSelect, type ListFilter, selectedValue } from '../parts/search.tsx'
-import { CoverageBanner, SilentServices } from '../parts/traffic-coverage.tsx'
+import { FilterSelect, type ListFilter, selectedFilterValue } from '../parts/search.tsx'
+import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import {
-  amountText,
-  errorShare,
+  errorRate,
+  formatCompactNumber,
+  formatTrafficVolume,
   latencyText,
-  NO_FIGURE,
+  NO_VALUE_PLACEHOLDER,
   percentText,
-  TRAFFIC_WINDOW,
-  volumeText,
+  TRAFFIC_WINDOW_FILTER,
 } from '../parts/traffic-figures.ts'
 import { withQuery } from '../server/request.ts'
 import {
@@ -24,21 +24,21 @@ import {
   useTraffic,
   useTrafficSeries,
 } from '../server/traffic.ts'
-import { coverageAbout, type Peer, peersOf, type ServiceRef } from './observed-calls.ts'
+import { filterCoverageToServices, findCallersAndCallees, type ServiceRef, type TrafficPeer } from './observed-calls.ts'
 import { ServiceName } from './service-name.tsx'
 import { TrafficCharts } from './traffic-charts.tsx'
 
 /** The time window options, without "last minute", which has too few data points for a chart. */
 const PERIOD: ListFilter = {
-  ...TRAFFIC_WINDOW,
-  options: Object.fromEntries(Object.entries(TRAFFIC_WINDOW.options).filter(([value]) => value !== '1m')),
+  ...TRAFFIC_WINDOW_FILTER,
+  options: Object.fromEntries(Object.entries(TRAFFIC_WINDOW_FILTER.options).filter(([value]) => value !== '1m')),
 }
 /** Number of callers or callees shown, busiest first, until the user expands the table. */
 const INITIAL_PEER_COUNT = 10
 
 /** Shows the traffic of a service's instances in one datacenter. */
 export function ServiceTraffic({ datacenter, service }: { readonly datacenter: string; readonly service: string }) {
-  const period = selectedValue(PERIOD)
+  const period = selectedFilterValue(PERIOD)
   const query = { service, datacenter, window: period }
   const [series, summary] = [useTrafficSeries(query), useTraffic(query)]
   const error = series.error ?? summary.error
@@ -72,7 +72,7 @@ interface FiguresProps {
 }
 
 function Figures({ service, period, series, summary }: FiguresProps) {
-  const { callers, callees } = peersOf(summary, service)
+  const { callers, callees } = findCallersAndCallees(summary, service)
   const namespaceOf = useNamespaces([...callers, ...callees].map(({ name }) => name))
   const coverage = summary.Datacenters ?? []
   const starts = coverage.map(({ SinceMs }) => SinceMs).filter((ms) => ms > 0)
@@ -80,7 +80,7 @@ function Figures({ service, period, series, summary }: FiguresProps) {
   const table = { datacenter: service.datacenter, namespaceOf }
   return (
     <>
-      <CoverageBanner datacenters={coverage} />
+      <MissingTrafficBanner datacenters={coverage} />
       {callers.length + callees.length === 0 && (
         <Notice title={`No calls in the ${period}`}>
           <p>Sidecars and gateways report the calls that go through the mesh, every few seconds.</p>
@@ -100,15 +100,15 @@ function Figures({ service, period, series, summary }: FiguresProps) {
           <PeerTable heading="Callee" peers={callees} {...table} />
         </section>
       )}
-      <SilentServices datacenters={coverageAbout(coverage, [service, ...callers])} />
+      <NonReportingServicesNotice datacenters={filterCoverageToServices(coverage, [service, ...callers])} />
     </>
   )
 }
 
 const COLUMNS: Readonly<Record<string, (figures: TrafficFigures) => string>> = {
-  Volume: (figures) => volumeText(figures) || NO_FIGURE,
-  Errors: (figures) => percentText(errorShare(figures)),
-  Denied: ({ Denied }) => amountText(Denied),
+  Volume: (figures) => formatTrafficVolume(figures) || NO_VALUE_PLACEHOLDER,
+  Errors: (figures) => percentText(errorRate(figures)),
+  Denied: ({ Denied }) => formatCompactNumber(Denied),
   p50: ({ P50Ms }) => latencyText(P50Ms),
   p95: ({ P95Ms }) => latencyText(P95Ms),
   p99: ({ P99Ms }) => latencyText(P99Ms),
@@ -117,13 +117,13 @@ const COLUMNS: Readonly<Record<string, (figures: TrafficFigures) => string>> = {
 interface PeerTableProps {
   readonly heading: string
   readonly datacenter: string
-  readonly peers: readonly Peer[]
+  readonly peers: readonly TrafficPeer[]
   readonly namespaceOf: NamespaceLookup
 }
 
 function PeerTable({ heading, datacenter, peers, namespaceOf }: PeerTableProps) {
   const [isAll, setAll] = useState(false)
-  const weightOf = ({ figures }: Peer) => figures.Requests || figures.Connections + figures.Denied
+  const weightOf = ({ figures }: TrafficPeer) => figures.Requests || figures.Connections + figures.Denied
   const shown = peers
     .toSorted((left, right) => weightOf(right) - weightOf(left) || left.name.localeCompare(right.name))
     .slice(0, isAll ? undefined : INITIAL_PEER_COUNT)

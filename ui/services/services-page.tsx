@@ -3,11 +3,11 @@
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { ANY_NAMESPACE, DEFAULT_NAMESPACE, namespaceChoice, serviceLabel } from '../intentions/namespaces.ts'
-import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { ANY_NAMESPACE, buildNamespaceFilter, DEFAULT_NAMESPACE, serviceLabel } from '../intentions/namespaces.ts'
+import { FailingChecks, HEALTH_LABELS, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { FilteredRows, type ListFilter, Search, searchText, selectedValue } from '../parts/search.tsx'
+import { FilteredRows, type ListFilter, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
@@ -36,7 +36,7 @@ interface Listed extends ServiceSummary {
 type Order = (left: Listed, right: Listed) => number
 const byName: Order = (left, right) => (left.Name < right.Name ? -1 : left.Name > right.Name ? 1 : 0)
 const ORDERS: Readonly<Record<string, Order>> = {
-  health: (left, right) => worstFirst(healthOf(left), healthOf(right)) || byName(left, right),
+  health: (left, right) => worstFirst(healthOfCheckCounts(left), healthOfCheckCounts(right)) || byName(left, right),
   name: byName,
   instances: (left, right) => right.InstanceCount - left.InstanceCount || byName(left, right),
 }
@@ -44,14 +44,14 @@ const ORDERS: Readonly<Record<string, Order>> = {
 /** Lists the services. Sidecars have no rows of their own; a service with a sidecar gets a badge instead. */
 export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const all = useDatacenters()
-  const isAll = selectedValue(WHERE) === 'all'
+  const isAll = selectedFilterValue(WHERE) === 'all'
   const names = isAll ? all : [datacenter]
   const paths = names.map((name) => apiPath(name, '/v1/internal/summary/services'))
   const lives = useLiveQueries<readonly ServiceSummary[]>(paths, { polls: isAll })
   const silent = isAll ? names.filter((_, index) => lives[index]?.error !== undefined) : []
   const live = joined(names, lives)
   const source = sourceChoice(live.value ?? [])
-  const namespaces = namespaceChoice((live.value ?? []).map(({ Namespace }) => Namespace))
+  const namespaces = buildNamespaceFilter((live.value ?? []).map(({ Namespace }) => Namespace))
   const choices = [all.length > 1 ? WHERE : undefined, namespaces, HEALTH, KIND, source, SORT].filter(
     (each) => each !== undefined,
   )
@@ -114,15 +114,15 @@ interface ListProps {
 
 function List({ services, showsDatacenter, source: sources, namespaces }: ListProps) {
   const text = searchText()
-  const health = selectedValue(HEALTH)
-  const kind = selectedValue(KIND)
-  const source = sources === undefined ? 'any' : selectedValue(sources)
-  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedValue(namespaces)
-  const sort = selectedValue(SORT)
+  const health = selectedFilterValue(HEALTH)
+  const kind = selectedFilterValue(KIND)
+  const source = sources === undefined ? 'any' : selectedFilterValue(sources)
+  const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedFilterValue(namespaces)
+  const sort = selectedFilterValue(SORT)
   const shown = useMemo(
     () =>
       services
-        .filter((service) => health === 'any' || healthOf(service) === health)
+        .filter((service) => health === 'any' || healthOfCheckCounts(service) === health)
         .filter(({ Kind }) => kind === 'any' || (Kind || 'service') === kind)
         .filter(({ ExternalSources: from }) => source === 'any' || (from.length ? from : [NO_SOURCE]).includes(source))
         .filter(({ Namespace }) => namespace === ANY_NAMESPACE || (Namespace ?? DEFAULT_NAMESPACE) === namespace)
@@ -149,7 +149,7 @@ function Row({ service, showsDatacenter }: { readonly service: Listed; readonly 
   const { Name, Kind, Tags, InstanceCount } = service
   return (
     <a href={pathTo(service.datacenter, 'services', Name)}>
-      <HealthMark health={healthOf(service)} />
+      <HealthMark health={healthOfCheckCounts(service)} />
       <ServiceName name={Name} namespace={service.Namespace} />
       {showsDatacenter && <bdi class="badge">{service.datacenter}</bdi>}
       <span class="notes soft">

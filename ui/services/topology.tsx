@@ -4,19 +4,19 @@
  */
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { type Decision, type ServicePair, useDecisions, type Verdict } from '../intentions/decisions.ts'
+import { type Decision, type ServicePair, useIntentionDecisions, type Verdict } from '../intentions/decisions.ts'
 import { Curves } from '../parts/curves.tsx'
-import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { type Health, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
 import { Loading, Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { CoverageBanner, SilentServices } from '../parts/traffic-coverage.tsx'
-import { figuresText, trafficHealth } from '../parts/traffic-figures.ts'
+import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
+import { formatTrafficStats, trafficHealth } from '../parts/traffic-figures.ts'
 import { type Live, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import type { TrafficFigures } from '../server/traffic.ts'
-import { describeCall, EdgeIntention } from './edge-intention.tsx'
+import { describeCall, EdgeIntentionDialog } from './edge-intention.tsx'
 import {
-  coverageAbout,
+  filterCoverageToServices,
   isSameService,
   type ObservedCalls,
   type ServiceRef,
@@ -108,7 +108,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
       datacenter: ref.datacenter,
       pair,
       figures: seen.find((each) => isSameService(each, ref))?.figures,
-      health: found === undefined ? 'unknown' : healthOf(found.summary),
+      health: found === undefined ? 'unknown' : healthOfCheckCounts(found.summary),
     }
   }
   const callers = calling.map((caller) =>
@@ -121,7 +121,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
   const upstreams = called.map((callee) =>
     neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }, observed.callees),
   )
-  const decide = useDecisions(
+  const decide = useIntentionDecisions(
     datacenter,
     [...callers, ...upstreams].map(({ pair }) => pair),
   )
@@ -133,7 +133,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
           {silent.join(', ')} did not respond: callers there are not shown.
         </p>
       )}
-      <CoverageBanner datacenters={observed.coverage.filter((each) => !silent.includes(each.Datacenter))} />
+      <MissingTrafficBanner datacenters={observed.coverage.filter((each) => !silent.includes(each.Datacenter))} />
       {callers.length + upstreams.length === 0 ? (
         !observed.hasHiddenCalls && <NoCalls observed={observed} />
       ) : (
@@ -141,7 +141,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
           datacenter={datacenter}
           service={service}
           namespace={own?.Namespace}
-          health={own === undefined ? 'unknown' : healthOf(own)}
+          health={own === undefined ? 'unknown' : healthOfCheckCounts(own)}
           callers={callers}
           upstreams={upstreams}
           decide={decide}
@@ -151,7 +151,9 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
       {observed.error !== undefined && (
         <p class="soft said">Failed to load the observed calls: {observed.error.message}</p>
       )}
-      <SilentServices datacenters={coverageAbout(observed.coverage, [{ name: service, datacenter }, ...calling])} />
+      <NonReportingServicesNotice
+        datacenters={filterCoverageToServices(observed.coverage, [{ name: service, datacenter }, ...calling])}
+      />
     </>
   )
 }
@@ -246,7 +248,7 @@ export function TopologyDiagram({
         </button>
       )}
       {edited !== undefined && (
-        <EdgeIntention
+        <EdgeIntentionDialog
           datacenter={datacenter}
           pair={edited}
           decision={decide(edited)}
@@ -316,7 +318,7 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
 const FIGURE_LOOKS: Readonly<Partial<Record<Health, string>>> = { critical: 'wrong', warning: 'doubtful' }
 
 function CallFigures({ figures }: { readonly figures: TrafficFigures | null }) {
-  const text = figures === null ? 'idle' : figuresText(figures)
+  const text = figures === null ? 'idle' : formatTrafficStats(figures)
   const look = figures && (figures.Denied > 0 ? 'wrong' : FIGURE_LOOKS[trafficHealth(figures)])
   return (
     <span class={`figures ${look ?? 'soft'}`} title={`In the last minute: ${text}`}>

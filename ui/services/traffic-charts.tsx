@@ -3,15 +3,15 @@
  */
 import { type ChartLine, LineChart } from '../parts/line-chart.tsx'
 import {
-  amountText,
-  errorShare,
+  durationSeconds,
+  errorRate,
+  formatCompactNumber,
   latencyText,
-  NO_FIGURE,
+  NO_VALUE_PLACEHOLDER,
   percentText,
   requestRateText,
-  secondsOf,
 } from '../parts/traffic-figures.ts'
-import { rateText } from '../parts/units.tsx'
+import { formatByteRate } from '../parts/units.tsx'
 import type { TrafficFigures, TrafficStep } from '../server/traffic.ts'
 
 interface TrafficChartsProps {
@@ -25,7 +25,7 @@ interface TrafficChartsProps {
 type Reading = (figures: TrafficFigures, seconds: number) => number | null
 
 const orNoFigure = (format: (value: number) => string) => (value: number | null) =>
-  value === null ? NO_FIGURE : format(value)
+  value === null ? NO_VALUE_PLACEHOLDER : format(value)
 
 /**
  * Shows charts of request rate, errors and latency. If there were no requests, shows charts of TCP connections and
@@ -35,8 +35,8 @@ export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
   const line = (name: string, look: ChartLine['look'], read: Reading): ChartLine => ({
     name,
     look,
-    values: steps.map(({ EndMs, Figures }) => (EndMs <= sinceMs ? null : read(Figures, secondsOf(Figures)))),
-    overall: read(total, secondsOf(total)),
+    values: steps.map(({ EndMs, Figures }) => (EndMs <= sinceMs ? null : read(Figures, durationSeconds(Figures)))),
+    overall: read(total, durationSeconds(total)),
   })
   const ifDenied = (read: Reading) => (total.Denied > 0 ? [line('denied', 'refused', read)] : [])
   if (total.Requests === 0) {
@@ -52,14 +52,14 @@ export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
             line('failed', 'bad', failed),
             ...ifDenied(({ Denied }, length) => Denied / length),
           ]}
-          format={orNoFigure((value) => `${amountText(value)}/s`)}
+          format={orNoFigure((value) => `${formatCompactNumber(value)}/s`)}
           emptyTop={1}
         />
         <LineChart
           title="Open connections"
           steps={steps}
           lines={[line('open', 'main', ({ OpenConnections }) => OpenConnections)]}
-          format={orNoFigure(amountText)}
+          format={orNoFigure(formatCompactNumber)}
           emptyTop={1}
         />
         <LineChart
@@ -69,7 +69,7 @@ export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
             line('to callee', 'main', ({ BytesSent }, length) => BytesSent / length),
             line('to caller', 'second', ({ BytesReceived }, length) => BytesReceived / length),
           ]}
-          format={orNoFigure(rateText)}
+          format={orNoFigure(formatByteRate)}
           emptyTop={1_000}
         />
       </div>
@@ -88,7 +88,7 @@ export function TrafficCharts({ steps, total, sinceMs }: TrafficChartsProps) {
         title="Errors"
         steps={steps}
         lines={[
-          line('failed', 'bad', (figures) => (figures.Requests === 0 ? null : errorShare(figures))),
+          line('failed', 'bad', (figures) => (figures.Requests === 0 ? null : errorRate(figures))),
           ...ifDenied(({ Denied, Requests }) => (Denied + Requests === 0 ? null : Denied / Math.max(Denied, Requests))),
         ]}
         format={percentText}

@@ -3,15 +3,15 @@
  * intention that allows them.
  */
 import { useState } from 'preact/hooks'
-import { useDecisions } from '../intentions/decisions.ts'
-import { DEFAULT_NAMESPACE, localName } from '../intentions/namespaces.ts'
+import { useIntentionDecisions } from '../intentions/decisions.ts'
+import { DEFAULT_NAMESPACE, nameWithoutNamespace } from '../intentions/namespaces.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, DefinitionList } from '../parts/parts.tsx'
-import { latencyText, percentText, requestRateText, secondsOf } from '../parts/traffic-figures.ts'
-import { rateText } from '../parts/units.tsx'
+import { durationSeconds, latencyText, percentText, requestRateText } from '../parts/traffic-figures.ts'
+import { formatByteRate } from '../parts/units.tsx'
 import type { TrafficFigures } from '../server/traffic.ts'
-import { EdgeIntention } from '../services/edge-intention.tsx'
-import { type Call, callText } from './calls.ts'
+import { EdgeIntentionDialog } from '../services/edge-intention.tsx'
+import { type Call, formatCallLabel } from './calls.ts'
 
 interface CallDialogProps {
   readonly datacenter: string
@@ -26,7 +26,7 @@ export function CallDialog(props: CallDialogProps) {
   const [isDenied] = useState(call.figures.Denied > 0 && call.from.service !== '')
   if (isDenied) return <DeniedCall {...props} />
   return (
-    <Dialog title={callText(call)} onDone={async () => {}} onClose={onClose}>
+    <Dialog title={formatCallLabel(call)} onDone={async () => {}} onClose={onClose}>
       <Figures figures={call.figures} />
     </Dialog>
   )
@@ -36,20 +36,20 @@ function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDi
   const pair = { source: from.service, sourceDatacenter: from.datacenter, destination: to.service }
   // Evaluate intentions in the callee's datacenter, which enforces them. The datacenter selected in the UI may have a
   // different default policy.
-  const decision = useDecisions(to.datacenter, [pair])(pair)
+  const decision = useIntentionDecisions(to.datacenter, [pair])(pair)
   // Render nothing until the intention decision has loaded, because the form takes its initial values from the first
   // render. After that, keep the form open even while the decision reloads.
   const [isLoaded, setLoaded] = useState(false)
   if (!isLoaded && decision.verdict === 'asking') return null
   if (!isLoaded) setLoaded(true)
   return (
-    <EdgeIntention datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
+    <EdgeIntentionDialog datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
       {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
       {figures.Requests === 0 && decision.verdict === 'denied' && (
         <p>The caller’s identity on a denied TCP connection may be forged. Allow it only if you expect this call.</p>
       )}
       <Figures figures={figures} />
-    </EdgeIntention>
+    </EdgeIntentionDialog>
   )
 }
 
@@ -61,7 +61,7 @@ function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
   // If only the destination has a namespace, write `default` for the source explicitly. In ServiceIntentions, an
   // omitted source namespace means the destination's namespace.
   const namespace = from.namespace ?? (to.namespace === undefined ? undefined : DEFAULT_NAMESPACE)
-  const fields = { name: localName(from.service, from.namespace), namespace, datacenter: from.datacenter }
+  const fields = { name: nameWithoutNamespace(from.service, from.namespace), namespace, datacenter: from.datacenter }
   const lines = Object.entries(fields).flatMap(([name, value]) => (value ? [`${name}: ${JSON.stringify(value)}`] : []))
   const yaml = `- ${[...lines, 'action: allow'].join('\n  ')}`
   return (
@@ -77,14 +77,14 @@ function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
 
 /** Lists the traffic metrics, omitting those that are zero or unavailable. */
 function Figures({ figures }: { readonly figures: TrafficFigures }) {
-  const seconds = secondsOf(figures)
+  const seconds = durationSeconds(figures)
   const { Requests, Errors, Denied, Connections, FailedConnections, OpenConnections, BytesSent, BytesReceived } =
     figures
   const { RequestsPerSecond, SuccessRate, P50Ms, P95Ms, P99Ms } = figures
   const count = (value: number) => value.toLocaleString('en')
   const latencies = `p50 ${latencyText(P50Ms)}, p95 ${latencyText(P95Ms)}, p99 ${latencyText(P99Ms)}`
   const connections = `${count(Connections)} new, ${count(OpenConnections)} open, ${count(FailedConnections)} failed`
-  const data = `${rateText(BytesSent / seconds)} sent, ${rateText(BytesReceived / seconds)} received`
+  const data = `${formatByteRate(BytesSent / seconds)} sent, ${formatByteRate(BytesReceived / seconds)} received`
   return (
     <DefinitionList
       rows={[

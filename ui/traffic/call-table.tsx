@@ -3,29 +3,29 @@
  * omits.
  */
 import { useMemo, useState } from 'preact/hooks'
-import { type ListFilter, selectedValue } from '../parts/search.tsx'
+import { type ListFilter, selectedFilterValue } from '../parts/search.tsx'
 import {
-  amountText,
-  errorShare,
+  errorRate,
+  formatCompactNumber,
+  formatTrafficVolume,
   latencyText,
-  NO_FIGURE,
+  NO_VALUE_PLACEHOLDER,
   percentText,
   trafficHealth,
-  volumeText,
 } from '../parts/traffic-figures.ts'
 import { ServiceName } from '../services/service-name.tsx'
-import { type Call, type CallEnd, callText, rankOf, volumeOf } from './calls.ts'
+import { type Call, type CallParticipant, formatCallLabel, severityRank, trafficVolume } from './calls.ts'
 import { trafficUrl } from './links.ts'
 
-export const SORT: ListFilter = {
+export const CALL_SORT_OPTIONS: ListFilter = {
   name: 'sort',
   label: 'Sort',
   options: { problems: 'problems first', name: 'by name', volume: 'busiest first', latency: 'slowest first' },
 }
 /** The sort key for each sort option. The input is already sorted by name, so ties stay in name order. */
 const ORDERS: Readonly<Record<string, (call: Call) => number>> = {
-  problems: ({ figures }) => rankOf(figures),
-  volume: ({ figures }) => -volumeOf(figures),
+  problems: ({ figures }) => severityRank(figures),
+  volume: ({ figures }) => -trafficVolume(figures),
   latency: ({ figures }) => -(figures.P95Ms ?? -1),
 }
 const ROWS_AT_ONCE = 50
@@ -38,7 +38,7 @@ interface CallTableProps {
 
 export function CallTable({ calls, onOpen }: CallTableProps) {
   const [limit, setLimit] = useState(ROWS_AT_ONCE)
-  const order = ORDERS[selectedValue(SORT)]
+  const order = ORDERS[selectedFilterValue(CALL_SORT_OPTIONS)]
   const sorted = useMemo(
     () => (order === undefined ? calls : calls.toSorted((left, right) => order(left) - order(right))),
     [calls, order],
@@ -80,27 +80,27 @@ function Row({ call, onOpen }: { readonly call: Call; readonly onOpen: (call: Ca
     <tr>
       <End title="Caller" end={from} />
       <End title="Callee" end={to} />
-      <td data-label="Rate">{volumeText(figures) || NO_FIGURE}</td>
+      <td data-label="Rate">{formatTrafficVolume(figures) || NO_VALUE_PLACEHOLDER}</td>
       <td data-label="Errors" class={ERROR_CLASSES[trafficHealth(figures)]}>
-        {percentText(errorShare(figures))}
+        {percentText(errorRate(figures))}
       </td>
       <td data-label="p50">{latencyText(figures.P50Ms)}</td>
       <td data-label="p95">{latencyText(figures.P95Ms)}</td>
       <td data-label="p99">{latencyText(figures.P99Ms)}</td>
       <td data-label="Denied" class={isDenied ? 'wrong' : undefined}>
-        {amountText(figures.Denied)}
+        {formatCompactNumber(figures.Denied)}
       </td>
       <td>
         <button type="button" class="small" onClick={() => onOpen(call)}>
           {isDenied && from.service !== '' ? 'Allow…' : 'Details'}
-          <span class="unseen"> {callText(call)}</span>
+          <span class="unseen"> {formatCallLabel(call)}</span>
         </button>
       </td>
     </tr>
   )
 }
 
-function End({ title, end }: { readonly title: string; readonly end: CallEnd }) {
+function End({ title, end }: { readonly title: string; readonly end: CallParticipant }) {
   return (
     <td data-label={title} class="end">
       {end.service === '' ? (

@@ -6,10 +6,10 @@ import { trafficHealth } from '../parts/traffic-figures.ts'
 import type { TrafficEdge, TrafficFigures } from '../server/traffic.ts'
 
 /** The label shown in place of callers that the ACL token cannot read. */
-export const HIDDEN_CALLERS = 'hidden callers'
+export const HIDDEN_CALLERS_LABEL = 'hidden callers'
 
 /** A caller or callee: a service in a datacenter. */
-export interface CallEnd {
+export interface CallParticipant {
   /** `<datacenter>/<service>`, as in the page's `focus` parameter. */
   readonly key: string
   /** `<datacenter>/<namespace>`, as in the page's `source` and `destination` parameters. */
@@ -24,17 +24,17 @@ export interface CallEnd {
 /** The traffic from one service to another. */
 export interface Call {
   readonly key: string
-  readonly from: CallEnd
-  readonly to: CallEnd
+  readonly from: CallParticipant
+  readonly to: CallParticipant
   readonly figures: TrafficFigures
 }
 
 /** Converts the API's edges to calls, sorted by name. */
-export function callsOf(edges: readonly TrafficEdge[], namespaceOf: NamespaceLookup): readonly Call[] {
-  const endOf = (service: string, datacenter: string): CallEnd => {
+export function edgesToCalls(edges: readonly TrafficEdge[], namespaceOf: NamespaceLookup): readonly Call[] {
+  const endOf = (service: string, datacenter: string): CallParticipant => {
     const namespace = namespaceOf(service)
     const key = `${datacenter}/${service}`
-    if (service === '') return { key, groupKey: key, service, namespace, datacenter, label: HIDDEN_CALLERS }
+    if (service === '') return { key, groupKey: key, service, namespace, datacenter, label: HIDDEN_CALLERS_LABEL }
     const groupKey = `${datacenter}/${namespace ?? DEFAULT_NAMESPACE}`
     return { key, groupKey, service, namespace, datacenter, label: serviceLabel(service, namespace) }
   }
@@ -53,15 +53,18 @@ export function byKey(left: { readonly key: string }, right: { readonly key: str
 }
 
 /** Formats the caller and callee for display: "web in dc1 to prod/api in dc2". */
-export function callText({ from, to }: { readonly [end in 'from' | 'to']: Pick<CallEnd, 'label' | 'datacenter'> }) {
+export function formatCallLabel({
+  from,
+  to,
+}: { readonly [end in 'from' | 'to']: Pick<CallParticipant, 'label' | 'datacenter'> }) {
   return `${from.label} in ${from.datacenter} to ${to.label} in ${to.datacenter}`
 }
 
 /** Severity levels of traffic, most severe first. Each is also the CSS class that the graph uses. */
-export const LOOKS = ['critical', 'denied', 'warning', 'passing'] as const
-export type Look = (typeof LOOKS)[number]
+export const TRAFFIC_SEVERITIES = ['critical', 'denied', 'warning', 'passing'] as const
+export type TrafficSeverity = (typeof TRAFFIC_SEVERITIES)[number]
 
-export function lookOf(figures: TrafficFigures): Look {
+export function trafficSeverity(figures: TrafficFigures): TrafficSeverity {
   const health = trafficHealth(figures)
   // Report `critical` only if errors outnumber denials. A denied call can be counted as an error until the callee's
   // proxy reports the denial, and those temporary errors must not hide the `denied` status.
@@ -71,12 +74,12 @@ export function lookOf(figures: TrafficFigures): Look {
 }
 
 /** Returns a sort key for the traffic's severity, where 0 is the most severe. */
-export function rankOf(figures: TrafficFigures): number {
-  return LOOKS.indexOf(lookOf(figures))
+export function severityRank(figures: TrafficFigures): number {
+  return TRAFFIC_SEVERITIES.indexOf(trafficSeverity(figures))
 }
 
 /** The number of requests or connections, used to sort calls by volume. */
-export function volumeOf({ Requests, Connections, OpenConnections, Denied }: TrafficFigures): number {
+export function trafficVolume({ Requests, Connections, OpenConnections, Denied }: TrafficFigures): number {
   return Math.max(Requests, Connections, OpenConnections, Denied)
 }
 
@@ -96,7 +99,7 @@ export interface CallFilter {
 }
 
 /** Whether a service is in the namespace and the datacenter that the filter selects. */
-export function isInScope(end: CallEnd, { namespace, datacenter }: CallFilter): boolean {
+export function isInScope(end: CallParticipant, { namespace, datacenter }: CallFilter): boolean {
   return (
     (namespace === '' || (end.service !== '' && (end.namespace ?? DEFAULT_NAMESPACE) === namespace)) &&
     (datacenter === '' || end.datacenter === datacenter)
@@ -106,7 +109,7 @@ export function isInScope(end: CallEnd, { namespace, datacenter }: CallFilter): 
 /** Returns the calls whose caller or callee matches the filter. */
 export function filterCalls(calls: readonly Call[], filter: CallFilter): readonly Call[] {
   const { text, focus, source, destination, only } = filter
-  const matches = (end: CallEnd) =>
+  const matches = (end: CallParticipant) =>
     isInScope(end, filter) && [end.service, end.label].some((name) => name.toLowerCase().includes(text))
   return calls.filter(
     ({ from, to, figures }) =>

@@ -21,7 +21,11 @@ const EXTRA_COLUMNS = 2
  *
  * @returns each node's zero-based column index; no column is left empty
  */
-export function columnsOf(nodes: readonly string[], links: readonly Link[], maxColumns: number): Map<string, number> {
+export function assignColumns(
+  nodes: readonly string[],
+  links: readonly Link[],
+  maxColumns: number,
+): Map<string, number> {
   const callees = Map.groupBy(
     links.filter(({ from, to }) => from !== to),
     ({ from }) => from,
@@ -51,7 +55,7 @@ export function columnsOf(nodes: readonly string[], links: readonly Link[], maxC
  * Once a column has more than this many nodes from one datacenter, additional nodes are moved to emptier columns if
  * possible.
  */
-const SHORT_COLUMN = 6
+const COLUMN_SOFT_LIMIT_NODES = 6
 
 /**
  * Shifts each connected component of the graph to the right if the columns there are emptier. For a large mesh, only
@@ -61,7 +65,7 @@ const SHORT_COLUMN = 6
  * @param bands - each node's datacenter, which is drawn as a horizontal band
  * @param fitting - the number of columns that fit without scrolling
  */
-export function spreadOut(
+export function balanceColumns(
   columns: ReadonlyMap<string, number>,
   links: readonly Link[],
   bands: ReadonlyMap<string, string>,
@@ -74,7 +78,7 @@ export function spreadOut(
   for (const group of connectedGroups([...columns.keys()], links).sort((left, right) => right.length - left.length)) {
     const own = group.map((node) => [node, columns.get(node) ?? 0] as const)
     const costs = Array.from({ length: 1 + last - Math.max(...own.map(([, column]) => column)) }, (_, shift) =>
-      Math.max(SHORT_COLUMN, ...own.map(([node, column]) => loadAt(node, column + shift))),
+      Math.max(COLUMN_SOFT_LIMIT_NODES, ...own.map(([node, column]) => loadAt(node, column + shift))),
     )
     const shift = costs.indexOf(Math.min(...costs))
     for (const [node, column] of own) placed.set(node, column + shift)

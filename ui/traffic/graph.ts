@@ -3,9 +3,17 @@
  * number of edges.
  */
 import { DEFAULT_NAMESPACE } from '../intentions/namespaces.ts'
-import { sumOfFigures } from '../parts/traffic-figures.ts'
+import { sumTrafficStats } from '../parts/traffic-figures.ts'
 import type { TrafficFigures } from '../server/traffic.ts'
-import { byKey, type Call, type CallEnd, type CallFilter, isInScope, rankOf, volumeOf } from './calls.ts'
+import {
+  byKey,
+  type Call,
+  type CallFilter,
+  type CallParticipant,
+  isInScope,
+  severityRank,
+  trafficVolume,
+} from './calls.ts'
 
 /** Maximum number of edges drawn. With more edges, lines cross too often to follow. */
 const MAX_EDGES = 40
@@ -22,7 +30,7 @@ export interface GraphNode {
   readonly label: string
   readonly isGroup: boolean
   /** The service that this node represents. For a namespace node, any one service in the namespace. */
-  readonly end: CallEnd
+  readonly end: CallParticipant
   readonly services: ReadonlySet<string>
   /**
    * All inbound calls that match the page's filters, including calls within a namespace node and calls that are not
@@ -58,7 +66,7 @@ export interface Graph {
  * @param drawn - the keys of the edges currently displayed. These edges remain in the graph unless edges with a higher
  *   severity displace them.
  */
-export function graphOf(
+export function buildTrafficGraph(
   calls: readonly Call[],
   filter: CallFilter,
   grouping: string,
@@ -69,9 +77,9 @@ export function graphOf(
   const kept = edges
     .toSorted(
       (left, right) =>
-        rankOf(left.figures) - rankOf(right.figures) ||
+        severityRank(left.figures) - severityRank(right.figures) ||
         Number(drawn.has(right.key)) - Number(drawn.has(left.key)) ||
-        volumeOf(right.figures) - volumeOf(left.figures),
+        trafficVolume(right.figures) - trafficVolume(left.figures),
     )
     .slice(0, isOverview ? MAX_OVERVIEW_EDGES : MAX_EDGES)
   const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
@@ -80,7 +88,7 @@ export function graphOf(
   const alone = nodes
     .filter((node) => node.isGroup && !linked.has(node))
     .filter(({ received }) => isOverview || received.some(({ from, to }) => from.groupKey === to.groupKey))
-    .map((node) => ({ node, rank: rankOf(sumOfFigures(node.received.map(({ figures }) => figures))) }))
+    .map((node) => ({ node, rank: severityRank(sumTrafficStats(node.received.map(({ figures }) => figures))) }))
     .sort((left, right) => left.rank - right.rank)
     .slice(0, MAX_EDGES)
   return {
@@ -94,8 +102,8 @@ export function graphOf(
  * Decides which services are collapsed into a namespace node. Services that the user selected, directly or by
  * namespace, are never collapsed.
  */
-function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: string): (end: CallEnd) => boolean {
-  const isAskedFor = (end: CallEnd) =>
+function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: string): (end: CallParticipant) => boolean {
+  const isAskedFor = (end: CallParticipant) =>
     end.key === filter.focus ||
     end.groupKey === filter.source ||
     end.groupKey === filter.destination ||
@@ -105,9 +113,9 @@ function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: stri
   return (end) => isGrouped && end.service !== '' && !isAskedFor(end)
 }
 
-function merge(calls: readonly Call[], isGrouped: (end: CallEnd) => boolean): Pick<Graph, 'nodes' | 'edges'> {
+function merge(calls: readonly Call[], isGrouped: (end: CallParticipant) => boolean): Pick<Graph, 'nodes' | 'edges'> {
   const nodes = new Map<string, GraphNode & { services: Set<string>; received: Call[] }>()
-  const nodeOf = (end: CallEnd) => {
+  const nodeOf = (end: CallParticipant) => {
     const isGroup = isGrouped(end)
     const key = isGroup ? `${end.groupKey} group` : `${end.key} service`
     const label = isGroup ? (end.namespace ?? DEFAULT_NAMESPACE) : end.label
@@ -131,7 +139,7 @@ function merge(calls: readonly Call[], isGrouped: (end: CallEnd) => boolean): Pi
     nodes: [...nodes.values()],
     edges: [...edges.values()].map((edge) => ({
       ...edge,
-      figures: sumOfFigures(edge.calls.map((call) => call.figures)),
+      figures: sumTrafficStats(edge.calls.map((call) => call.figures)),
     })),
   }
 }

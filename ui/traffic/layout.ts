@@ -6,8 +6,8 @@
  * label. An edge that crosses a column runs through a lane, which is a gap reserved between that column's nodes.
  * Positions depend only on which nodes and edges exist, so they do not move when the metrics change.
  */
-import { localName } from '../intentions/namespaces.ts'
-import { columnsOf, spreadOut } from './columns.ts'
+import { nameWithoutNamespace } from '../intentions/namespaces.ts'
+import { assignColumns, balanceColumns } from './columns.ts'
 import type { Graph, GraphEdge, GraphNode } from './graph.ts'
 
 /** The width of the edge label area to the left of a node, and the height of one label's row. */
@@ -37,7 +37,7 @@ export interface Box {
 }
 
 /** An edge's SVG path, and the point at which it enters its callee. */
-export interface Route {
+export interface EdgePath {
   readonly path: string
   readonly x: number
   readonly y: number
@@ -55,7 +55,7 @@ export interface Layout {
   /** Each node's bounding box, by node key. Ordered by datacenter, then column, then row. */
   readonly boxes: ReadonlyMap<string, Box>
   /** Each edge's path, by edge key. */
-  readonly routes: ReadonlyMap<string, Route>
+  readonly routes: ReadonlyMap<string, EdgePath>
 }
 
 /** Vertical space in a column, reserved for either a node or a lane (a gap through which edges cross the column). */
@@ -75,13 +75,13 @@ interface Slot {
  * @param datacenters - the datacenter names, in top-to-bottom order
  * @param available - the width to fill; the result is wider if the columns do not fit
  */
-export function layOut(graph: Graph, datacenters: readonly string[], available: number): Layout {
+export function layOutTrafficGraph(graph: Graph, datacenters: readonly string[], available: number): Layout {
   const pitch = MIN_BEND + LABEL_WIDTH + NODE_WIDTH
   const links = graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key }))
   const bandOfNode = new Map(graph.nodes.map(({ key, datacenter }) => [key, datacenter]))
-  const fitting = 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)
-  const byCalls = columnsOf([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, fitting))
-  const columns = spreadOut(byCalls, links, bandOfNode, fitting)
+  const visibleColumns = 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)
+  const byCalls = assignColumns([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, visibleColumns))
+  const columns = balanceColumns(byCalls, links, bandOfNode, visibleColumns)
   const { slots, nodeSlots, chains } = slotsOf(graph, columns)
   const count = Math.max(0, ...columns.values()) + 1
   const bands = arrange(slots, datacenters, count)
@@ -96,7 +96,7 @@ export function layOut(graph: Graph, datacenters: readonly string[], available: 
   const roomAfter = (column: number) => (column < 0 || column === count - 1 ? MIN_BEND / 2 + PADDING : bend)
 
   const boxes = new Map<string, Box>()
-  const routes = new Map<string, Route>()
+  const routes = new Map<string, EdgePath>()
   const bandOf = (slot: Slot) => bands.findIndex(({ datacenter }) => datacenter === slot.datacenter)
   const inReadingOrder = [...nodeSlots].sort(
     ([, left], [, right]) => bandOf(left) - bandOf(right) || left.column - right.column || left.y - right.y,
@@ -128,7 +128,8 @@ function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) 
   const nodeSlots = new Map<GraphNode, Slot>()
   for (const node of nodes) {
     const rows = edges.filter(({ to }) => to === node).length
-    const isTall = node.isGroup || localName(node.end.service, node.end.namespace).length > CHARACTERS_PER_LINE
+    const isTall =
+      node.isGroup || nameWithoutNamespace(node.end.service, node.end.namespace).length > CHARACTERS_PER_LINE
     const height = Math.max(isTall ? TALL_NODE_HEIGHT : NODE_HEIGHT, rows * ROW_HEIGHT)
     nodeSlots.set(node, newSlot(node.datacenter, columns.get(node.key) ?? 0, height))
   }

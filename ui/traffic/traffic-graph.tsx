@@ -3,23 +3,23 @@
  */
 import { Fragment } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { localName } from '../intentions/namespaces.ts'
+import { nameWithoutNamespace } from '../intentions/namespaces.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import {
-  amountText,
-  errorShare,
-  figuresText,
+  errorRate,
+  formatCompactNumber,
+  formatTrafficStats,
+  formatTrafficVolume,
   latencyText,
   percentText,
-  sumOfFigures,
+  sumTrafficStats,
   trafficHealth,
-  volumeText,
 } from '../parts/traffic-figures.ts'
 import type { TrafficFigures } from '../server/traffic.ts'
-import { type Call, callText, lookOf, rankOf, volumeOf } from './calls.ts'
+import { type Call, formatCallLabel, severityRank, trafficSeverity, trafficVolume } from './calls.ts'
 import type { Graph, GraphEdge, GraphNode } from './graph.ts'
-import { ARROW_WIDTH, type Box, LABEL_WIDTH, layOut, ROW_HEIGHT, type Route } from './layout.ts'
+import { ARROW_WIDTH, type Box, type EdgePath, LABEL_WIDTH, layOutTrafficGraph, ROW_HEIGHT } from './layout.ts'
 import { trafficUrl } from './links.ts'
 
 /** Minimum zoom factor. A graph that is still too wide at this scale scrolls horizontally. */
@@ -56,7 +56,7 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
     return () => observer.disconnect()
   }, [])
   const { width, height, left, bands, boxes, routes } = useMemo(
-    () => layOut(graph, datacenters, available),
+    () => layOutTrafficGraph(graph, datacenters, available),
     [graph, datacenters.join('\n'), available],
   )
   // The key of the node or edge under the pointer or with the keyboard focus.
@@ -68,10 +68,11 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
     return { onPointerEnter: enter, onPointerLeave: leave, onFocus: enter, onBlur: leave, 'data-lit': litKeys.has(key) }
   }
   const nodes = new Map(graph.nodes.map((node) => [node.key, node]))
-  const busiest = Math.max(1, ...graph.edges.map(({ figures }) => volumeOf(figures)))
+  const busiest = Math.max(1, ...graph.edges.map(({ figures }) => trafficVolume(figures)))
   // Sort the highlighted and most severe edges last, so that they are painted on top where lines cross.
   const lines = graph.edges.toSorted(
-    (left, right) => Number(lit.has(left)) - Number(lit.has(right)) || rankOf(right.figures) - rankOf(left.figures),
+    (left, right) =>
+      Number(lit.has(left)) - Number(lit.has(right)) || severityRank(right.figures) - severityRank(left.figures),
   )
   const namesCaller = graph.edges.length > MAX_PLAIN_EDGES
   const zoom = Math.max(MIN_ZOOM, Math.min(1, Math.floor((100 * available) / width) / 100))
@@ -88,8 +89,8 @@ export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: Traf
             const { path = '', x = 0, y = 0 } = routes.get(edge.key) ?? {}
             const state = lit.size === 0 ? '' : lit.has(edge) ? 'lit' : 'dimmed'
             return (
-              <g key={edge.key} class={`${lookOf(edge.figures)} ${state}`}>
-                <path d={path} stroke-width={1.25 + 2.25 * Math.sqrt(volumeOf(edge.figures) / busiest)} />
+              <g key={edge.key} class={`${trafficSeverity(edge.figures)} ${state}`}>
+                <path d={path} stroke-width={1.25 + 2.25 * Math.sqrt(trafficVolume(edge.figures) / busiest)} />
                 <polygon points={`${x},${y} ${x - ARROW_WIDTH - 1},${y - 5} ${x - ARROW_WIDTH - 1},${y + 5}`} />
               </g>
             )
@@ -135,8 +136,8 @@ function styleOf({ left, top, width, height }: Box) {
 
 /** A short label for the traffic's most severe problem, such as "3 denied"; empty if there is none. */
 function problemText(figures: TrafficFigures): string {
-  if (lookOf(figures) === 'denied') return `${amountText(figures.Denied)} denied`
-  const share = errorShare(figures)
+  if (trafficSeverity(figures) === 'denied') return `${formatCompactNumber(figures.Denied)} denied`
+  const share = errorRate(figures)
   return share ? `${percentText(share)} errors` : ''
 }
 
@@ -163,17 +164,17 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
   if (isGroup) {
     // Check each call separately. In the namespace's total error rate, a busy service would mask the failures of a
     // low-traffic service.
-    const troubled = received.filter(({ figures }) => lookOf(figures) !== 'passing')
-    const isCritical = troubled.some(({ figures }) => lookOf(figures) !== 'warning')
+    const troubled = received.filter(({ figures }) => trafficSeverity(figures) !== 'passing')
+    const isCritical = troubled.some(({ figures }) => trafficSeverity(figures) !== 'warning')
     const count = new Set(troubled.map(({ to }) => to.key)).size
-    const sum = sumOfFigures(received.map(({ figures }) => figures))
+    const sum = sumTrafficStats(received.map(({ figures }) => figures))
     return (
       <a {...common} class="node group" href={trafficUrl({ namespace: label, datacenter })}>
         <bdi class="name">{label}</bdi>
         {where}
         <small>{pluralize(services.size, 'service')}</small>
         {count === 0 ? (
-          <small>{volumeText(sum)}</small>
+          <small>{formatTrafficVolume(sum)}</small>
         ) : (
           <small class={isCritical ? 'wrong' : 'doubtful'}>{count} with problems</small>
         )}
@@ -185,7 +186,7 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
   return (
     <a {...common} class="node" href={trafficUrl({ focus: end.key })} aria-current={isFocus ? 'true' : undefined}>
       <span>
-        <bdi class="name">{localName(end.service, end.namespace)}</bdi>
+        <bdi class="name">{nameWithoutNamespace(end.service, end.namespace)}</bdi>
         {health !== 'passing' && <HealthMark health={health} />}
       </span>
       {where}
@@ -199,7 +200,7 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
 
 interface EdgeLabelProps {
   readonly edge: GraphEdge
-  readonly route: Route
+  readonly route: EdgePath
   readonly namesCaller: boolean
   readonly events: Events
   readonly onOpen: (call: Call) => void
@@ -211,19 +212,19 @@ interface EdgeLabelProps {
  */
 function EdgeLabel({ edge, route: { x, y }, namesCaller, events, onOpen }: EdgeLabelProps) {
   const { from, to, calls, figures } = edge
-  const description = `${callText(edge)}: ${figuresText(figures)}`
+  const description = `${formatCallLabel(edge)}: ${formatTrafficStats(figures)}`
   const common = {
-    class: `edge ${lookOf(figures)}`,
+    class: `edge ${trafficSeverity(figures)}`,
     style: styleOf({ left: x - LABEL_WIDTH, top: y - ROW_HEIGHT / 2, width: LABEL_WIDTH, height: ROW_HEIGHT }),
     title: description,
     ...events,
   }
   const problem = problemText(figures)
-  const caller = from.isGroup ? from.label : localName(from.label, from.end.namespace)
+  const caller = from.isGroup ? from.label : nameWithoutNamespace(from.label, from.end.namespace)
   const content = (
     <>
-      <span class="unseen">{callText(edge)}: </span>
-      <span>{volumeText(figures)}</span>{' '}
+      <span class="unseen">{formatCallLabel(edge)}: </span>
+      <span>{formatTrafficVolume(figures)}</span>{' '}
       {problem === '' && namesCaller ? <bdi aria-hidden="true">{caller}</bdi> : <strong>{problem}</strong>}
     </>
   )

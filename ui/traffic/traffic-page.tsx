@@ -3,17 +3,17 @@
  */
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { ANY_NAMESPACE, namespaceChoice, useNamespaces } from '../intentions/namespaces.ts'
+import { ANY_NAMESPACE, buildNamespaceFilter, useNamespaces } from '../intentions/namespaces.ts'
 import { countOfTotal, Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { currentRoute, pathTo } from '../parts/router.ts'
-import { type ListFilter, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
-import { CoverageBanner, SilentServices } from '../parts/traffic-coverage.tsx'
-import { figuresText, TRAFFIC_WINDOW } from '../parts/traffic-figures.ts'
+import { type ListFilter, NothingFound, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
+import { formatTrafficStats, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
 import { type TrafficFigures, type TrafficSummary, useTraffic } from '../server/traffic.ts'
 import { CallDialog } from './call-dialog.tsx'
-import { CallTable, SORT } from './call-table.tsx'
-import { type Call, type CallFilter, callsOf, filterCalls } from './calls.ts'
-import { type Graph, graphOf } from './graph.ts'
+import { CALL_SORT_OPTIONS, CallTable } from './call-table.tsx'
+import { type Call, type CallFilter, edgesToCalls, filterCalls } from './calls.ts'
+import { buildTrafficGraph, type Graph } from './graph.ts'
 import { trafficUrl } from './links.ts'
 import { TrafficGraph } from './traffic-graph.tsx'
 
@@ -29,13 +29,13 @@ const GROUPING: ListFilter = {
 }
 
 export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useTraffic({ window: selectedValue(TRAFFIC_WINDOW) })
+  const live = useTraffic({ window: selectedFilterValue(TRAFFIC_WINDOW_FILTER) })
   const edges = live.value?.Edges
   const namespaceOf = useNamespaces(
     (edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
     { infersUnlisted: true },
   )
-  const calls = useMemo(() => callsOf(edges ?? [], namespaceOf), [edges, namespaceOf])
+  const calls = useMemo(() => edgesToCalls(edges ?? [], namespaceOf), [edges, namespaceOf])
   const datacenters = useDatacenters()
   const { filter, choices } = filterOf(calls, datacenters)
   const isDenied = live.isPartial === true && calls.length === 0
@@ -45,7 +45,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Traffic" datacenter={datacenter}>
       <Search label="Search by service" choices={choices} />
-      {!isDenied && <CoverageBanner datacenters={live.value?.Datacenters ?? null} />}
+      {!isDenied && <MissingTrafficBanner datacenters={live.value?.Datacenters ?? null} />}
       <QueryResult
         live={live}
         needs="service:read"
@@ -55,7 +55,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
         {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResult>
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
-      <SilentServices datacenters={live.value?.Datacenters ?? null} />
+      <NonReportingServicesNotice datacenters={live.value?.Datacenters ?? null} />
       {opened !== undefined && (
         <CallDialog
           key={opened.key}
@@ -82,9 +82,9 @@ function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
     focus: parameter('focus'),
     source: parameter('source'),
     destination: parameter('destination'),
-    only: selectedValue(ONLY),
+    only: selectedFilterValue(ONLY),
   }
-  const namespaces = namespaceChoice([
+  const namespaces = buildNamespaceFilter([
     namespace || undefined,
     ...calls.flatMap(({ from, to }) => [from.namespace, to.namespace]),
   ])
@@ -94,7 +94,14 @@ function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
     label: 'Datacenter',
     options: Object.fromEntries([['*', 'any'], ...names.map((name) => [name, name])]),
   }
-  const choices = [TRAFFIC_WINDOW, names.length > 1 ? where : undefined, namespaces, ONLY, namespaces && GROUPING, SORT]
+  const choices = [
+    TRAFFIC_WINDOW_FILTER,
+    names.length > 1 ? where : undefined,
+    namespaces,
+    ONLY,
+    namespaces && GROUPING,
+    CALL_SORT_OPTIONS,
+  ]
   return { filter, choices: choices.filter((choice) => choice !== undefined) }
 }
 
@@ -117,7 +124,7 @@ function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }
   const isReported = summary?.Datacenters?.some(({ Proxies }) => Proxies > 0)
   const isFiltered = summary?.Datacenters?.some(({ IsFiltered }) => IsFiltered)
   return (
-    <Notice title={`No traffic in the ${TRAFFIC_WINDOW.options[selectedValue(TRAFFIC_WINDOW)]}`}>
+    <Notice title={`No traffic in the ${TRAFFIC_WINDOW_FILTER.options[selectedFilterValue(TRAFFIC_WINDOW_FILTER)]}`}>
       <p>
         {isReported ? '' : 'No proxy is reporting. '}A call through the mesh appears here within a few seconds
         {isFiltered ? ', if your token may read the service that it calls' : ''}.
@@ -135,12 +142,17 @@ interface CallsProps {
 }
 
 function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
-  const grouping = selectedValue(GROUPING)
+  const grouping = selectedFilterValue(GROUPING)
   const view = JSON.stringify([filter, grouping])
   const selected = useMemo(() => filterCalls(calls, filter), [calls, view])
   const drawn = useRef({ view, keys: new Set<string>() })
   const graph = useMemo(() => {
-    const next = graphOf(selected, filter, grouping, drawn.current.view === view ? drawn.current.keys : new Set())
+    const next = buildTrafficGraph(
+      selected,
+      filter,
+      grouping,
+      drawn.current.view === view ? drawn.current.keys : new Set(),
+    )
     drawn.current = { view, keys: new Set(next.edges.map(({ key }) => key)) }
     return next
   }, [selected])
@@ -223,7 +235,7 @@ function Selection({ filter: { focus, source, destination }, calls, totals }: Se
         )}
         {source !== '' && ` from ${group(source)}`}
         {destination !== '' && ` to ${group(destination)}`}
-        {total !== undefined && <span class="soft"> · receives {figuresText(total)}</span>}
+        {total !== undefined && <span class="soft"> · receives {formatTrafficStats(total)}</span>}
       </p>
       <a href={trafficUrl()}>Show all services</a>
     </div>

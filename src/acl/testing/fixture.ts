@@ -3,11 +3,11 @@
  */
 import { readFileSync } from 'node:fs'
 import { type ACLAuthMethod, type ACLBindingRule, ACLPolicy, ACLRole, type ACLToken } from '#codec'
-import type { LinkedObjects } from '../resolve.ts'
-import type { StoredObjects } from '../stored-objects.ts'
+import type { PolicyAndRoleLookup } from '../resolve.ts'
+import type { AclObjectLookup } from '../stored-objects.ts'
 
 /** ACL objects in maps, which tests populate and pass to the validation functions. */
-export class MemoryObjects implements StoredObjects, LinkedObjects {
+export class MemoryObjects implements AclObjectLookup, PolicyAndRoleLookup {
   readonly policies = new Map<string, ACLPolicy>()
   readonly roles = new Map<string, ACLRole>()
   readonly tokens = new Map<string, ACLToken>()

@@ -6,14 +6,14 @@
 import { compileRegex, RegexCompileError } from '#codec'
 import type { Machine, MachineAddress } from './files.ts'
 import {
+  containingNetwork,
+  formatIpNumber,
   type IpNetwork,
-  ipNumber,
-  ipText,
   isForwardable,
+  isInNetwork,
   isSpecialPurposeAddress,
-  isWithin,
   lastAddressOf,
-  networkOf,
+  parseIpToNumber,
   parseNetwork,
   RFC_NETWORKS,
 } from './ip-networks.ts'
@@ -30,13 +30,13 @@ interface NetworkAddress extends MachineAddress {
 /** A value passed between the functions of a pipeline. */
 export type TemplateValue = string | number | readonly NetworkAddress[]
 
-/** Thrown by template functions. `expandAddresses()` adds the template to the message. */
+/** Thrown by template functions. `expandAddressTemplates()` adds the template to the message. */
 export class TemplateProblem extends Error {}
 
 type AddressFunction = (machine: Machine, args: readonly TemplateValue[]) => TemplateValue
 
 /** Calls a template function. @throws TemplateProblem if the function is unknown or its arguments are invalid */
-export function callFunction(name: string, machine: Machine, args: readonly TemplateValue[]): TemplateValue {
+export function callTemplateFunction(name: string, machine: Machine, args: readonly TemplateValue[]): TemplateValue {
   const called = Object.hasOwn(FUNCTIONS, name) ? FUNCTIONS[name] : undefined
   if (!called) {
     throw new TemplateProblem(`unknown function "${name}" (supported: ${Object.keys(FUNCTIONS).join(', ')})`)
@@ -107,12 +107,12 @@ function filter(
 function entriesOf(machine: Machine): readonly NetworkAddress[] {
   const routed = machine.defaultInterface?.()
   return machine.addresses().flatMap((each) => {
-    const ip = ipNumber(each.address)
+    const ip = parseIpToNumber(each.address)
     if (!ip) return []
     const prefixBits = Number(each.cidr?.split('/')[1] ?? ip.bits)
     const isDefault = routed === undefined ? !each.internal : each.name === routed
     const flags = machine.interfaceFlags?.(each.name) ?? (each.internal ? 0 : IFF.broadcast | IFF.multicast)
-    return [{ ...each, isDefault, flags, network: networkOf(ip.value, ip.bits, prefixBits) }]
+    return [{ ...each, isDefault, flags, network: containingNetwork(ip.value, ip.bits, prefixBits) }]
   })
 }
 
@@ -159,7 +159,7 @@ const ORDERS: Readonly<Record<string, (left: NetworkAddress, right: NetworkAddre
   type: (left, right) => compare(left.network.bits, right.network.bits),
 }
 
-const numberOf = (address: string) => ipNumber(address)?.value ?? 0n
+const numberOf = (address: string) => parseIpToNumber(address)?.value ?? 0n
 
 function sorted(entries: readonly NetworkAddress[], selectors: string): readonly NetworkAddress[] {
   const orders = selectors.split(',').map((selector) => {
@@ -198,13 +198,13 @@ function matcher(selector: string, value: string): (entry: NetworkAddress) => bo
       return (entry) => values.every((flag) => hasFlag(entry, flag))
     case 'network': {
       const wanted = values.map(networkFrom)
-      return ({ address }) => wanted.some((network) => isWithin(address, network))
+      return ({ address }) => wanted.some((network) => isInNetwork(address, network))
     }
     case 'port':
       return () => values.includes('0')
     case 'rfc': {
       const wanted = values.flatMap(rfcNetworks)
-      return ({ address }) => wanted.some((network) => isWithin(address, network))
+      return ({ address }) => wanted.some((network) => isInNetwork(address, network))
     }
     case 'size':
       return ({ network }) => values.some((size) => Number(size.replace('/', '')) === network.prefixBits)
@@ -245,7 +245,7 @@ const typeOf = ({ bits }: IpNetwork) => (bits === 32 ? 'ipv4' : 'ipv6')
 const MULTICAST = ['224.0.0.0/4', 'ff00::/8'].map(networkFrom)
 const LINK_LOCAL = ['169.254.0.0/16', 'fe80::/10'].map(networkFrom)
 const within = (address: string, networks: readonly IpNetwork[]) =>
-  networks.some((network) => isWithin(address, network))
+  networks.some((network) => isInNetwork(address, network))
 
 /** Linux interface flag bits. */
 const IFF = { broadcast: 0x2, pointToPoint: 0x10, multicast: 0x1000 }
@@ -297,7 +297,7 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
 const hostBits = ({ bits, prefixBits }: IpNetwork) => BigInt(bits - prefixBits)
 /** Whether a network reserves its first and last addresses as the network and broadcast addresses. */
 const hasReservedEnds = ({ bits, prefixBits }: IpNetwork) => bits === 32 && prefixBits < 31
-const textOf = (value: bigint, { bits }: IpNetwork) => ipText(value, bits) ?? ''
+const textOf = (value: bigint, { bits }: IpNetwork) => formatIpNumber(value, bits) ?? ''
 
 function attribute(entry: NetworkAddress, name: string): string {
   const read = Object.hasOwn(ATTRIBUTES, name.toLowerCase()) ? ATTRIBUTES[name.toLowerCase()] : undefined
@@ -322,7 +322,7 @@ function applyMath(entry: NetworkAddress, selector: string, operation: string): 
     const prefixBits = parseInteger(operation)
     if (prefixBits < 0 || prefixBits > network.bits)
       throw new TemplateProblem(`a mask of ${operation} bits is out of range`)
-    const changed = networkOf(numberOf(entry.address), network.bits, prefixBits)
+    const changed = containingNetwork(numberOf(entry.address), network.bits, prefixBits)
     return { ...entry, address: textOf(changed.first, network), network: changed }
   }
   if (!/^[+-]\d{1,39}$/.test(operation))
@@ -333,10 +333,10 @@ function applyMath(entry: NetworkAddress, selector: string, operation: string): 
   }
   const from =
     selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastAddressOf(network) + 1n : network.first
-  const address = ipText(from + offset, network.bits)
-  if (address === undefined || (selector === 'network' && !isWithin(address, network))) {
+  const address = formatIpNumber(from + offset, network.bits)
+  if (address === undefined || (selector === 'network' && !isInNetwork(address, network))) {
     throw new TemplateProblem(`offset "${operation}" from ${entry.address} is out of range`)
   }
-  const { value } = ipNumber(address) ?? { value: 0n }
-  return { ...entry, address, network: networkOf(value, network.bits, network.prefixBits) }
+  const { value } = parseIpToNumber(address) ?? { value: 0n }
+  return { ...entry, address, network: containingNetwork(value, network.bits, network.prefixBits) }
 }

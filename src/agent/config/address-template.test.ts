@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { expandAddresses, MAX_TEMPLATE_CHARACTERS } from './address-template.ts'
+import { expandAddressTemplates, MAX_TEMPLATE_CHARACTERS } from './address-template.ts'
 import type { Machine } from './files.ts'
 
 const entry = (name: string, cidr: string) => {
@@ -27,15 +27,15 @@ const machine: Machine = {
   interfaceFlags: (name) => (name === 'eth10' ? 0x10 : name === 'lo' ? 0 : 0x1002),
 }
 const expanded = (text: string) => {
-  const result = expandAddresses(text, machine)
+  const result = expandAddressTemplates(text, machine)
   return 'text' in result ? result.text : assert.fail(result.problem)
 }
 const problem = (text: string) => {
-  const result = expandAddresses(text, machine)
+  const result = expandAddressTemplates(text, machine)
   return 'problem' in result ? result.problem : assert.fail(result.text)
 }
 
-test('expandAddresses() supports the single-address and multi-address source functions', () => {
+test('expandAddressTemplates() supports the single-address and multi-address source functions', () => {
   const cases: Record<string, string> = {
     GetPrivateIP: '192.168.7.20',
     GetPublicIP: '2a00:1450::5',
@@ -53,7 +53,7 @@ test('expandAddresses() supports the single-address and multi-address source fun
   assert.equal(expanded('10.0.0.1'), '10.0.0.1')
 })
 
-test('expandAddresses() filters, sorts and computes addresses in pipelines', () => {
+test('expandAddressTemplates() filters, sorts and computes addresses in pipelines', () => {
   const cases: [pipeline: string, expected: string][] = [
     ['GetAllInterfaces | include `network` `127.0.0.0/8` | attr `address`', '127.0.0.1'],
     [
@@ -86,7 +86,7 @@ test('expandAddresses() filters, sorts and computes addresses in pipelines', () 
   for (const [pipeline, result] of cases) assert.equal(expanded(`{{ ${pipeline} }}`), result, pipeline)
 })
 
-test('expandAddresses() accepts the examples from the `agent` reference', () => {
+test('expandAddressTemplates() accepts the examples from the `agent` reference', () => {
   const all = (flags: string) => `{{ GetAllInterfaces | include "flags" "${flags}" | join "address" " " }}`
   assert.equal(
     expanded(`{{ GetPrivateInterfaces | exclude "type" "ipv6" | join "address" " " }} ${all('loopback')}`),
@@ -99,7 +99,7 @@ test('expandAddresses() accepts the examples from the `agent` reference', () => 
   )
 })
 
-test('expandAddresses() explains why a template is invalid', () => {
+test('expandAddressTemplates() explains why a template is invalid', () => {
   const cases: [template: string, message: RegExp][] = [
     ['{{ GetNothing }}', /unknown function "GetNothing" \(supported: GetAllInterfaces/],
     ['{{ constructor }}', /unknown function "constructor"/],
@@ -121,7 +121,7 @@ test('expandAddresses() explains why a template is invalid', () => {
   for (const [template, message] of cases) assert.match(problem(template), message, template)
 })
 
-test('expandAddresses() fuzz: any input is expanded or rejected with a message', () => {
+test('expandAddressTemplates() fuzz: any input is expanded or rejected with a message', () => {
   const random = seededRandom(3)
   const words =
     'GetAllInterfaces GetPrivateIP GetInterfaceIPs include exclude sort unique limit offset math attr join | | | ( ) {{ }} -}} ' +
@@ -129,7 +129,7 @@ test('expandAddresses() fuzz: any input is expanded or rejected with a message',
   const list = words.split(' ')
   for (let round = 0; round < 4000; round++) {
     const text = Array.from({ length: random.int(14) }, () => list[random.int(list.length)]).join(' ')
-    const result = expandAddresses(`{{ GetAllInterfaces | ${text} }}`, machine)
+    const result = expandAddressTemplates(`{{ GetAllInterfaces | ${text} }}`, machine)
     assert.ok('text' in result || result.problem.length < 1000, text)
   }
 })

@@ -5,7 +5,7 @@
  * The grammar is the subset of Go's text/template that the go-sockaddr documentation uses: pipelines, parentheses,
  * quoted and raw strings, and integers. The functions are in address-functions.ts. No I/O.
  */
-import { callFunction, TemplateProblem, type TemplateValue } from './address-functions.ts'
+import { callTemplateFunction, TemplateProblem, type TemplateValue } from './address-functions.ts'
 import type { Machine } from './files.ts'
 
 /** Maximum template length, in characters. */
@@ -14,7 +14,7 @@ export const MAX_TEMPLATE_CHARACTERS = 4096
 const MAX_TEMPLATE_DEPTH = 20
 
 /** Expands every `{{ … }}` in the text. Returns the result or an error description. */
-export function expandAddresses(
+export function expandAddressTemplates(
   text: string,
   machine: Machine,
 ): { readonly text: string } | { readonly problem: string } {
@@ -83,7 +83,7 @@ class TemplateReader {
     const { name, args } = this.#words()
     if (name === undefined && args.length === 0) throw new TemplateProblem('expected a function')
     const all = piped === undefined ? args : [...args, piped]
-    if (name !== undefined) return callFunction(name, this.#machine, all)
+    if (name !== undefined) return callTemplateFunction(name, this.#machine, all)
     const [only, ...more] = all
     if (only === undefined || more.length > 0) throw new TemplateProblem('expected a function')
     return only
@@ -97,7 +97,7 @@ class TemplateReader {
     for (;;) {
       const token = this.#token
       if (token.type === 'value') args.push(token.value)
-      else if (token.type === 'name') args.push(callFunction(token.name, this.#machine, []))
+      else if (token.type === 'name') args.push(callTemplateFunction(token.name, this.#machine, []))
       else if (token.type === '(') args.push(this.#nested())
       else return { name: begin.type === 'name' ? begin.name : undefined, args }
       this.#advance()

@@ -2,9 +2,9 @@
  * Resolves address settings: IP addresses with or without brackets, `{{ … }}` templates, and Unix sockets.
  */
 import { isIP } from 'node:net'
-import { expandAddresses } from './address-template.ts'
+import { expandAddressTemplates } from './address-template.ts'
 import type { Machine } from './files.ts'
-import { isSpecialPurposeAddress, isWithin, parseNetwork } from './ip-networks.ts'
+import { isInNetwork, isSpecialPurposeAddress, parseNetwork } from './ip-networks.ts'
 
 /** The resolved addresses, or an error description. */
 export type ResolvedAddresses = { readonly addresses: readonly string[] } | { readonly problem: string }
@@ -18,7 +18,7 @@ export const UNIX_PREFIX = 'unix://'
  * @param sockets - whether `unix:///path` is allowed
  */
 export function resolveAddresses(text: string, machine: Machine, sockets = false): ResolvedAddresses {
-  const expanded = expandAddresses(text, machine)
+  const expanded = expandAddressTemplates(text, machine)
   if ('problem' in expanded) return expanded
   const words = expanded.text.split(/\s+/).filter((word) => word !== '')
   if (words.length === 0) return { problem: `no address of this host matches "${text.trim()}"` }
@@ -63,7 +63,7 @@ export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: 
 
 function within(...networks: readonly string[]): (address: string) => boolean {
   const parsed = networks.flatMap((text) => parseNetwork(text) ?? [])
-  return (address) => parsed.some((network) => isWithin(address, network))
+  return (address) => parsed.some((network) => isInNetwork(address, network))
 }
 
 const isLinkLocal = within('169.254.0.0/16', 'fe80::/10')

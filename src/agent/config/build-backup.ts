@@ -2,7 +2,7 @@
  * Builds and validates the settings of scheduled backups and the audit log.
  */
 import { join } from 'node:path'
-import { type BackupSettings, isBackupRecipient } from '#backup'
+import { type BackupSettings, isValidAgePublicKey } from '#backup'
 import type { TreeReader } from './read.ts'
 import type { AuditLogConfig } from './runtime.ts'
 
@@ -12,7 +12,7 @@ const MAX_RECIPIENTS = 16
 const S3_KEYS = ['region', 'prefix', 'credentials_file'].map((key) => `backup.s3.${key}`)
 
 /** Builds the settings for scheduled backups. Returns undefined if backups are disabled. */
-export function buildBackup(reader: TreeReader): BackupSettings | undefined {
+export function buildBackupSettings(reader: TreeReader): BackupSettings | undefined {
   const recipients = reader.strings('backup.recipients')
   if (recipients.length === 0) return undefined
   const bucketUrl = reader.text('backup.s3.bucket_url').replace(/\/+$/, '')
@@ -33,7 +33,7 @@ export function buildBackup(reader: TreeReader): BackupSettings | undefined {
 }
 
 /** Builds the audit log settings. Returns undefined if the audit log is disabled. */
-export function buildAuditLog(reader: TreeReader): AuditLogConfig | undefined {
+export function buildAuditLogConfig(reader: TreeReader): AuditLogConfig | undefined {
   if (!reader.bool('audit_log.enabled')) return undefined
   const dataDir = reader.text('data_dir')
   return {
@@ -50,18 +50,18 @@ export function buildAuditLog(reader: TreeReader): AuditLogConfig | undefined {
  * Validates the backup and audit log settings, and calls `problem` for each error. The messages never quote a recipient
  * key or a URL, because these values could contain a secret.
  */
-export function validateBackup(reader: TreeReader, problem: (key: string, reason: string) => void): void {
+export function validateBackupSettings(reader: TreeReader, problem: (key: string, reason: string) => void): void {
   for (const key of ['audit_log.rotate_bytes', 'audit_log.rotate_max_files']) {
     if (reader.number(key) < 0) problem(key, 'it must not be negative')
   }
-  const settings = buildBackup(reader)
+  const settings = buildBackupSettings(reader)
   if (settings === undefined) {
     const given = ['backup.directory', 'backup.s3.bucket_url'].find((key) => reader.text(key) !== '')
     if (given) problem(given, 'backups also need backup.recipients; create a key with "hanse snapshot keygen"')
     return
   }
   const { recipients, intervalMs, retain, s3 } = settings
-  const wrong = recipients.findIndex((recipient) => !isBackupRecipient(recipient))
+  const wrong = recipients.findIndex((recipient) => !isValidAgePublicKey(recipient))
   if (wrong >= 0) problem('backup.recipients', `entry ${wrong + 1} is not a complete public key of the form "age1…"`)
   if (recipients.length > MAX_RECIPIENTS) problem('backup.recipients', `the limit is ${MAX_RECIPIENTS} keys`)
   if (intervalMs < MIN_INTERVAL_MS) problem('backup.interval', 'it must be at least 1s')

@@ -1,7 +1,7 @@
 /**
  * Builds the address, port, gossip, DNS and limit settings from the merged configuration tree.
  */
-import { expandAddresses } from './address-template.ts'
+import { expandAddressTemplates } from './address-template.ts'
 import { addressesOverlap, defaultAdvertiseAddress, resolveAddress, resolveAddresses } from './addresses.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { Machine } from './files.ts'
@@ -37,13 +37,13 @@ const GRPC_TLS_PORT = 8503
  * The port numbers, and the list of optional ports. An optional port is opened by default, but the server can run
  * without it.
  */
-export interface PortChoice {
+export interface ResolvedPorts {
   readonly ports: PortsConfig
   readonly optionalPorts: readonly PortName[]
 }
 
 /** Builds the port numbers. Invalid values are added to `problems`. */
-export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigProblems): PortChoice {
+export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigProblems): ResolvedPorts {
   const port = (name: PortName) => {
     const path = `ports.${PORT_KEYS[name]}`
     const value = reader.number(path)
@@ -78,7 +78,7 @@ export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigPro
 }
 
 /** Reports an error, naming both keys, if two listeners use the same port on overlapping addresses. */
-export function checkPortsDiffer(
+export function checkPortConflicts(
   ports: PortsConfig,
   listen: ListenAddresses,
   reader: TreeReader,
@@ -161,7 +161,7 @@ export function buildJoinAddresses(
 ): readonly string[] {
   return reader.strings(key).flatMap((entry) => {
     if (cloudProviderOf(entry) !== undefined) return []
-    const expanded = expandAddresses(entry, machine)
+    const expanded = expandAddressTemplates(entry, machine)
     // Split on whitespace only if the entry contained a template.
     if ('text' in expanded) return expanded.text === entry ? [entry] : expanded.text.split(/\s+/).filter(Boolean)
     const { problem } = expanded

@@ -7,10 +7,10 @@ import type { TreeReader } from './read.ts'
 import type { StoreConfig } from './runtime.ts'
 
 /** Callback that reports an invalid store setting. */
-export type StoreProblem = (setting: string, reason: string) => void
+export type ReportInvalidSetting = (setting: string, reason: string) => void
 
 /** Selects the store: SQLite, an external etcd, or a managed etcd member next to the server. */
-export function buildStore(reader: TreeReader, datacenter: string, dev: boolean): StoreConfig {
+export function buildStoreConfig(reader: TreeReader, datacenter: string, dev: boolean): StoreConfig {
   const text = (key: string) => reader.text(`store.etcd.${key}`)
   const endpoints = reader.strings('store.etcd.endpoints')
   const bootstrapServers = bootstrapServersOf(reader)
@@ -41,8 +41,8 @@ export function buildStore(reader: TreeReader, datacenter: string, dev: boolean)
  */
 function bootstrapServersOf(reader: TreeReader): number {
   const expect = reader.number('bootstrap_expect', reader.bool('bootstrap') ? 1 : 0)
-  const told = ['retry_join', 'start_join'].some((key) => reader.strings(key).length > 0)
-  return expect === 0 && !told ? 1 : expect
+  const hasJoinAddresses = ['retry_join', 'start_join'].some((key) => reader.strings(key).length > 0)
+  return expect === 0 && !hasJoinAddresses ? 1 : expect
 }
 
 /**
@@ -50,7 +50,12 @@ function bootstrapServersOf(reader: TreeReader): number {
  *
  * @param expect - the configured value of `bootstrap_expect`
  */
-export function validateStore(reader: TreeReader, dev: boolean, expect: number, problem: StoreProblem): void {
+export function validateStoreConfig(
+  reader: TreeReader,
+  dev: boolean,
+  expect: number,
+  problem: ReportInvalidSetting,
+): void {
   const engine = reader.string('store.engine')
   if (engine !== undefined && engine !== 'sqlite' && engine !== 'etcd') {
     problem('store.engine', `"${engine}" is neither "sqlite" nor "etcd"`)
@@ -75,7 +80,7 @@ export function validateStore(reader: TreeReader, dev: boolean, expect: number, 
 }
 
 /** Validates the TLS files for an external etcd. A managed etcd uses the server's RPC certificates. */
-function validateFiles(reader: TreeReader, endpoints: readonly string[], problem: StoreProblem): void {
+function validateFiles(reader: TreeReader, endpoints: readonly string[], problem: ReportInvalidSetting): void {
   const given = ['ca_file', 'cert_file', 'key_file', 'server_name'].filter(
     (key) => reader.text(`store.etcd.${key}`) !== '',
   )
@@ -96,7 +101,7 @@ function validateFiles(reader: TreeReader, endpoints: readonly string[], problem
   }
 }
 
-function validateManagedEtcd(reader: TreeReader, problem: StoreProblem): void {
+function validateManagedEtcd(reader: TreeReader, problem: ReportInvalidSetting): void {
   const portOf = (key: string) => reader.number(`store.etcd.${key}`)
   const ports = { client_port: portOf('client_port'), peer_port: portOf('peer_port') }
   for (const [key, port] of Object.entries(ports)) {

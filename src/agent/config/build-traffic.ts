@@ -11,7 +11,7 @@ const SAMPLING = 'traffic.tracing.sampling_percent'
 const OTLP_GRPC_PORT = 4317
 
 export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
-  const collector = collectorOf(reader.text(ENDPOINT))
+  const collector = parseCollectorAddress(reader.text(ENDPOINT))
   return {
     accessLogs: reader.bool('traffic.access_logs'),
     tracing: collector && { collector, samplingPercent: reader.number(SAMPLING) },
@@ -24,7 +24,7 @@ export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
  */
 export function validateProxyTelemetry(reader: TreeReader, problem: (key: string, reason: string) => void): void {
   const endpoint = reader.text(ENDPOINT)
-  if (endpoint !== '' && !collectorOf(endpoint)) {
+  if (endpoint !== '' && !parseCollectorAddress(endpoint)) {
     problem(ENDPOINT, 'it must be the HOST:PORT of an OTLP/gRPC receiver without TLS, such as "otel-collector:4317"')
   }
   const percent = reader.number(SAMPLING)
@@ -32,7 +32,7 @@ export function validateProxyTelemetry(reader: TreeReader, problem: (key: string
 }
 
 /** Parses the collector's address as `HOST:PORT` or as `http://HOST:PORT`, the form that OpenTelemetry SDKs use. */
-function collectorOf(text: string): HostPort | undefined {
+function parseCollectorAddress(text: string): HostPort | undefined {
   const found = parseHostPort(text.replace(/^http:\/\/(.*?)\/?$/, '$1'), OTLP_GRPC_PORT)
   if (!found || found.port === 0) return undefined
   return /^[\w.-]{1,253}$/.test(found.host) || (isIP(found.host) === 6 && !found.host.includes('%')) ? found : undefined

@@ -5,7 +5,7 @@
 import { parseLogLevel } from '#base'
 import { PENDING_PRIMARY } from '#federation'
 import { buildAcl } from './build-acl.ts'
-import { buildAuditLog, buildBackup } from './build-backup.ts'
+import { buildAuditLogConfig, buildBackupSettings } from './build-backup.ts'
 import { buildCaConfig, buildCaFiles, buildClusterId } from './build-ca.ts'
 import {
   buildAddresses,
@@ -15,9 +15,9 @@ import {
   buildLimits,
   buildPorts,
   buildUnixSockets,
-  checkPortsDiffer,
+  checkPortConflicts,
 } from './build-network.ts'
-import { buildStore } from './build-store.ts'
+import { buildStoreConfig } from './build-store.ts'
 import { buildTls } from './build-tls.ts'
 import { buildProxyTelemetry } from './build-traffic.ts'
 import { checkRegistrationBodies, serviceRegistrationBodies } from './definitions.ts'
@@ -26,11 +26,11 @@ import type { ConfigProblems } from './errors.ts'
 import type { Machine } from './files.ts'
 import type { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
-import type { Tree } from './tree.ts'
+import type { ConfigTree } from './tree.ts'
 import { buildWatches } from './watches.ts'
 
 export interface BuildInput {
-  readonly tree: Tree
+  readonly tree: ConfigTree
   readonly reader: TreeReader
   readonly machine: Machine
   readonly dev: boolean
@@ -50,7 +50,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
   const nodeName = reader.string('node_name') ?? machine.hostname()
   const { ports, optionalPorts } = buildPorts(reader, dev, problems)
   const addresses = buildAddresses(reader, machine, problems)
-  checkPortsDiffer(ports, addresses.listen, reader, problems)
+  checkPortConflicts(ports, addresses.listen, reader, problems)
   const joinAddresses = (key: string) => buildJoinAddresses(key, { reader, machine, problems })
   return {
     datacenter,
@@ -62,7 +62,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     locality: { region: reader.text('locality.region'), zone: reader.text('locality.zone') },
     dataDir: reader.text('data_dir'),
     dev,
-    store: buildStore(reader, datacenter, dev),
+    store: buildStoreConfig(reader, datacenter, dev),
     server: reader.bool('server'),
     // `bootstrap_expect = 1` is equivalent to bootstrap mode, as in Consul.
     bootstrap: reader.bool('bootstrap') || expect === 1,
@@ -144,8 +144,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       afterMs: reader.durationMs('log_rotate_duration'),
       maxFiles: reader.number('log_rotate_max_files'),
     },
-    auditLog: buildAuditLog(reader),
-    backup: buildBackup(reader),
+    auditLog: buildAuditLogConfig(reader),
+    backup: buildBackupSettings(reader),
     pidFile: reader.text('pid_file'),
     autoReload: reader.bool('auto_reload_config'),
     proxyTelemetry: buildProxyTelemetry(reader),

@@ -8,9 +8,9 @@
 import { parseDuration } from '#base'
 import { ConfigProblems, configError } from './errors.ts'
 import { mergeValue } from './merge.ts'
-import { type ConfigKind, findKey, type KeySpec, type KeyTable, nearestKey } from './spec.ts'
-import { entriesOf, type TextObject, type TextValue } from './text.ts'
-import { setKeySource, type Tree, type TreeValue } from './tree.ts'
+import { type ConfigValueType, findKey, type KeySpec, type KeyTable, suggestSimilarKey } from './spec.ts'
+import { entriesWithDuplicates, type ParsedConfigObject, type ParsedConfigValue } from './text.ts'
+import { type ConfigTree, type ConfigTreeValue, setKeySource } from './tree.ts'
 
 /** Maximum nesting depth of free-form values (`any`), such as a proxy's options. */
 const MAX_ANY_DEPTH = 50
@@ -24,7 +24,7 @@ export interface DecodeContext {
   readonly warnings: string[]
 }
 
-const EXPECTED: Readonly<Record<ConfigKind, string>> = {
+const EXPECTED: Readonly<Record<ConfigValueType, string>> = {
   string: 'a string',
   bool: 'true or false',
   int: 'an integer',
@@ -44,17 +44,17 @@ const EXPECTED: Readonly<Record<ConfigKind, string>> = {
  * Decodes an object against a key table. Errors are added to `context.problems`, and the remaining keys are still
  * returned.
  */
-export function decodeTree(source: TextObject, table: KeyTable, context: DecodeContext, path = ''): Tree {
-  const tree: Tree = {}
+export function decodeTree(source: ParsedConfigObject, table: KeyTable, context: DecodeContext, path = ''): ConfigTree {
+  const tree: ConfigTree = {}
   const earlierPlaces = new Map<string, string>()
-  for (const { key, value, position, isReplaced } of entriesOf(source)) {
+  for (const { key, value, position, isReplaced } of entriesWithDuplicates(source)) {
     if (value === null || key.startsWith('//')) continue
     const place = position ? `${context.file}:${position.line}` : context.file
     const name = findKey(table, key, DEFINITION.test(path))
     const spec = name === undefined ? undefined : table[name]
     const fullKey = path === '' ? (name ?? key) : `${path}.${name ?? key}`
     if (name === undefined || !spec) {
-      const nearest = nearestKey(table, key)
+      const nearest = suggestSimilarKey(table, key)
       if (!isReplaced) context.problems.add(configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest }))
       continue
     }
@@ -81,12 +81,12 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
 
 /** Decodes the value of a known key. On a type mismatch, adds a problem and returns undefined. */
 function decodeKey(
-  value: TextValue,
+  value: ParsedConfigValue,
   spec: KeySpec,
   context: DecodeContext,
   key: string,
   place: string,
-): TreeValue | undefined {
+): ConfigTreeValue | undefined {
   if (spec.status === 'known' && value !== spec.always?.value) noteUnused(key, place, spec, context)
   const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
   if (decoded !== undefined) return decoded
@@ -113,7 +113,12 @@ function noteUnused(key: string, place: string, { always }: KeySpec, { problems,
 }
 
 /** Decodes a value as the key's type. Returns undefined on a type mismatch. */
-function decodeValue(value: TextValue, spec: KeySpec, context: DecodeContext, path: string): TreeValue | undefined {
+function decodeValue(
+  value: ParsedConfigValue,
+  spec: KeySpec,
+  context: DecodeContext,
+  path: string,
+): ConfigTreeValue | undefined {
   switch (spec.kind) {
     case 'string':
       return typeof value === 'string' ? value : undefined
@@ -152,29 +157,32 @@ function decodeValue(value: TextValue, spec: KeySpec, context: DecodeContext, pa
   }
 }
 
-function isObject(value: TextValue): value is TextObject {
+function isObject(value: ParsedConfigValue): value is ParsedConfigObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Accepts an object or a one-element list, which is how HCL tools often encode a block. */
-function oneObject(value: TextValue): TextObject | undefined {
+function oneObject(value: ParsedConfigValue): ParsedConfigObject | undefined {
   const only = Array.isArray(value) && value.length === 1 ? value[0] : value
   return only !== undefined && isObject(only) ? only : undefined
 }
 
-function isDuration(value: TextValue): value is string {
+function isDuration(value: ParsedConfigValue): value is string {
   return typeof value === 'string' && parseDuration(value) !== undefined
 }
 
-function stringList(value: TextValue): string[] | undefined {
+function stringList(value: ParsedConfigValue): string[] | undefined {
   const list = Array.isArray(value) ? value : [value]
   return list.every((item) => typeof item === 'string') ? list : undefined
 }
 
-function mapOf(value: TextValue, decode: (item: TextValue) => TreeValue | undefined): Tree | undefined {
+function mapOf(
+  value: ParsedConfigValue,
+  decode: (item: ParsedConfigValue) => ConfigTreeValue | undefined,
+): ConfigTree | undefined {
   const object = oneObject(value)
   if (!object) return undefined
-  const out: Tree = {}
+  const out: ConfigTree = {}
   for (const [key, item] of Object.entries(object)) {
     const decoded = key === '__proto__' ? undefined : decode(item)
     if (decoded === undefined) return undefined
@@ -187,11 +195,11 @@ function mapOf(value: TextValue, decode: (item: TextValue) => TreeValue | undefi
  * Decodes a free-form value, omitting `null` members. Returns undefined if the value is nested too deeply or has a
  * `__proto__` key.
  */
-function plain(value: Exclude<TextValue, null>, depth: number): TreeValue | undefined {
+function plain(value: Exclude<ParsedConfigValue, null>, depth: number): ConfigTreeValue | undefined {
   if (depth > MAX_ANY_DEPTH) return undefined
   if (typeof value !== 'object') return value
-  const out: Tree = {}
-  const list: TreeValue[] = []
+  const out: ConfigTree = {}
+  const list: ConfigTreeValue[] = []
   for (const [key, item] of Object.entries(value)) {
     if (item === null) continue
     const decoded = key === '__proto__' ? undefined : plain(item, depth + 1)
@@ -202,7 +210,7 @@ function plain(value: Exclude<TextValue, null>, depth: number): TreeValue | unde
   return Array.isArray(value) ? list : out
 }
 
-function describeType(value: TextValue): string {
+function describeType(value: ParsedConfigValue): string {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'a list'
   if (typeof value === 'object') return 'an object'

@@ -8,7 +8,7 @@
 import { type ConfigProblems, configError } from './errors.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
-import { sourceOfKey, type Tree, type TreeValue } from './tree.ts'
+import { type ConfigTree, type ConfigTreeValue, sourceOfKey } from './tree.ts'
 
 /** A JSON value in a service or check definition. */
 export type DefinitionValue =
@@ -81,7 +81,7 @@ const CHECK_KINDS: readonly string[] = [
  * Removes checks that use only Consul's legacy `script` key. Each removed check produces an error that recommends
  * `args` instead.
  */
-function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree[] {
+function withoutScripts(checks: readonly ConfigTree[], problems: ConfigProblems): ConfigTree[] {
   return checks.filter((check) => {
     if (check['script'] === undefined || CHECK_KINDS.some((kind) => check[kind] !== undefined)) return true
     const problem = 'this key is no longer supported: use args, such as ["/usr/local/bin/check-web"]'
@@ -92,7 +92,7 @@ function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree
 }
 
 /** Removes legacy `script` checks from a service and its sidecar. */
-function withUsableChecks(service: Tree, problems: ConfigProblems): Tree {
+function withUsableChecks(service: ConfigTree, problems: ConfigProblems): ConfigTree {
   const { check, checks, connect } = service
   const out = { ...service }
   if (isTree(check) && withoutScripts([check], problems).length === 0) delete out['check']
@@ -103,10 +103,11 @@ function withUsableChecks(service: Tree, problems: ConfigProblems): Tree {
   return out
 }
 
-const isTree = (value: TreeValue | undefined): value is Tree => typeof value === 'object' && !Array.isArray(value)
+const isTree = (value: ConfigTreeValue | undefined): value is ConfigTree =>
+  typeof value === 'object' && !Array.isArray(value)
 
 /** Returns the request bodies for `service` and `services`. Errors are added to `problems`. */
-export function serviceRegistrationBodies(tree: Tree, problems: ConfigProblems): ServiceDefinitionBody[] {
+export function serviceRegistrationBodies(tree: ConfigTree, problems: ConfigProblems): ServiceDefinitionBody[] {
   const seen = new Map<string, string>()
   return [...trees(tree['service']), ...trees(tree['services'])].map((service) => {
     const { name, id, port } = service
@@ -132,7 +133,7 @@ export function serviceRegistrationBodies(tree: Tree, problems: ConfigProblems):
 }
 
 /** Returns the request bodies for `check` and `checks`. Errors are added to `problems`. */
-export function checkRegistrationBodies(tree: Tree, problems: ConfigProblems): CheckDefinitionBody[] {
+export function checkRegistrationBodies(tree: ConfigTree, problems: ConfigProblems): CheckDefinitionBody[] {
   return withoutScripts([...trees(tree['check']), ...trees(tree['checks'])], problems).map((check) => {
     const hasName = ['name', 'id', 'check_id'].some((key) => typeof check[key] === 'string' && check[key] !== '')
     if (!hasName) {
@@ -154,17 +155,17 @@ function placed<T extends object>(definition: T, place: string): T {
   return definition
 }
 
-function trees(value: TreeValue | undefined): Tree[] {
+function trees(value: ConfigTreeValue | undefined): ConfigTree[] {
   if (!Array.isArray(value)) return []
   return value.filter(isTree)
 }
 
-function firstPlace(tree: Tree): string {
+function firstPlace(tree: ConfigTree): string {
   const [first] = Object.keys(tree)
   return first === undefined ? 'an empty block' : sourceOfKey(tree, first)
 }
 
-function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {
+function body(tree: ConfigTree, table: KeyTable): ServiceDefinitionBody {
   const out: { [key: string]: DefinitionValue } = {}
   for (const [key, value] of Object.entries(tree)) {
     const name = apiFieldNameOf(key)
@@ -177,7 +178,7 @@ function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {
   return out
 }
 
-function bodyValue(value: TreeValue, spec: KeySpec): DefinitionValue {
+function bodyValue(value: ConfigTreeValue, spec: KeySpec): DefinitionValue {
   if (!spec.keys || typeof value !== 'object') return value
   if (Array.isArray(value)) return trees(value).map((item) => body(item, spec.keys ?? {}))
   if (spec.kind !== 'objects by name') return body(value, spec.keys)

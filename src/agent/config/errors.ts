@@ -69,7 +69,7 @@ export class ConfigProblems {
    * Throws the collected errors, if there are any. @throws HanseError: a single error is thrown unchanged, and several
    * errors are thrown as CONFIG_SEVERAL
    */
-  throwAny(): void {
+  throwIfAny(): void {
     const [first] = this.#problems
     if (!first) return
     if (this.#problems.length === 1) throw first

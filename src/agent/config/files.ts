@@ -9,7 +9,7 @@ import { codeOf, messageOf } from '#base'
 import { decodeFileText, parseHcl, parseJson } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
-import { recordDuplicateKey, recordKeyPosition, type TextObject, type TextValue } from './text.ts'
+import { type ParsedConfigObject, type ParsedConfigValue, recordDuplicateKey, recordKeyPosition } from './text.ts'
 
 /** Maximum number of files in a configuration directory. */
 const MAX_DIRECTORY_FILES = 10_000
@@ -67,7 +67,7 @@ function systemText(path: string): string {
 /** A parsed configuration source, with the name that identifies the source in messages. */
 export interface ParsedSource {
   readonly name: string
-  readonly value: TextObject
+  readonly value: ParsedConfigObject
 }
 
 /**
@@ -130,7 +130,7 @@ const readText = (file: string): string =>
     file,
   )
 
-function isObject(value: TextValue): value is TextObject {
+function isObject(value: ParsedConfigValue): value is ParsedConfigObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

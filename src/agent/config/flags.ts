@@ -7,7 +7,7 @@
 
 import type { HanseError } from '#base'
 import { configError } from './errors.ts'
-import type { TextObject, TextValue } from './text.ts'
+import type { ParsedConfigObject, ParsedConfigValue } from './text.ts'
 
 type FlagKind = 'string' | 'bool' | 'int' | 'list' | 'map'
 
@@ -116,7 +116,7 @@ export interface AgentFlags {
   /**
    * The values set by individual flags, each as a single-key object. These values are applied after all other sources.
    */
-  readonly settings: readonly { readonly flag: string; readonly value: TextObject }[]
+  readonly settings: readonly { readonly flag: string; readonly value: ParsedConfigObject }[]
   /** Settings whose values are read from files, which keeps secrets out of the configuration and the command line. */
   readonly valueFiles: readonly ValueFile[]
   readonly format: 'json' | 'hcl' | undefined
@@ -131,13 +131,13 @@ export interface AgentFlags {
 export function parseAgentFlags(args: readonly string[]): AgentFlags {
   const sources: ConfigSource[] = []
   const fragments: ConfigSource[] = []
-  const settings: { flag: string; value: TextObject }[] = []
+  const settings: { flag: string; value: ParsedConfigObject }[] = []
   const valueFiles: ValueFile[] = []
   let format: 'json' | 'hcl' | undefined
   let dev = false
   for (const { name, value } of splitFlags(args)) {
     const spec = Object.hasOwn(AGENT_FLAGS, name) ? AGENT_FLAGS[name] : undefined
-    if (spec) settings.push({ flag: name, value: nested(spec.key, flagValue(name, spec.kind, value)) })
+    if (spec) settings.push({ flag: name, value: buildNestedObject(spec.key, flagValue(name, spec.kind, value)) })
     else if (name === 'config-file') sources.push({ type: 'file', path: value })
     else if (name === 'config-dir') sources.push({ type: 'directory', path: value })
     else if (name === 'hcl') fragments.push({ type: 'text', text: value, name: 'flag -hcl' })
@@ -228,7 +228,7 @@ function kindOf(name: string): FlagKind | undefined {
   return Object.hasOwn(OTHER_FLAGS, name) ? OTHER_FLAGS[name] : undefined
 }
 
-function flagValue(name: string, kind: FlagKind, text: string): TextValue {
+function flagValue(name: string, kind: FlagKind, text: string): ParsedConfigValue {
   switch (kind) {
     case 'string':
       return text
@@ -255,7 +255,7 @@ function boolValue(name: string, text: string): boolean {
 }
 
 /** Builds a nested object from a key path and a value. */
-export function nested(path: readonly string[], value: TextValue): TextObject {
+export function buildNestedObject(path: readonly string[], value: ParsedConfigValue): ParsedConfigObject {
   const [key = '', ...rest] = path
-  return { [key]: rest.length === 0 ? value : nested(rest, value) }
+  return { [key]: rest.length === 0 ? value : buildNestedObject(rest, value) }
 }

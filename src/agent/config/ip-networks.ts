@@ -14,14 +14,14 @@ export interface IpNetwork {
 }
 
 /** Parses an IP address into a number and its width in bits. Returns undefined if the address is invalid. */
-export function ipNumber(text: string): { readonly bits: 32 | 128; readonly value: bigint } | undefined {
+export function parseIpToNumber(text: string): { readonly bits: 32 | 128; readonly value: bigint } | undefined {
   const bytes = ipToBytes(text)
   if (!bytes) return undefined
   return { bits: bytes.length === 4 ? 32 : 128, value: BigInt(`0x${bytes.toString('hex')}`) }
 }
 
 /** Formats a number as an IP address. Returns undefined if it is out of range. */
-export function ipText(value: bigint, bits: 32 | 128): string | undefined {
+export function formatIpNumber(value: bigint, bits: 32 | 128): string | undefined {
   if (value < 0n || value >> BigInt(bits) !== 0n) return undefined
   return bytesToIp(Buffer.from(value.toString(16).padStart(bits / 4, '0'), 'hex'))
 }
@@ -29,14 +29,14 @@ export function ipText(value: bigint, bits: 32 | 128): string | undefined {
 /** Parses a CIDR such as "10.0.0.0/8", or a single address. Returns undefined if it is invalid. */
 export function parseNetwork(text: string): IpNetwork | undefined {
   const [, address = '', length] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
-  const ip = ipNumber(address)
+  const ip = parseIpToNumber(address)
   const prefixBits = length === undefined ? ip?.bits : Number(length)
   if (!ip || prefixBits === undefined || prefixBits > ip.bits) return undefined
-  return networkOf(ip.value, ip.bits, prefixBits)
+  return containingNetwork(ip.value, ip.bits, prefixBits)
 }
 
 /** Returns the network with the given prefix length that contains an address. */
-export function networkOf(value: bigint, bits: 32 | 128, prefixBits: number): IpNetwork {
+export function containingNetwork(value: bigint, bits: 32 | 128, prefixBits: number): IpNetwork {
   const hostBits = BigInt(bits - prefixBits)
   return { bits, prefixBits, first: (value >> hostBits) << hostBits }
 }
@@ -46,8 +46,8 @@ export function lastAddressOf({ first, bits, prefixBits }: IpNetwork): bigint {
 }
 
 /** Whether a network contains an address. False for an invalid address. */
-export function isWithin(address: string, network: IpNetwork): boolean {
-  const ip = ipNumber(address)
+export function isInNetwork(address: string, network: IpNetwork): boolean {
+  const ip = parseIpToNumber(address)
   if (!ip || ip.bits !== network.bits) return false
   return ip.value >= network.first && ip.value <= lastAddressOf(network)
 }
@@ -83,10 +83,10 @@ const NOT_FORWARDABLE = networks(
 
 /** Whether routers may forward packets to an address, according to RFC 6890. */
 export function isForwardable(address: string): boolean {
-  return !NOT_FORWARDABLE.some((network) => isWithin(address, network))
+  return !NOT_FORWARDABLE.some((network) => isInNetwork(address, network))
 }
 
 /** Whether an address is in a private or special-purpose range of RFC 6890. */
 export function isSpecialPurposeAddress(address: string): boolean {
-  return RFC_NETWORKS[6890]?.some((network) => isWithin(address, network)) ?? false
+  return RFC_NETWORKS[6890]?.some((network) => isInNetwork(address, network)) ?? false
 }

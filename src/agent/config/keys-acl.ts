@@ -4,67 +4,71 @@
  *
  * Source: the public configuration reference of Consul 1.21, and its pages on versions before 1.4.
  */
-import { always, type KeyTable, known, section, used } from './spec.ts'
+import { fixedValueKey, ignoredKeys, type KeyTable, section, supportedKey } from './spec.ts'
 
 const old = (kind: 'string' | 'bool' | 'duration', key: string, secret = false) =>
-  used(kind, `Legacy name of \`${key}\``, secret ? { secret } : {})
+  supportedKey(kind, `Legacy name of \`${key}\``, secret ? { secret } : {})
 
 export const ACL_KEYS: KeyTable = {
   acl: section('Access control (ACLs)', {
-    enabled: used('bool', 'Enforce ACLs', { default: false }),
-    default_policy: used('string', 'Policy for requests that match no rule: `allow` or `deny`', { default: 'allow' }),
-    down_policy: used(
+    enabled: supportedKey('bool', 'Enforce ACLs', { default: false }),
+    default_policy: supportedKey('string', 'Policy for requests that match no rule: `allow` or `deny`', {
+      default: 'allow',
+    }),
+    down_policy: supportedKey(
       'string',
       'What a secondary does when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
       { default: 'extend-cache' },
     ),
-    token_ttl: used(
+    token_ttl: supportedKey(
       'duration',
       'How long a secondary datacenter caches a token that it resolved through the primary, together with the token’s policies and roles',
       {
         default: 30_000,
       },
     ),
-    policy_ttl: used(
+    policy_ttl: supportedKey(
       'duration',
       'Cache TTL for policies. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',
     ),
-    role_ttl: used(
+    role_ttl: supportedKey(
       'duration',
       'Cache TTL for roles. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',
     ),
-    enable_token_replication: used('bool', 'Replicate tokens from the primary', { default: false }),
-    enable_token_persistence: used('bool', 'Persist agent tokens set through the HTTP API across restarts', {
+    enable_token_replication: supportedKey('bool', 'Replicate tokens from the primary', { default: false }),
+    enable_token_persistence: supportedKey('bool', 'Persist agent tokens set through the HTTP API across restarts', {
       default: false,
     }),
-    enable_key_list_policy: used('bool', 'Require the `list` permission, not just `read`, to list keys', {
+    enable_key_list_policy: supportedKey('bool', 'Require the `list` permission, not just `read`, to list keys', {
       default: false,
     }),
     tokens: section('Tokens that the agent uses', {
-      initial_management: used('string', 'Secret ID of the initial management token', { secret: true }),
-      local_management: used(
+      initial_management: supportedKey('string', 'Secret ID of the initial management token', { secret: true }),
+      local_management: supportedKey(
         'string',
         'Secret ID of a management token that is valid only in this datacenter. Use the token to administer a secondary datacenter that joins the federation by invitation. Setting this key enables token replication',
         { secret: true },
       ),
-      replication: used('string', 'Token that a secondary uses to replicate from the primary', { secret: true }),
-      default: used('string', 'Token used for requests without a token', { secret: true }),
-      dns: used('string', 'Token used for DNS queries', { secret: true }),
+      replication: supportedKey('string', 'Token that a secondary uses to replicate from the primary', {
+        secret: true,
+      }),
+      default: supportedKey('string', 'Token used for requests without a token', { secret: true }),
+      dns: supportedKey('string', 'Token used for DNS queries', { secret: true }),
       master: old('string', 'acl.tokens.initial_management', true),
-      agent_recovery: used(
+      agent_recovery: supportedKey(
         'string',
         'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates a recovery token at each start, and writes that token to `recovery.token` in the data directory',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),
-      ...known('agent:s config_file_service_registration:s managed_service_provider:any'),
+      ...ignoredKeys('agent:s config_file_service_registration:s managed_service_provider:any'),
     }),
-    msp_disable_bootstrap: always(
+    msp_disable_bootstrap: fixedValueKey(
       false,
       'ACL bootstrap is always possible until a management token exists; set an initial management token instead',
     ),
   }),
-  acl_datacenter: used(
+  acl_datacenter: supportedKey(
     'string',
     'Legacy name of `primary_datacenter`. It also enables ACLs, unless `acl.enabled` is false',
   ),
@@ -72,7 +76,7 @@ export const ACL_KEYS: KeyTable = {
   acl_down_policy: old('string', 'acl.down_policy'),
   acl_enable_key_list_policy: old('bool', 'acl.enable_key_list_policy'),
   acl_master_token: old('string', 'acl.tokens.initial_management', true),
-  acl_replication_token: used(
+  acl_replication_token: supportedKey(
     'string',
     'Legacy name of `acl.tokens.replication`. It also enables `acl.enable_token_replication`',
     {
@@ -82,10 +86,10 @@ export const ACL_KEYS: KeyTable = {
   acl_token: old('string', 'acl.tokens.default', true),
   acl_ttl: old('duration', 'acl.token_ttl'),
   enable_acl_replication: old('bool', 'acl.enable_token_replication'),
-  acl_enforce_version_8: always(true),
+  acl_enforce_version_8: fixedValueKey(true),
   acl_agent_master_token: old('string', 'acl.tokens.agent_recovery', true),
-  ...known('acl_agent_token:s'),
-  default_intention_policy: used(
+  ...ignoredKeys('acl_agent_token:s'),
+  default_intention_policy: supportedKey(
     'string',
     'Whether to `allow` or `deny` connections between services that match no intention',
     {

@@ -1,35 +1,37 @@
 /**
  * Configuration keys for scheduled backups and the audit log. These sections are specific to Hanse.
  */
-import { type KeyTable, section, used } from './spec.ts'
+import { type KeyTable, section, supportedKey } from './spec.ts'
 
 export const BACKUP_KEYS: KeyTable = {
   backup: section('Scheduled, encrypted snapshots', {
-    recipients: used(
+    recipients: supportedKey(
       'strings',
       'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any matching private key can decrypt them. Backups are enabled if this list is not empty',
     ),
-    interval: used('duration', 'Time between backups; at least 1s', { default: 3_600_000 }),
-    retain: used('int', 'Number of backups to keep in each destination; at most 10000', { default: 48 }),
-    directory: used('string', 'Directory for the backups', {
+    interval: supportedKey('duration', 'Time between backups; at least 1s', { default: 3_600_000 }),
+    retain: supportedKey('int', 'Number of backups to keep in each destination; at most 10000', { default: 48 }),
+    directory: supportedKey('string', 'Directory for the backups', {
       unset: '`backups` in the data directory, unless `backup.s3.bucket_url` is set',
     }),
     s3: section('Upload backups to an S3 or S3-compatible bucket', {
-      bucket_url: used('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
-      region: used('string', 'Region of the bucket', { default: 'us-east-1' }),
-      prefix: used('string', 'Prefix of the object keys, such as `hanse/`'),
-      credentials_file: used(
+      bucket_url: supportedKey('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
+      region: supportedKey('string', 'Region of the bucket', { default: 'us-east-1' }),
+      prefix: supportedKey('string', 'Prefix of the object keys, such as `hanse/`'),
+      credentials_file: supportedKey(
         'string',
         'AWS shared credentials file with `aws_access_key_id` and `aws_secret_access_key`. The file is read again for each backup',
       ),
     }),
   }),
   audit_log: section('The audit log: who changed or read ACLs, config entries, the CA, snapshots and membership', {
-    enabled: used('bool', 'Write the audit log', { default: false }),
-    file: used('string', 'File to write to; `-` is standard output', { unset: '`audit.log` in the data directory' }),
-    rotate_bytes: used('int', 'Rotate the file before it exceeds this size; 0 means no limit', {
+    enabled: supportedKey('bool', 'Write the audit log', { default: false }),
+    file: supportedKey('string', 'File to write to; `-` is standard output', {
+      unset: '`audit.log` in the data directory',
+    }),
+    rotate_bytes: supportedKey('int', 'Rotate the file before it exceeds this size; 0 means no limit', {
       default: 64 * 1024 * 1024,
     }),
-    rotate_max_files: used('int', 'Number of rotated files to retain; 0 retains all', { default: 10 }),
+    rotate_max_files: supportedKey('int', 'Number of rotated files to retain; 0 retains all', { default: 10 }),
   }),
 }

@@ -3,15 +3,15 @@
  * Consul and Hanse during a migration.
  *
  * No ignored key controls access, encryption or verification. A security-related key is either implemented, or declared
- * with `always()`. That declaration gives the value that Hanse always uses, and the reason why the server rejects other
+ * with `fixedValueKey()`. That declaration gives the value that Hanse always uses, and the reason why the server rejects other
  * values.
  *
  * Source: the public configuration reference of Consul 1.21 and its pages on older versions.
  */
-import { always, type KeyTable, known, knownSection } from './spec.ts'
+import { fixedValueKey, ignoredKeys, ignoredSection, type KeyTable } from './spec.ts'
 
 export const IGNORED_CONSUL_KEYS: KeyTable = {
-  ...known(
+  ...ignoredKeys(
     'advertise_addr_ipv4:s advertise_addr_ipv6:s advertise_addr_wan_ipv4:s advertise_addr_wan_ipv6:s ' +
       'advertise_reconnect_timeout:d auto_reload_config_coalesce_interval:d ' +
       'disable_anonymous_signature:b disable_host_node_id:b disable_http_unprintable_char_filter:b ' +
@@ -25,15 +25,15 @@ export const IGNORED_CONSUL_KEYS: KeyTable = {
       'tls_prefer_server_cipher_suites:b ui_content_path:s ui_dir:s ' +
       'use_streaming_backend:b version:s snapshot_agent:any audit:any',
   ),
-  disable_remote_exec: always(true),
-  encrypt_verify_incoming: always(true),
-  encrypt_verify_outgoing: always(true),
-  auto_config: knownSection({
-    ...known('enabled:b intro_token:s intro_token_file:s server_addresses:l dns_sans:l ip_sans:l'),
-    authorization: knownSection({
-      ...known('enabled:b'),
-      static: knownSection(
-        known(
+  disable_remote_exec: fixedValueKey(true),
+  encrypt_verify_incoming: fixedValueKey(true),
+  encrypt_verify_outgoing: fixedValueKey(true),
+  auto_config: ignoredSection({
+    ...ignoredKeys('enabled:b intro_token:s intro_token_file:s server_addresses:l dns_sans:l ip_sans:l'),
+    authorization: ignoredSection({
+      ...ignoredKeys('enabled:b'),
+      static: ignoredSection(
+        ignoredKeys(
           'allow_reuse:b claim_assertions:l claim_mappings:m list_claim_mappings:m jwt_supported_algs:l ' +
             'bound_audiences:l bound_issuer:s expiration_leeway:d not_before_leeway:d clock_skew_leeway:d jwks_url:s ' +
             'jwks_ca_cert:s oidc_discovery_url:s oidc_discovery_ca_cert:s jwt_validation_pub_keys:l',
@@ -41,20 +41,20 @@ export const IGNORED_CONSUL_KEYS: KeyTable = {
       ),
     }),
   }),
-  cache: knownSection(known('entry_fetch_max_burst:i entry_fetch_rate:f')),
-  cloud: knownSection(
-    known('resource_id:s client_id:s client_secret:s hostname:s auth_url:s scada_address:s management_token:s'),
+  cache: ignoredSection(ignoredKeys('entry_fetch_max_burst:i entry_fetch_rate:f')),
+  cloud: ignoredSection(
+    ignoredKeys('resource_id:s client_id:s client_secret:s hostname:s auth_url:s scada_address:s management_token:s'),
   ),
-  peering: knownSection(known('enabled:b')),
-  raft_boltdb: knownSection(known('no_freelist_sync:b NoFreelistSync:b')),
-  raft_logstore: knownSection({
-    ...known('backend:s disable_log_cache:b'),
-    verification: knownSection(known('enabled:b interval:d')),
-    boltdb: knownSection(known('no_freelist_sync:b')),
-    wal: knownSection(known('segment_size_mb:i')),
+  peering: ignoredSection(ignoredKeys('enabled:b')),
+  raft_boltdb: ignoredSection(ignoredKeys('no_freelist_sync:b NoFreelistSync:b')),
+  raft_logstore: ignoredSection({
+    ...ignoredKeys('backend:s disable_log_cache:b'),
+    verification: ignoredSection(ignoredKeys('enabled:b interval:d')),
+    boltdb: ignoredSection(ignoredKeys('no_freelist_sync:b')),
+    wal: ignoredSection(ignoredKeys('segment_size_mb:i')),
   }),
-  reporting: knownSection({ license: knownSection(known('enabled:b')) }),
-  rpc: knownSection(known('enable_streaming:b')),
-  segments: knownSection(known('name:s bind:s port:i advertise:s rpc_listener:b'), 'objects'),
-  xds: knownSection(known('update_max_per_second:f')),
+  reporting: ignoredSection({ license: ignoredSection(ignoredKeys('enabled:b')) }),
+  rpc: ignoredSection(ignoredKeys('enable_streaming:b')),
+  segments: ignoredSection(ignoredKeys('name:s bind:s port:i advertise:s rpc_listener:b'), 'objects'),
+  xds: ignoredSection(ignoredKeys('update_max_per_second:f')),
 }

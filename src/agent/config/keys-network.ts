@@ -5,49 +5,54 @@
  */
 import { DEFAULT_DNS_SETTINGS as DNS_DEFAULTS } from '#api'
 import { GOSSIP_TIMING_PROFILES, type GossipTiming } from '#gossip'
-import { type KeyTable, known, knownSection, section, used } from './spec.ts'
+import { ignoredKeys, ignoredSection, type KeyTable, section, supportedKey } from './spec.ts'
 
 const PORTS: KeyTable = {
-  http: used('int', 'HTTP API and UI', { default: 8500 }),
-  https: used('int', 'HTTP API and UI over TLS', { default: -1 }),
-  dns: used('int', 'DNS, UDP and TCP', { default: 8600 }),
-  server: used('int', 'Server RPC, and WAN gossip that arrives through mesh gateways', { default: 8300 }),
-  serf_lan: used('int', 'LAN gossip, UDP and TCP', { default: 8301 }),
-  serf_wan: used(
+  http: supportedKey('int', 'HTTP API and UI', { default: 8500 }),
+  https: supportedKey('int', 'HTTP API and UI over TLS', { default: -1 }),
+  dns: supportedKey('int', 'DNS, UDP and TCP', { default: 8600 }),
+  server: supportedKey('int', 'Server RPC, and WAN gossip that arrives through mesh gateways', { default: 8300 }),
+  serf_lan: supportedKey('int', 'LAN gossip, UDP and TCP', { default: 8301 }),
+  serf_wan: supportedKey(
     'int',
     'WAN gossip, UDP and TCP. With federation through mesh gateways, only servers of the same datacenter use this port',
     { default: 8302 },
   ),
-  grpc: used('int', 'Plaintext gRPC, which serves xDS to Envoy', { unset: '-1, with -dev 8502' }),
-  grpc_tls: used('int', 'gRPC over TLS, which serves xDS to Envoy', { unset: '8503, if that port is free' }),
-  ...known(
+  grpc: supportedKey('int', 'Plaintext gRPC, which serves xDS to Envoy', { unset: '-1, with -dev 8502' }),
+  grpc_tls: supportedKey('int', 'gRPC over TLS, which serves xDS to Envoy', { unset: '8503, if that port is free' }),
+  ...ignoredKeys(
     'sidecar_min_port:i sidecar_max_port:i expose_min_port:i expose_max_port:i ' + 'proxy_min_port:i proxy_max_port:i',
   ),
 }
 
 const LISTENER_ADDRESSES: KeyTable = {
-  http: used('string', 'HTTP; also accepts Unix sockets as `unix:///path`', { unset: 'client_addr' }),
-  https: used('string', 'HTTPS; also accepts Unix sockets', { unset: 'client_addr' }),
-  dns: used('string', 'DNS', { unset: 'client_addr' }),
-  grpc: used('string', 'Plaintext gRPC; also accepts Unix sockets', { unset: 'client_addr' }),
-  grpc_tls: used('string', 'gRPC over TLS; also accepts Unix sockets', { unset: 'client_addr' }),
+  http: supportedKey('string', 'HTTP; also accepts Unix sockets as `unix:///path`', { unset: 'client_addr' }),
+  https: supportedKey('string', 'HTTPS; also accepts Unix sockets', { unset: 'client_addr' }),
+  dns: supportedKey('string', 'DNS', { unset: 'client_addr' }),
+  grpc: supportedKey('string', 'Plaintext gRPC; also accepts Unix sockets', { unset: 'client_addr' }),
+  grpc_tls: supportedKey('string', 'gRPC over TLS; also accepts Unix sockets', { unset: 'client_addr' }),
 }
 
 const TLS_LISTENER: KeyTable = {
-  ca_file: used('string', 'PEM file of CA certificates', { reload: true }),
-  ca_path: used('string', 'Directory of PEM CA certificates, in files named `*.pem` or `*.crt`', { reload: true }),
-  cert_file: used('string', 'PEM certificate file', { reload: true }),
-  key_file: used('string', 'PEM private key file', { reload: true }),
-  verify_incoming: used('bool', 'Require clients to present a certificate signed by the CA (mTLS)', {
+  ca_file: supportedKey('string', 'PEM file of CA certificates', { reload: true }),
+  ca_path: supportedKey('string', 'Directory of PEM CA certificates, in files named `*.pem` or `*.crt`', {
+    reload: true,
+  }),
+  cert_file: supportedKey('string', 'PEM certificate file', { reload: true }),
+  key_file: supportedKey('string', 'PEM private key file', { reload: true }),
+  verify_incoming: supportedKey('bool', 'Require clients to present a certificate signed by the CA (mTLS)', {
     default: false,
     reload: true,
   }),
-  verify_outgoing: used('bool', 'On outgoing connections, require a server certificate signed by the CA', {
+  verify_outgoing: supportedKey('bool', 'On outgoing connections, require a server certificate signed by the CA', {
     default: false,
     reload: true,
   }),
-  tls_min_version: used('string', 'Minimum TLS version: `TLSv1_2` or `TLSv1_3`', { default: 'TLSv1_2', reload: true }),
-  tls_cipher_suites: used(
+  tls_min_version: supportedKey('string', 'Minimum TLS version: `TLSv1_2` or `TLSv1_3`', {
+    default: 'TLSv1_2',
+    reload: true,
+  }),
+  tls_cipher_suites: supportedKey(
     'string',
     'Comma-separated IANA names of the TLS 1.2 cipher suites; does not apply to TLS 1.3',
     {
@@ -56,7 +61,7 @@ const TLS_LISTENER: KeyTable = {
   ),
 }
 const VERIFY_SERVER_HOSTNAME = {
-  verify_server_hostname: used(
+  verify_server_hostname: supportedKey(
     'bool',
     'On outgoing connections, require the name `server.<datacenter>.<domain>` in the server certificate',
     {
@@ -68,124 +73,138 @@ const VERIFY_SERVER_HOSTNAME = {
 
 function gossipKeys(timing: GossipTiming): KeyTable {
   return {
-    gossip_interval: used('duration', 'Interval between gossip rounds', { default: timing.gossipIntervalMs }),
-    gossip_nodes: used('int', 'Number of nodes to gossip to in each round', { default: timing.gossipNodes }),
-    probe_interval: used('duration', 'Interval between failure detection probes', { default: timing.probeIntervalMs }),
-    probe_timeout: used(
+    gossip_interval: supportedKey('duration', 'Interval between gossip rounds', { default: timing.gossipIntervalMs }),
+    gossip_nodes: supportedKey('int', 'Number of nodes to gossip to in each round', { default: timing.gossipNodes }),
+    probe_interval: supportedKey('duration', 'Interval between failure detection probes', {
+      default: timing.probeIntervalMs,
+    }),
+    probe_timeout: supportedKey(
       'duration',
       'Time to wait for a probe response before requesting indirect probes from other nodes',
       {
         default: timing.probeTimeoutMs,
       },
     ),
-    retransmit_mult: used('int', 'Multiplier for the number of times a message is retransmitted', {
+    retransmit_mult: supportedKey('int', 'Multiplier for the number of times a message is retransmitted', {
       default: timing.retransmitMult,
     }),
-    suspicion_mult: used('int', 'Multiplier for the time a node stays suspect before it is declared failed', {
+    suspicion_mult: supportedKey('int', 'Multiplier for the time a node stays suspect before it is declared failed', {
       default: timing.suspicionMult,
     }),
   }
 }
 
 const DNS: KeyTable = {
-  node_ttl: used('duration', 'TTL of node lookups', { default: DNS_DEFAULTS.nodeTtlSeconds, reload: true }),
-  service_ttl: used('durations by name', 'TTL of service lookups, by service name; `*` matches all services', {
+  node_ttl: supportedKey('duration', 'TTL of node lookups', { default: DNS_DEFAULTS.nodeTtlSeconds, reload: true }),
+  service_ttl: supportedKey('durations by name', 'TTL of service lookups, by service name; `*` matches all services', {
     reload: true,
   }),
-  only_passing: used('bool', 'Exclude instances with status warning from answers, in addition to critical instances', {
-    default: DNS_DEFAULTS.onlyPassing,
-    reload: true,
-  }),
-  udp_answer_limit: used('int', 'Maximum number of records in a UDP answer', {
+  only_passing: supportedKey(
+    'bool',
+    'Exclude instances with status warning from answers, in addition to critical instances',
+    {
+      default: DNS_DEFAULTS.onlyPassing,
+      reload: true,
+    },
+  ),
+  udp_answer_limit: supportedKey('int', 'Maximum number of records in a UDP answer', {
     default: DNS_DEFAULTS.udpAnswerLimit,
     reload: true,
   }),
-  a_record_limit: used('int', 'Maximum number of A or AAAA records in an answer; 0 means no limit', {
+  a_record_limit: supportedKey('int', 'Maximum number of A or AAAA records in an answer; 0 means no limit', {
     default: DNS_DEFAULTS.aRecordLimit,
     reload: true,
   }),
-  enable_truncate: used('bool', 'Set the TC flag on a truncated UDP answer', {
+  enable_truncate: supportedKey('bool', 'Set the TC flag on a truncated UDP answer', {
     default: DNS_DEFAULTS.enableTruncate,
     reload: true,
   }),
-  disable_compression: used('bool', 'Disable DNS name compression', {
+  disable_compression: supportedKey('bool', 'Disable DNS name compression', {
     default: DNS_DEFAULTS.disableCompression,
     reload: true,
   }),
-  recursor_timeout: used('duration', 'Timeout of a query to a recursor', {
+  recursor_timeout: supportedKey('duration', 'Timeout of a query to a recursor', {
     default: DNS_DEFAULTS.recursorTimeoutMs,
     reload: true,
   }),
-  recursor_strategy: used('string', 'Order in which recursors are queried: `sequential` or `random`', {
+  recursor_strategy: supportedKey('string', 'Order in which recursors are queried: `sequential` or `random`', {
     default: DNS_DEFAULTS.recursorStrategy,
     reload: true,
   }),
-  enable_additional_node_meta_txt: used('bool', 'Include node metadata as TXT records in the additional section', {
-    default: DNS_DEFAULTS.enableAdditionalNodeMetaTxt,
-    reload: true,
-  }),
+  enable_additional_node_meta_txt: supportedKey(
+    'bool',
+    'Include node metadata as TXT records in the additional section',
+    {
+      default: DNS_DEFAULTS.enableAdditionalNodeMetaTxt,
+      reload: true,
+    },
+  ),
   soa: section('Values of the SOA record, in seconds', {
-    refresh: used('int', 'Refresh', { default: DNS_DEFAULTS.soa.refreshSeconds, reload: true }),
-    retry: used('int', 'Retry', { default: DNS_DEFAULTS.soa.retrySeconds, reload: true }),
-    expire: used('int', 'Expire', { default: DNS_DEFAULTS.soa.expireSeconds, reload: true }),
-    min_ttl: used('int', 'TTL of negative answers', { default: DNS_DEFAULTS.soa.minTtlSeconds, reload: true }),
+    refresh: supportedKey('int', 'Refresh', { default: DNS_DEFAULTS.soa.refreshSeconds, reload: true }),
+    retry: supportedKey('int', 'Retry', { default: DNS_DEFAULTS.soa.retrySeconds, reload: true }),
+    expire: supportedKey('int', 'Expire', { default: DNS_DEFAULTS.soa.expireSeconds, reload: true }),
+    min_ttl: supportedKey('int', 'TTL of negative answers', { default: DNS_DEFAULTS.soa.minTtlSeconds, reload: true }),
   }),
-  ...known('allow_stale:b cache_max_age:d max_stale:d prefer_namespace:b use_cache:b'),
+  ...ignoredKeys('allow_stale:b cache_max_age:d max_stale:d prefer_namespace:b use_cache:b'),
 }
 
 export const ADDRESS_KEYS: KeyTable = {
-  bind_addr: used(
+  bind_addr: supportedKey(
     'string',
     'Bind address for RPC and gossip. Like all address settings, it can be an IP address or a template such as `{{ GetPrivateIP }}`',
     {
       default: '0.0.0.0',
     },
   ),
-  advertise_addr: used('string', 'Address advertised to other members of the datacenter', {
+  advertise_addr: supportedKey('string', 'Address advertised to other members of the datacenter', {
     unset:
       'bind_addr. If bind_addr is 0.0.0.0, the first private IPv4 address; if bind_addr is ::, the first public IPv6 address',
   }),
-  advertise_addr_wan: used('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
-  translate_wan_addrs: used(
+  advertise_addr_wan: supportedKey('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
+  translate_wan_addrs: supportedKey(
     'bool',
     'Return the WAN addresses of nodes and services in other datacenters, in HTTP and DNS responses',
     {
       default: false,
     },
   ),
-  client_addr: used('string', 'Space-separated bind addresses for HTTP and DNS', { default: '127.0.0.1' }),
+  client_addr: supportedKey('string', 'Space-separated bind addresses for HTTP and DNS', { default: '127.0.0.1' }),
   addresses: section('Bind addresses of individual listeners', LISTENER_ADDRESSES),
   unix_sockets: section('Ownership and permissions of Unix sockets', {
-    user: used('string', 'Owner, as a user name or UID', { unset: 'the server’s user' }),
-    group: used('string', 'Group, as a numeric GID', { unset: 'the server’s group' }),
-    mode: used('string', 'File mode, such as "0660". Anyone with write access to the socket can use the API', {
+    user: supportedKey('string', 'Owner, as a user name or UID', { unset: 'the server’s user' }),
+    group: supportedKey('string', 'Group, as a numeric GID', { unset: 'the server’s group' }),
+    mode: supportedKey('string', 'File mode, such as "0660". Anyone with write access to the socket can use the API', {
       unset: 'determined by the umask',
     }),
   }),
   ports: section('Ports. -1 disables a listener, and 0 selects any free port', PORTS),
-  serf_lan: used('string', 'Bind address for LAN gossip', { unset: 'bind_addr' }),
-  serf_wan: used('string', 'Bind address for WAN gossip', { unset: 'bind_addr' }),
+  serf_lan: supportedKey('string', 'Bind address for LAN gossip', { unset: 'bind_addr' }),
+  serf_wan: supportedKey('string', 'Bind address for WAN gossip', { unset: 'bind_addr' }),
 }
 
 export const GOSSIP_KEYS: KeyTable = {
-  encrypt: used(
+  encrypt: supportedKey(
     'string',
     'Gossip encryption key: 16, 24 or 32 bytes in base64, identical in all datacenters. If set, all gossip is encrypted',
     { secret: true },
   ),
-  serf_lan_allowed_cidrs: used(
+  serf_lan_allowed_cidrs: supportedKey(
     'strings',
     'CIDRs (such as `10.0.0.0/8`) from which LAN gossip is accepted; empty allows all',
   ),
-  serf_wan_allowed_cidrs: used('strings', 'CIDRs from which WAN gossip is accepted; empty allows all'),
+  serf_wan_allowed_cidrs: supportedKey('strings', 'CIDRs from which WAN gossip is accepted; empty allows all'),
   gossip_lan: section('LAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.lan)),
   gossip_wan: section('WAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.wan)),
-  reconnect_timeout: used('duration', 'How long a failed member stays in the LAN pool before it is removed', {
+  reconnect_timeout: supportedKey('duration', 'How long a failed member stays in the LAN pool before it is removed', {
     default: GOSSIP_TIMING_PROFILES.lan.reconnectTimeoutMs,
   }),
-  reconnect_timeout_wan: used('duration', 'How long a failed member stays in the WAN pool before it is removed', {
-    default: GOSSIP_TIMING_PROFILES.wan.reconnectTimeoutMs,
-  }),
+  reconnect_timeout_wan: supportedKey(
+    'duration',
+    'How long a failed member stays in the WAN pool before it is removed',
+    {
+      default: GOSSIP_TIMING_PROFILES.wan.reconnectTimeoutMs,
+    },
+  ),
 }
 
 /** The TLS keys, including Consul's legacy top-level keys. */
@@ -198,29 +217,31 @@ export const TLS_KEYS: KeyTable = {
       'TLS for gRPC. If no certificate is configured, the server uses a certificate from the mesh CA and renews it automatically',
       {
         ...TLS_LISTENER,
-        ...known('use_auto_cert:b'),
+        ...ignoredKeys('use_auto_cert:b'),
       },
     ),
   }),
-  ca_file: used('string', 'Legacy name of `tls.defaults.ca_file`', { reload: true }),
-  ca_path: used('string', 'Legacy name of `tls.defaults.ca_path`', { reload: true }),
-  cert_file: used('string', 'Legacy name of `tls.defaults.cert_file`', { reload: true }),
-  key_file: used('string', 'Legacy name of `tls.defaults.key_file`', { reload: true }),
-  verify_incoming: used('bool', 'Legacy name of `tls.defaults.verify_incoming`', { reload: true }),
-  verify_incoming_https: used('bool', 'Legacy name of `tls.https.verify_incoming`', { reload: true }),
-  verify_incoming_rpc: used('bool', 'Legacy name of `tls.internal_rpc.verify_incoming`', { reload: true }),
-  verify_outgoing: used('bool', 'Legacy name of `tls.defaults.verify_outgoing`', { reload: true }),
-  verify_server_hostname: used('bool', 'Legacy name of `tls.internal_rpc.verify_server_hostname`', { reload: true }),
-  tls_min_version: used('string', 'Legacy name of `tls.defaults.tls_min_version`; also accepts `tls12`', {
+  ca_file: supportedKey('string', 'Legacy name of `tls.defaults.ca_file`', { reload: true }),
+  ca_path: supportedKey('string', 'Legacy name of `tls.defaults.ca_path`', { reload: true }),
+  cert_file: supportedKey('string', 'Legacy name of `tls.defaults.cert_file`', { reload: true }),
+  key_file: supportedKey('string', 'Legacy name of `tls.defaults.key_file`', { reload: true }),
+  verify_incoming: supportedKey('bool', 'Legacy name of `tls.defaults.verify_incoming`', { reload: true }),
+  verify_incoming_https: supportedKey('bool', 'Legacy name of `tls.https.verify_incoming`', { reload: true }),
+  verify_incoming_rpc: supportedKey('bool', 'Legacy name of `tls.internal_rpc.verify_incoming`', { reload: true }),
+  verify_outgoing: supportedKey('bool', 'Legacy name of `tls.defaults.verify_outgoing`', { reload: true }),
+  verify_server_hostname: supportedKey('bool', 'Legacy name of `tls.internal_rpc.verify_server_hostname`', {
     reload: true,
   }),
-  tls_cipher_suites: used('string', 'Legacy name of `tls.defaults.tls_cipher_suites`', { reload: true }),
+  tls_min_version: supportedKey('string', 'Legacy name of `tls.defaults.tls_min_version`; also accepts `tls12`', {
+    reload: true,
+  }),
+  tls_cipher_suites: supportedKey('string', 'Legacy name of `tls.defaults.tls_cipher_suites`', { reload: true }),
 }
 
 export const DNS_KEYS: KeyTable = {
-  domain: used('string', 'DNS domain; must be identical in all datacenters', { default: DNS_DEFAULTS.domain }),
-  alt_domain: used('string', 'Additional DNS domain'),
-  recursors: used(
+  domain: supportedKey('string', 'DNS domain; must be identical in all datacenters', { default: DNS_DEFAULTS.domain }),
+  alt_domain: supportedKey('string', 'Additional DNS domain'),
+  recursors: supportedKey(
     'strings',
     'Upstream DNS servers for names outside `domain`. If a recursor refuses the query or times out, the next one is tried',
     { reload: true },
@@ -230,28 +251,28 @@ export const DNS_KEYS: KeyTable = {
 
 export const HTTP_KEYS: KeyTable = {
   http_config: section('HTTP API', {
-    block_endpoints: used('strings', 'Path prefixes to block'),
-    response_headers: used('string map', 'Headers added to every response'),
-    allow_write_http_from: used('strings', 'CIDRs from which write requests are accepted; empty allows all'),
-    max_header_bytes: used(
+    block_endpoints: supportedKey('strings', 'Path prefixes to block'),
+    response_headers: supportedKey('string map', 'Headers added to every response'),
+    allow_write_http_from: supportedKey('strings', 'CIDRs from which write requests are accepted; empty allows all'),
+    max_header_bytes: supportedKey(
       'int',
       'Maximum size of the request headers, in bytes; 0 means 16384. Larger requests get status 431',
       {
         default: 0,
       },
     ),
-    ...known('use_cache:b'),
+    ...ignoredKeys('use_cache:b'),
   }),
   ui_config: section('Web interface', {
-    enabled: used('bool', 'Serve the web interface at `/ui/`', { default: true }),
-    ...known(
+    enabled: supportedKey('bool', 'Serve the web interface at `/ui/`', { default: true }),
+    ...ignoredKeys(
       'dir:s content_path:s metrics_provider:s metrics_provider_files:l metrics_provider_options_json:s ' +
         'dashboard_url_templates:m',
     ),
-    metrics_proxy: knownSection({
-      ...known('base_url:s path_allowlist:l'),
-      add_headers: knownSection(known('name:s value:s'), 'objects'),
+    metrics_proxy: ignoredSection({
+      ...ignoredKeys('base_url:s path_allowlist:l'),
+      add_headers: ignoredSection(ignoredKeys('name:s value:s'), 'objects'),
     }),
   }),
-  ui: used('bool', 'Legacy name of `ui_config.enabled`', { default: true }),
+  ui: supportedKey('bool', 'Legacy name of `ui_config.enabled`', { default: true }),
 }

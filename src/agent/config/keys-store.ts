@@ -1,41 +1,49 @@
 /**
  * Configuration keys for the storage engine. This section is specific to Hanse and does not exist in Consul.
  */
-import { type KeyTable, section, used } from './spec.ts'
+import { type KeyTable, section, supportedKey } from './spec.ts'
 
 export const STORE_KEYS: KeyTable = {
   store: section('Storage of the datacenter’s state', {
-    engine: used('string', '`sqlite` (single server) or `etcd` (one or more servers; required for high availability)', {
-      unset:
-        '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. A data directory with existing data keeps its engine',
-    }),
+    engine: supportedKey(
+      'string',
+      '`sqlite` (single server) or `etcd` (one or more servers; required for high availability)',
+      {
+        unset:
+          '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. A data directory with existing data keeps its engine',
+      },
+    ),
     etcd: section(
       'etcd settings: either for an external cluster that you operate, or for a managed etcd, which runs one member next to each server',
       {
-        endpoints: used(
+        endpoints: supportedKey(
           'strings',
           'Client URLs of an external etcd. If omitted, each server runs a managed etcd member',
         ),
-        prefix: used('string', 'Key prefix for this datacenter', { unset: '"hanse/<datacenter>/"' }),
-        ca_file: used('string', 'CA certificate of the external etcd (PEM)'),
-        cert_file: used('string', 'Client certificate for the external etcd (PEM)'),
-        key_file: used('string', 'Private key of the client certificate (PEM)'),
-        server_name: used(
+        prefix: supportedKey('string', 'Key prefix for this datacenter', { unset: '"hanse/<datacenter>/"' }),
+        ca_file: supportedKey('string', 'CA certificate of the external etcd (PEM)'),
+        cert_file: supportedKey('string', 'Client certificate for the external etcd (PEM)'),
+        key_file: supportedKey('string', 'Private key of the client certificate (PEM)'),
+        server_name: supportedKey(
           'string',
           'Server name in the external etcd’s certificates, if it differs from the endpoint’s host',
         ),
-        binary: used('string', 'etcd binary (3.4 or newer) for the managed etcd. A bare name is looked up in `PATH`', {
-          default: 'etcd',
-        }),
-        advertise_host: used(
+        binary: supportedKey(
+          'string',
+          'etcd binary (3.4 or newer) for the managed etcd. A bare name is looked up in `PATH`',
+          {
+            default: 'etcd',
+          },
+        ),
+        advertise_host: supportedKey(
           'string',
           'IP address or DNS name that this server’s etcd member advertises to the other members',
           {
             unset: 'advertise_addr',
           },
         ),
-        client_port: used('int', 'Client port of the managed etcd member', { default: 2379 }),
-        peer_port: used('int', 'Peer port of the managed etcd member', { default: 2380 }),
+        client_port: supportedKey('int', 'Client port of the managed etcd member', { default: 2379 }),
+        peer_port: supportedKey('int', 'Peer port of the managed etcd member', { default: 2380 }),
       },
     ),
   }),

@@ -15,141 +15,168 @@ import { IGNORED_CONSUL_KEYS } from './keys-known.ts'
 import { ADDRESS_KEYS, DNS_KEYS, GOSSIP_KEYS, HTTP_KEYS, TLS_KEYS } from './keys-network.ts'
 import { STORE_KEYS } from './keys-store.ts'
 import { WATCH_KEYS } from './keys-watches.ts'
-import { always, type KeyTable, known, section, used } from './spec.ts'
+import { fixedValueKey, ignoredKeys, type KeyTable, section, supportedKey } from './spec.ts'
 
 const IDENTITY_KEYS: KeyTable = {
-  datacenter: used('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
-  primary_datacenter: used(
+  datacenter: supportedKey('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
+  primary_datacenter: supportedKey(
     'string',
     'Datacenter that holds the root CA and is authoritative for config entries and global ACL objects',
     { unset: 'datacenter' },
   ),
-  node_name: used('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
-  node_id: used('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
-  node_meta: used('string map', 'Node metadata'),
+  node_name: supportedKey('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
+  node_id: supportedKey('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
+  node_meta: supportedKey('string map', 'Node metadata'),
   locality: section('Region and zone of the node, and of its services that have no `locality` of their own', {
-    region: used('string', 'Region'),
-    zone: used('string', 'Zone'),
+    region: supportedKey('string', 'Region'),
+    zone: supportedKey('string', 'Zone'),
   }),
-  data_dir: used('string', 'Directory for persistent state; required except with -dev'),
-  server: used('bool', 'Run as a server (implied by `-dev`). Must be true, because Hanse has no client mode', {
+  data_dir: supportedKey('string', 'Directory for persistent state; required except with -dev'),
+  server: supportedKey('bool', 'Run as a server (implied by `-dev`). Must be true, because Hanse has no client mode', {
     default: false,
   }),
-  bootstrap: used('bool', 'Bootstrap the datacenter with this single server', { default: false }),
-  bootstrap_expect: used('int', 'Number of servers that bootstrap the datacenter together', { default: 0 }),
-  leave_on_terminate: used('bool', 'Leave the gossip pools gracefully on SIGTERM', { default: false }),
-  rejoin_after_leave: used('bool', 'Rejoin the previously known members when restarting after a leave', {
+  bootstrap: supportedKey('bool', 'Bootstrap the datacenter with this single server', { default: false }),
+  bootstrap_expect: supportedKey('int', 'Number of servers that bootstrap the datacenter together', { default: 0 }),
+  leave_on_terminate: supportedKey('bool', 'Leave the gossip pools gracefully on SIGTERM', { default: false }),
+  rejoin_after_leave: supportedKey('bool', 'Rejoin the previously known members when restarting after a leave', {
     default: false,
   }),
-  pid_file: used('string', 'File to write the process ID to'),
-  auto_reload_config: used('bool', 'Reload automatically when a configuration, certificate or key file changes', {
-    default: false,
-  }),
+  pid_file: supportedKey('string', 'File to write the process ID to'),
+  auto_reload_config: supportedKey(
+    'bool',
+    'Reload automatically when a configuration, certificate or key file changes',
+    {
+      default: false,
+    },
+  ),
 }
 
 const AUTOPILOT_KEYS: KeyTable = {
   autopilot: section(
     'Initial settings for the leader’s cleanup of dead servers; to change them later, run `hanse operator autopilot set-config`',
     {
-      cleanup_dead_servers: used('bool', 'Remove dead servers once enough other servers are alive', { default: true }),
-      last_contact_threshold: used(
+      cleanup_dead_servers: supportedKey('bool', 'Remove dead servers once enough other servers are alive', {
+        default: true,
+      }),
+      last_contact_threshold: supportedKey(
         'duration',
         'Stored for compatibility with Consul’s tools; does not affect server health',
         { default: 200 },
       ),
-      max_trailing_logs: used('int', 'Stored for compatibility with Consul’s tools; does not affect server health', {
-        default: 250,
-      }),
-      min_quorum: used('int', 'Minimum number of servers that must remain when dead servers are removed', {
+      max_trailing_logs: supportedKey(
+        'int',
+        'Stored for compatibility with Consul’s tools; does not affect server health',
+        {
+          default: 250,
+        },
+      ),
+      min_quorum: supportedKey('int', 'Minimum number of servers that must remain when dead servers are removed', {
         default: 0,
       }),
-      server_stabilization_time: used(
+      server_stabilization_time: supportedKey(
         'duration',
         'How long a server must be alive, or failed, without interruption before autopilot acts on that status',
         { default: 10_000 },
       ),
-      ...known('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
+      ...ignoredKeys('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
     },
   ),
 }
 
 const JOIN_KEYS: KeyTable = {
-  start_join: used('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
-  retry_join: used(
+  start_join: supportedKey('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
+  retry_join: supportedKey(
     'strings',
     'Addresses of LAN members to join. The agent retries until a join succeeds. If no other member is alive one `retry_interval` after that join, the agent resumes retrying',
   ),
-  retry_interval: used('duration', 'Maximum backoff between `retry_join` attempts; the first retries come sooner', {
-    default: 30_000,
-  }),
-  retry_max: used('int', 'Give up joining after `retry_max` × `retry_interval`; 0 retries forever', {
+  retry_interval: supportedKey(
+    'duration',
+    'Maximum backoff between `retry_join` attempts; the first retries come sooner',
+    {
+      default: 30_000,
+    },
+  ),
+  retry_max: supportedKey('int', 'Give up joining after `retry_max` × `retry_interval`; 0 retries forever', {
     default: 0,
   }),
-  primary_gateways: used('strings', 'In a secondary: `host:port` of the primary’s mesh gateways'),
+  primary_gateways: supportedKey('strings', 'In a secondary: `host:port` of the primary’s mesh gateways'),
   federation: section('Trust between datacenters. This section is specific to Hanse', {
-    invitation_file: used(
+    invitation_file: supportedKey(
       'string',
       'File with the invitation (the output of `hanse federation invite`) that this datacenter uses to join the federation. The invitation replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may be created after the server starts, and is not needed after the join',
     ),
     server_ca: section(
       'In the primary: your own CA for the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
       {
-        cert_file: used('string', 'CA certificate (PEM), optionally followed by its chain'),
-        key_file: used('string', 'Private key of the CA certificate (PEM)'),
+        cert_file: supportedKey('string', 'CA certificate (PEM), optionally followed by its chain'),
+        key_file: supportedKey('string', 'Private key of the CA certificate (PEM)'),
       },
     ),
   }),
   auto_encrypt: section('Automatic TLS certificates for Consul client agents', {
-    allow_tls: used('bool', 'Issue certificates to agents that set `auto_encrypt.tls`. Implies `connect.enabled`', {
-      default: false,
-    }),
-    tls: always(false, 'this setting requests a certificate for a client agent, and Hanse runs only as a server'),
-    ...known('dns_san:l ip_san:l'),
+    allow_tls: supportedKey(
+      'bool',
+      'Issue certificates to agents that set `auto_encrypt.tls`. Implies `connect.enabled`',
+      {
+        default: false,
+      },
+    ),
+    tls: fixedValueKey(
+      false,
+      'this setting requests a certificate for a client agent, and Hanse runs only as a server',
+    ),
+    ...ignoredKeys('dns_san:l ip_san:l'),
   }),
   connect: section('Service mesh', {
-    enabled: used('bool', 'Enable the service mesh: CA, intentions and proxies', { default: true }),
-    enable_mesh_gateway_wan_federation: used(
+    enabled: supportedKey('bool', 'Enable the service mesh: CA, intentions and proxies', { default: true }),
+    enable_mesh_gateway_wan_federation: supportedKey(
       'bool',
       'Route all traffic between datacenters through mesh gateways (WAN federation)',
       {
         default: false,
       },
     ),
-    ca_provider: used('string', 'CA provider; only the built-in `consul` provider is supported', {
+    ca_provider: supportedKey('string', 'CA provider; only the built-in `consul` provider is supported', {
       default: DEFAULT_CONFIGURATION.Provider,
     }),
-    ca_config: used(
+    ca_config: supportedKey(
       'any',
       'In the primary: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain',
       {
         secret: true,
       },
     ),
-    ca_cert_file: used(
+    ca_cert_file: supportedKey(
       'string',
       "In the primary: a PEM file with a CA certificate from your own PKI, to use as the mesh's root CA. The server picks up a renewed file without a restart",
     ),
-    ca_key_file: used('string', 'The PEM file with the private key of `ca_cert_file`'),
-    ...known('enable_serverless_plugin:b'),
+    ca_key_file: supportedKey('string', 'The PEM file with the private key of `ca_cert_file`'),
+    ...ignoredKeys('enable_serverless_plugin:b'),
   }),
 }
 
 const LOG_KEYS: KeyTable = {
-  log_level: used('string', '`trace`, `debug`, `info`, `warn`, `error`', { default: 'info', reload: true }),
-  log_json: used('bool', 'Write logs in JSON format', { default: false }),
-  log_file: used('string', 'Also write logs to this file'),
-  log_rotate_bytes: used('int', 'Rotate the log file before it exceeds this size; 0 means no limit', { default: 0 }),
-  log_rotate_duration: used('duration', 'Rotate the log file when it is older than this; 0 means no limit', {
-    default: 86_400_000,
-  }),
-  log_rotate_max_files: used('int', 'Number of rotated log files to retain; 0 retains all, and -1 retains none', {
+  log_level: supportedKey('string', '`trace`, `debug`, `info`, `warn`, `error`', { default: 'info', reload: true }),
+  log_json: supportedKey('bool', 'Write logs in JSON format', { default: false }),
+  log_file: supportedKey('string', 'Also write logs to this file'),
+  log_rotate_bytes: supportedKey('int', 'Rotate the log file before it exceeds this size; 0 means no limit', {
     default: 0,
   }),
+  log_rotate_duration: supportedKey('duration', 'Rotate the log file when it is older than this; 0 means no limit', {
+    default: 86_400_000,
+  }),
+  log_rotate_max_files: supportedKey(
+    'int',
+    'Number of rotated log files to retain; 0 retains all, and -1 retains none',
+    {
+      default: 0,
+    },
+  ),
   traffic: section('Metrics, access logs and tracing of traffic between services', {
-    enabled: used('bool', 'Collect traffic metrics from the proxies that are connected to this server', {
+    enabled: supportedKey('bool', 'Collect traffic metrics from the proxies that are connected to this server', {
       default: true,
     }),
-    access_logs: used(
+    access_logs: supportedKey(
       'bool',
       'Enable default access logs in Envoy. A proxy that already enables `AccessLogs` uses those settings instead',
       {
@@ -157,33 +184,37 @@ const LOG_KEYS: KeyTable = {
       },
     ),
     tracing: section('OpenTelemetry tracing in Envoy. Does not apply to proxies that already configure a tracer', {
-      otlp_endpoint: used(
+      otlp_endpoint: supportedKey(
         'string',
         '`HOST:PORT` of an OTLP/gRPC receiver without TLS. Setting this key turns tracing on',
       ),
-      sampling_percent: used('float', 'Percentage (0 to 100) of untraced requests for which Envoy starts a new trace', {
-        default: 10,
-      }),
+      sampling_percent: supportedKey(
+        'float',
+        'Percentage (0 to 100) of untraced requests for which Envoy starts a new trace',
+        {
+          default: 10,
+        },
+      ),
     }),
   }),
   telemetry: section('Metrics', {
-    prometheus_retention_time: used(
+    prometheus_retention_time: supportedKey(
       'duration',
       'How long metrics are retained for Prometheus; `0s` disables the Prometheus format',
       {
         default: 0,
       },
     ),
-    statsd_address: used('string', 'Send metrics to this statsd server (`host:port`, UDP) every 10 seconds'),
-    dogstatsd_addr: used(
+    statsd_address: supportedKey('string', 'Send metrics to this statsd server (`host:port`, UDP) every 10 seconds'),
+    dogstatsd_addr: supportedKey(
       'string',
       'Send metrics to this DogStatsD server, such as a Datadog agent or Telegraf. Labels are sent as tags instead of as name segments',
     ),
-    dogstatsd_tags: used('strings', 'Tags added to all metrics sent to `dogstatsd_addr`, such as `env:prod`'),
-    disable_hostname: used('bool', 'Omit the host name from the gauges sent to `statsd_address`', {
+    dogstatsd_tags: supportedKey('strings', 'Tags added to all metrics sent to `dogstatsd_addr`, such as `env:prod`'),
+    disable_hostname: supportedKey('bool', 'Omit the host name from the gauges sent to `statsd_address`', {
       default: false,
     }),
-    ...known(
+    ...ignoredKeys(
       'metrics_prefix:s statsite_address:s ' +
         'prefix_filter:l filter_default:b enable_host_metrics:b disable_per_tenancy_usage_metrics:b ' +
         'retry_failed_connection:b circonus_api_app:s circonus_api_token:s circonus_api_url:s circonus_broker_id:s ' +
@@ -196,90 +227,98 @@ const LOG_KEYS: KeyTable = {
 
 const LIMIT_KEYS: KeyTable = {
   limits: section('Limits', {
-    http_max_conns_per_client: used(
+    http_max_conns_per_client: supportedKey(
       'int',
       'Maximum number of HTTP connections, and separately of gRPC connections, per client address; 0 means no limit',
       {
         default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
       },
     ),
-    https_handshake_timeout: used('duration', 'TLS handshake timeout for HTTPS', { default: 5000 }),
-    rpc_handshake_timeout: used('duration', 'TLS handshake timeout on the server RPC port', {
+    https_handshake_timeout: supportedKey('duration', 'TLS handshake timeout for HTTPS', { default: 5000 }),
+    rpc_handshake_timeout: supportedKey('duration', 'TLS handshake timeout on the server RPC port', {
       default: SERVER_PORT_LIMITS.handshakeTimeoutMs,
     }),
-    rpc_client_timeout: used('duration', 'Timeout of an RPC to another datacenter, except blocking queries', {
+    rpc_client_timeout: supportedKey('duration', 'Timeout of an RPC to another datacenter, except blocking queries', {
       default: DEFAULT_QUERY_TIMEOUTS.callMs,
     }),
-    rpc_max_conns_per_client: used(
+    rpc_max_conns_per_client: supportedKey(
       'int',
       'Maximum connections to the server RPC port per client address, or per CA-signed client certificate; 0 means no limit',
       { default: SERVER_PORT_LIMITS.connectionsPerClient },
     ),
-    kv_max_value_size: used(
+    kv_max_value_size: supportedKey(
       'int',
       `Maximum size of a KV value, in bytes; at most ${kvs.MAX_CONFIGURABLE_VALUE_BYTES}`,
       {
         default: kvs.DEFAULT_MAX_VALUE_BYTES,
       },
     ),
-    txn_max_req_len: used('int', 'Maximum size of a transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
-    ...known('rpc_rate:f rpc_max_burst:i'),
-    request_limits: { kind: 'object', status: 'known', keys: known('mode:s read_rate:f write_rate:f') },
+    txn_max_req_len: supportedKey('int', 'Maximum size of a transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
+    ...ignoredKeys('rpc_rate:f rpc_max_burst:i'),
+    request_limits: { kind: 'object', status: 'known', keys: ignoredKeys('mode:s read_rate:f write_rate:f') },
   }),
   performance: section('Timing', {
-    leave_drain_time: used('duration', 'How long in-flight requests may take to finish during a leave', {
+    leave_drain_time: supportedKey('duration', 'How long in-flight requests may take to finish during a leave', {
       default: 5000,
     }),
-    reader_threads: used(
+    reader_threads: supportedKey(
       'int',
       'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables worker threads. If this key is set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer workers start if memory is low',
       { unset: 'one per CPU core beyond the first, up to 15, running only while cached reads keep the server busy' },
     ),
-    http_fast_path: used(
+    http_fast_path: supportedKey(
       'bool',
       "Serve simple, repeated HTTP requests on a fast path that bypasses Node's HTTP parser. If false, or on an untested Node version, Node parses every request and worker threads serve only DNS",
       { default: true },
     ),
-    ...known('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
+    ...ignoredKeys('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),
-  default_query_time: used('duration', 'Wait time of a blocking query that does not specify one', {
+  default_query_time: supportedKey('duration', 'Wait time of a blocking query that does not specify one', {
     default: DEFAULT_QUERY_TIMEOUTS.defaultMs,
   }),
-  max_query_time: used('duration', 'Maximum wait time of a blocking query', { default: DEFAULT_QUERY_TIMEOUTS.maxMs }),
-  session_ttl_min: used('duration', 'Minimum session TTL', { default: session.DEFAULT_MIN_TTL_MS }),
-  disable_coordinates: used(
+  max_query_time: supportedKey('duration', 'Maximum wait time of a blocking query', {
+    default: DEFAULT_QUERY_TIMEOUTS.maxMs,
+  }),
+  session_ttl_min: supportedKey('duration', 'Minimum session TTL', { default: session.DEFAULT_MIN_SESSION_TTL_MS }),
+  disable_coordinates: supportedKey(
     'bool',
     'Do not publish this node’s network coordinate. `?near=` and `hanse rtt` then cannot use the node',
     { default: false },
   ),
-  disable_keyring_file: used('bool', 'Do not persist the gossip keyring; each start uses only the `encrypt` key', {
-    default: false,
-  }),
+  disable_keyring_file: supportedKey(
+    'bool',
+    'Do not persist the gossip keyring; each start uses only the `encrypt` key',
+    {
+      default: false,
+    },
+  ),
 }
 
 const CHECK_SETTINGS: KeyTable = {
-  check_update_interval: used(
+  check_update_interval: supportedKey(
     'duration',
     'Minimum interval between catalog updates for a check when only its output has changed, not its status',
     { default: 300_000 },
   ),
-  check_output_max_size: used('int', 'Maximum size of the stored check output, in bytes; at most 32768', {
+  check_output_max_size: supportedKey('int', 'Maximum size of the stored check output, in bytes; at most 32768', {
     default: DEFAULT_OUTPUT_BYTES,
   }),
-  enable_local_script_checks: used('bool', 'Allow script checks defined in configuration files', { default: false }),
-  enable_script_checks: used(
+  enable_local_script_checks: supportedKey('bool', 'Allow script checks defined in configuration files', {
+    default: false,
+  }),
+  enable_script_checks: supportedKey(
     'bool',
     'Also allow script checks registered through the HTTP API. Anyone who can register a check can then run arbitrary commands as the agent’s user',
     { default: false },
   ),
-  enable_agent_tls_for_checks: used(
+  enable_agent_tls_for_checks: supportedKey(
     'bool',
     'Make health checks that use TLS present the `tls.internal_rpc` certificate and trust the `tls.internal_rpc` CA',
     {
       default: false,
     },
   ),
-  discard_check_output: used('bool', 'Do not store check output', { default: false, reload: true }),
+  discard_check_output: supportedKey('bool', 'Do not store check output', { default: false, reload: true }),
 }
 
 /** All keys grouped by topic, in the order of docs/configuration.md. */
@@ -303,7 +342,7 @@ export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
       reload: true,
     }),
     config_entries: section('Initial config entries of the datacenter', {
-      bootstrap: used(
+      bootstrap: supportedKey(
         'any',
         'Config entries to create if they do not exist yet. Only the leader of the primary datacenter creates them',
         { reload: true },

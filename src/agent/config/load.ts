@@ -11,13 +11,13 @@ import { buildConfig } from './build.ts'
 import { type DecodeContext, decodeTree } from './decode.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type Machine, readSources, readValueFile, thisMachine } from './files.ts'
-import { type ConfigSource, nested, parseAgentFlags } from './flags.ts'
+import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeInto } from './merge.ts'
 import { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
-import type { TextObject } from './text.ts'
-import { setKeySource, sourceOfKey, type Tree } from './tree.ts'
+import type { ParsedConfigObject } from './text.ts'
+import { type ConfigTree, setKeySource, sourceOfKey } from './tree.ts'
 import { validateConfig } from './validate.ts'
 import { validateDefinitions } from './validate-definitions.ts'
 
@@ -48,7 +48,7 @@ export interface LoadedConfig {
 const DEV_SOURCE = 'flag -dev'
 
 /** Defaults that -dev applies before files and flags: a single server on loopback without persistence. */
-const DEV_DEFAULTS: TextObject = {
+const DEV_DEFAULTS: ParsedConfigObject = {
   server: true,
   bootstrap: true,
   bind_addr: '127.0.0.1',
@@ -75,7 +75,7 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const fromFiles = readSources([...before, ...flags.sources], format)
   const parsed = [...fromFiles, ...readSources(flags.fragments, format)]
 
-  const tree: Tree = {}
+  const tree: ConfigTree = {}
   if (flags.dev) mergeInto(tree, decodeTree(DEV_DEFAULTS, CONFIG_KEYS, { file: DEV_SOURCE, problems, warnings }))
   for (const { name, value } of parsed) {
     mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: name, problems, warnings }))
@@ -84,31 +84,31 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
     const text = readValueFile(path)
     const context = { file: path, problems, warnings }
     if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
-    mergeInto(tree, decodeTree(nested(key, text), CONFIG_KEYS, context))
+    mergeInto(tree, decodeTree(buildNestedObject(key, text), CONFIG_KEYS, context))
   }
   for (const { flag, value } of flags.settings) {
     mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
   }
-  applyExclusions(tree, flags.dev)
+  removeConflictingDevDefaults(tree, flags.dev)
 
   const reader = new TreeReader(tree, CONFIG_KEYS)
   const config = buildConfig({ tree, reader, machine: input.machine ?? thisMachine, dev: flags.dev, problems })
   validateConfig({ config, reader, problems, warnings })
   validateDefinitions(config, problems, warnings)
-  problems.throwAny()
+  problems.throwIfAny()
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))
   const files = new Set([
     ...read,
     ...fromFiles.map(({ name }) => name),
     ...flags.valueFiles.map(({ path }) => path),
-    ...namedFiles(config),
+    ...tlsFilePaths(config),
   ])
   files.delete('')
   return { config: deepFreeze(config), warnings, files: [...files] }
 }
 
 /** Returns the certificate and key files that a reload reads. */
-function namedFiles({ tls, store }: RuntimeConfig): string[] {
+function tlsFilePaths({ tls, store }: RuntimeConfig): string[] {
   const ofEtcd = store.kind === 'named-etcd' ? [store.caFile, store.certFile, store.keyFile] : []
   return [...Object.values(tls).flatMap((each) => [each.caFile || each.caPath, each.certFile, each.keyFile]), ...ofEtcd]
 }
@@ -139,7 +139,7 @@ function noteEmptyValue(key: string, { file, problems, warnings }: DecodeContext
 const ANY_ADDRESSES: ReadonlySet<unknown> = new Set(['0.0.0.0', '::'])
 
 /** Removes the -dev defaults that conflict with explicit settings. */
-function applyExclusions(tree: Tree, dev: boolean): void {
+function removeConflictingDevDefaults(tree: ConfigTree, dev: boolean): void {
   const isOwn = (key: string) => sourceOfKey(tree, key).startsWith(DEV_SOURCE)
   // Advertise the explicitly configured bind address instead of loopback.
   if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !ANY_ADDRESSES.has(tree['bind_addr'])) {

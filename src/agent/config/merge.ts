@@ -2,10 +2,10 @@
  * Merges the trees of several configuration sources as Consul does: later scalars win, lists are concatenated, and
  * objects are merged.
  */
-import { setKeySource, sourceOfKey, type Tree, type TreeValue } from './tree.ts'
+import { type ConfigTree, type ConfigTreeValue, setKeySource, sourceOfKey } from './tree.ts'
 
 /** Merges `from` into `into`, in place. */
-export function mergeInto(into: Tree, from: Tree): void {
+export function mergeInto(into: ConfigTree, from: ConfigTree): void {
   for (const [key, value] of Object.entries(from)) {
     into[key] = mergeValue(into[key], value)
     setKeySource(into, key, sourceOfKey(from, key))
@@ -13,10 +13,10 @@ export function mergeInto(into: Tree, from: Tree): void {
 }
 
 /** Merges a key's value from a later configuration source into the key's earlier value, and returns the result. */
-export function mergeValue(before: TreeValue | undefined, value: TreeValue): TreeValue {
+export function mergeValue(before: ConfigTreeValue | undefined, value: ConfigTreeValue): ConfigTreeValue {
   if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value
-  const merged: Tree = {}
+  const merged: ConfigTree = {}
   if (typeof before === 'object' && !Array.isArray(before)) mergeInto(merged, before)
   mergeInto(merged, value)
   return merged

@@ -10,7 +10,7 @@ import { AGENT_FLAGS, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import { loadConfig } from './load.ts'
-import { type KeyTable, nearestKey } from './spec.ts'
+import { type KeyTable, suggestSimilarKey } from './spec.ts'
 
 const machine = { hostname: () => 'n', addresses: () => [] }
 const dev = (...args: string[]) => loadConfig({ args: ['-dev', ...args], machine }).config
@@ -38,12 +38,12 @@ test('every flag in AGENT_FLAGS sets a key in the key table', () => {
   }
 })
 
-test('nearestKey() matches misspellings but not unrelated names', () => {
-  assert.equal(nearestKey(CONFIG_KEYS, 'data_dri'), 'data_dir')
-  assert.equal(nearestKey(CONFIG_KEYS, 'retryjoin'), 'retry_join')
-  assert.equal(nearestKey(CONFIG_KEYS, 'Bind_Adr'), 'bind_addr')
-  assert.equal(nearestKey(CONFIG_KEYS, 'qqqqqqqqqq'), undefined)
-  assert.equal(nearestKey(CONFIG_KEYS, 'x'.repeat(100_000)), undefined)
+test('suggestSimilarKey() matches misspellings but not unrelated names', () => {
+  assert.equal(suggestSimilarKey(CONFIG_KEYS, 'data_dri'), 'data_dir')
+  assert.equal(suggestSimilarKey(CONFIG_KEYS, 'retryjoin'), 'retry_join')
+  assert.equal(suggestSimilarKey(CONFIG_KEYS, 'Bind_Adr'), 'bind_addr')
+  assert.equal(suggestSimilarKey(CONFIG_KEYS, 'qqqqqqqqqq'), undefined)
+  assert.equal(suggestSimilarKey(CONFIG_KEYS, 'x'.repeat(100_000)), undefined)
 })
 
 test('apiFieldNameOf() converts keys to agent API field names', () => {

@@ -3,21 +3,21 @@
  */
 import { parseDuration } from '#base'
 import type { KeySpec, KeyTable } from './spec.ts'
-import { sourceOfKey, type Tree, type TreeValue } from './tree.ts'
+import { type ConfigTree, type ConfigTreeValue, sourceOfKey } from './tree.ts'
 
 /** Reads values from the merged tree by dotted path, such as `tls.defaults.ca_file`. */
 export class TreeReader {
-  readonly #root: Tree
+  readonly #root: ConfigTree
   readonly #keys: KeyTable
 
   /** @param keys - the key table, which supplies the defaults */
-  constructor(root: Tree, keys: KeyTable) {
+  constructor(root: ConfigTree, keys: KeyTable) {
     this.#root = root
     this.#keys = keys
   }
 
-  get(path: string): TreeValue | undefined {
-    let value: TreeValue | undefined = this.#root
+  get(path: string): ConfigTreeValue | undefined {
+    let value: ConfigTreeValue | undefined = this.#root
     for (const key of path.split('.')) {
       if (typeof value !== 'object' || Array.isArray(value)) return undefined
       value = Object.hasOwn(value, key) ? value[key] : undefined

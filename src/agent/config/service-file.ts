@@ -8,7 +8,7 @@ import { readSources } from './files.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeInto } from './merge.ts'
 import type { KeyTable } from './spec.ts'
-import { sourceOfKey, type Tree } from './tree.ts'
+import { type ConfigTree, sourceOfKey } from './tree.ts'
 
 /**
  * The key table for service definition files. Only `service` and `services` are validated, so that a client agent's
@@ -47,7 +47,7 @@ export function readServiceFiles(paths: readonly string[]): {
 } {
   const warnings: string[] = []
   const problems = new ConfigProblems()
-  const tree: Tree = {}
+  const tree: ConfigTree = {}
   for (const { name, value } of readSources(
     paths.map((path) => ({ type: 'file', path })),
     undefined,
@@ -62,6 +62,6 @@ export function readServiceFiles(paths: readonly string[]): {
     }
   }
   const services = serviceRegistrationBodies(tree, problems)
-  problems.throwAny()
+  problems.throwIfAny()
   return { services, warnings }
 }

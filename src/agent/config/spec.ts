@@ -5,7 +5,7 @@
  * The table is the single source for decoding, warnings, key suggestions, reload and docs/configuration.md.
  */
 
-export type ConfigKind =
+export type ConfigValueType =
   | 'string'
   | 'bool'
   | 'int'
@@ -21,9 +21,9 @@ export type ConfigKind =
   | 'any'
 
 export interface KeySpec {
-  readonly kind: ConfigKind
+  readonly kind: ConfigValueType
   /**
-   * `used`: the key has an effect. `known`: a Consul key that Hanse ignores with a warning. An ignored key is never
+   * `supportedKey`: the key has an effect. `ignoredKeys`: a Consul key that Hanse ignores with a warning. An ignored key is never
    * security-relevant.
    */
   readonly status: 'used' | 'known'
@@ -38,7 +38,7 @@ export interface KeySpec {
   readonly keys?: KeyTable
   /** Set if the key's value is a secret, which is redacted wherever values are printed. */
   readonly secret?: true
-  /** For an ignored (`known`) key: the value that Hanse always uses. */
+  /** For an ignored (`ignoredKeys`) key: the value that Hanse always uses. */
   readonly always?: FixedSetting
 }
 
@@ -57,7 +57,7 @@ export type KeyTable = Readonly<Record<string, KeySpec>>
 type Extra = Partial<Pick<KeySpec, 'default' | 'unset' | 'reload' | 'secret'>>
 
 /** Declares a key that has an effect. */
-export function used(kind: ConfigKind, about: string, extra: Extra = {}): KeySpec {
+export function supportedKey(kind: ConfigValueType, about: string, extra: Extra = {}): KeySpec {
   return { kind, status: 'used', about, ...extra }
 }
 
@@ -71,7 +71,7 @@ export function section(
   return { kind, status: 'used', about, keys, ...extra }
 }
 
-const SHORT_KINDS: Readonly<Record<string, ConfigKind>> = {
+const SHORT_KINDS: Readonly<Record<string, ConfigValueType>> = {
   s: 'string',
   b: 'bool',
   i: 'int',
@@ -88,7 +88,7 @@ const SHORT_KINDS: Readonly<Record<string, ConfigKind>> = {
  * Declares Consul keys that Hanse ignores, as `name:kind` pairs. The kinds are s(tring), b(ool), i(nt), f(loat),
  * d(uration), l(ist of strings), m(ap of strings), lm (lists by name), dm (durations by name) and any.
  */
-export function known(pairs: string): Record<string, KeySpec> {
+export function ignoredKeys(pairs: string): Record<string, KeySpec> {
   const table: Record<string, KeySpec> = {}
   for (const pair of pairs.trim().split(/\s+/)) {
     const [name = '', short = ''] = pair.split(':')
@@ -103,13 +103,13 @@ export function known(pairs: string): Record<string, KeySpec> {
  * Declares a Consul key that has a fixed value in Hanse. Configuring another value causes a warning. If `refused` is
  * given, another value causes a startup error instead, so that no one relies on a restriction that is not enforced.
  */
-export function always(value: FixedSetting['value'], refused?: string): KeySpec {
+export function fixedValueKey(value: FixedSetting['value'], refused?: string): KeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'
   return { kind, status: 'known', always: refused === undefined ? { value } : { value, refused } }
 }
 
 /** Declares a Consul section that Hanse ignores. */
-export function knownSection(keys: KeyTable, kind: 'object' | 'objects' = 'object'): KeySpec {
+export function ignoredSection(keys: KeyTable, kind: 'object' | 'objects' = 'object'): KeySpec {
   return { kind, status: 'known', keys }
 }
 
@@ -128,7 +128,7 @@ export function findKey(table: KeyTable, key: string, camel: boolean): string | 
 const MAX_NEAREST_DISTANCE = 5
 
 /** Suggests the closest known key for an unknown key, or undefined if none is close. */
-export function nearestKey(table: KeyTable, key: string): string | undefined {
+export function suggestSimilarKey(table: KeyTable, key: string): string | undefined {
   let best: string | undefined
   let bestDistance = Math.min(MAX_NEAREST_DISTANCE, Math.ceil(key.length / 2)) + 1
   for (const name of Object.keys(table)) {

@@ -4,9 +4,9 @@
 import type { parseHcl, parseJson } from '#codec'
 
 /** Any value parsed from JSON or HCL. */
-export type TextValue = ReturnType<typeof parseJson>
+export type ParsedConfigValue = ReturnType<typeof parseJson>
 /** An object parsed from JSON or HCL. */
-export type TextObject = ReturnType<typeof parseHcl>
+export type ParsedConfigObject = ReturnType<typeof parseHcl>
 
 interface Position {
   readonly line: number
@@ -23,32 +23,32 @@ export function recordKeyPosition(holder: object, key: string | number, position
 }
 
 /** Returns the source position of `key` in `holder`, or undefined for values that were not parsed, such as flags. */
-export function positionOf(holder: object, key: string | number): Position | undefined {
+export function keySourcePosition(holder: object, key: string | number): Position | undefined {
   return places.get(holder)?.get(String(key))
 }
 
 /** One occurrence of a key in a source file, with its value. */
-export interface TextEntry {
+export interface KeyOccurrence {
   readonly key: string
-  readonly value: TextValue
+  readonly value: ParsedConfigValue
   readonly position: Position | undefined
   /** Whether a later duplicate of the key overwrote this value in the parsed object. */
   readonly isReplaced: boolean
 }
 
-const replaced = new WeakMap<object, TextEntry[]>()
+const replaced = new WeakMap<object, KeyOccurrence[]>()
 
 /** JSON parser callback that saves the value of `key` before a duplicate key overwrites it. */
 export function recordDuplicateKey(holder: object, key: string): void {
   const known = replaced.get(holder) ?? []
-  known.push({ key, value: Reflect.get(holder, key), position: positionOf(holder, key), isReplaced: true })
+  known.push({ key, value: Reflect.get(holder, key), position: keySourcePosition(holder, key), isReplaced: true })
   replaced.set(holder, known)
 }
 
 /** Returns an object's entries, including every occurrence of duplicate keys. Overwritten values come first. */
-export function entriesOf(holder: TextObject): TextEntry[] {
+export function entriesWithDuplicates(holder: ParsedConfigObject): KeyOccurrence[] {
   const kept = Object.entries(holder).map(([key, value]) => {
-    return { key, value, position: positionOf(holder, key), isReplaced: false }
+    return { key, value, position: keySourcePosition(holder, key), isReplaced: false }
   })
   return [...(replaced.get(holder) ?? []), ...kept]
 }

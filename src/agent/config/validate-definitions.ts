@@ -4,7 +4,7 @@
  */
 import { apiError } from '#api'
 import { messageOf } from '#base'
-import { planDefinitions } from '../services/plans.ts'
+import { planRegistrations } from '../services/plans.ts'
 import { LocalServices } from '../services/services.ts'
 import { type CheckDefinitionBody, definitionSourcePosition, type ServiceDefinitionBody } from './definitions.ts'
 import { type ConfigProblems, configError } from './errors.ts'
@@ -25,7 +25,7 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
   const isNamed = ({ Name }: ServiceDefinitionBody) => typeof Name === 'string' && Name !== ''
   const definitions = { services: config.services.filter(isNamed), checks: config.checks.filter(isNamed) }
   const rules = { scripts: config.scriptChecks !== 'none' }
-  const { services, checks } = planDefinitions(definitions, { held: new LocalServices(), rules, onFault: fault })
+  const { services, checks } = planRegistrations(definitions, { held: new LocalServices(), rules, onFault: fault })
 
   const ids = new Set<string>()
   for (const { id } of [...services.flatMap((plan) => plan.checks), ...checks]) {

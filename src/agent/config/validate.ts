@@ -8,9 +8,9 @@
 import { isIP } from 'node:net'
 import { isCidr, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
-import { validateBackup } from './build-backup.ts'
+import { validateBackupSettings } from './build-backup.ts'
 import { cloudProviderOf } from './build-network.ts'
-import { validateStore } from './build-store.ts'
+import { validateStoreConfig } from './build-store.ts'
 import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTls } from './build-tls.ts'
 import { validateProxyTelemetry } from './build-traffic.ts'
 import { type ConfigProblems, configError } from './errors.ts'
@@ -36,10 +36,10 @@ export function validateConfig(rules: ValidationContext): void {
   validateIdentity(rules)
   validateBootstrap(rules)
   validateGossip(rules)
-  validateStore(rules.reader, rules.config.dev, rules.reader.number('bootstrap_expect'), (setting, reason) =>
+  validateStoreConfig(rules.reader, rules.config.dev, rules.reader.number('bootstrap_expect'), (setting, reason) =>
     invalid(rules, setting, reason),
   )
-  validateBackup(rules.reader, (setting, reason) => invalid(rules, setting, reason))
+  validateBackupSettings(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateProxyTelemetry(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateFederation(rules)
   validateAccess(rules)
@@ -398,7 +398,7 @@ function validateValues(rules: ValidationContext): void {
   if (config.defaultQueryTimeMs <= 0 || config.defaultQueryTimeMs > config.maxQueryTimeMs) {
     invalid(rules, 'default_query_time', 'must be greater than 0 and at most max_query_time')
   }
-  if (config.sessionTtlMinMs <= 0 || config.sessionTtlMinMs > session.MAX_TTL_MS) {
+  if (config.sessionTtlMinMs <= 0 || config.sessionTtlMinMs > session.MAX_SESSION_TTL_MS) {
     invalid(rules, 'session_ttl_min', 'must be greater than 0 and at most 24h, the maximum session TTL')
   }
 }

@@ -133,14 +133,14 @@ function firstDifference(left: FileStates, right: FileStates): string | undefine
 }
 
 function statFiles(paths: readonly string[]): FileStates {
-  return new Map(paths.flatMap((path) => statesOf(path, true)))
+  return new Map(paths.flatMap((path) => statPath(path, true)))
 }
 
 /**
  * Returns the state of a file, or of a directory's files. If `stat` fails, the error code becomes the fingerprint. A
  * file that becomes unreadable thus triggers a reload, which reports the error.
  */
-function statesOf(path: string, enter: boolean): [string, FileState][] {
+function statPath(path: string, enter: boolean): [string, FileState][] {
   try {
     const stat = statSync(path)
     if (!stat.isDirectory())
@@ -149,7 +149,7 @@ function statesOf(path: string, enter: boolean): [string, FileState][] {
     if (!enter) return []
     const names = readdirSync(path).sort()
     const read = names.filter((name) => WATCHED_FILE_PATTERN.test(name))
-    return [[path, { fingerprint: names.join('/') }], ...read.flatMap((name) => statesOf(join(path, name), false))]
+    return [[path, { fingerprint: names.join('/') }], ...read.flatMap((name) => statPath(join(path, name), false))]
   } catch (error) {
     return [[path, { fingerprint: `${codeOf(error)}` }]]
   }

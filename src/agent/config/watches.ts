@@ -6,7 +6,7 @@ import { type HttpHandler, type ScriptHandler, type WatchParameters, watchQueryO
 import { type ConfigProblems, configError } from './errors.ts'
 import { WATCH_KEYS } from './keys-watches.ts'
 import { TreeReader } from './read.ts'
-import { sourceOfKey, type Tree } from './tree.ts'
+import { type ConfigTree, sourceOfKey } from './tree.ts'
 
 /** Maximum number of configured watches. Each watch holds a connection to this agent. */
 export const MAX_WATCHES = 64
@@ -25,9 +25,9 @@ export interface WatchConfig {
 type Fault = (key: string, problem: string) => void
 
 /** Builds the watches. Errors are added to `problems`. */
-export function buildWatches(tree: Tree, problems: ConfigProblems): WatchConfig[] {
+export function buildWatches(tree: ConfigTree, problems: ConfigProblems): WatchConfig[] {
   const { watches } = tree
-  const trees = Array.isArray(watches) ? watches.filter((each): each is Tree => typeof each === 'object') : []
+  const trees = Array.isArray(watches) ? watches.filter((each): each is ConfigTree => typeof each === 'object') : []
   if (trees.length > MAX_WATCHES) {
     const problem = `there are ${trees.length} watches, but the limit is ${MAX_WATCHES}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'watches', place: sourceOfKey(tree, 'watches'), problem }))

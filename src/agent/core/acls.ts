@@ -6,7 +6,7 @@ import { messageOf } from '#base'
 import {
   type AclPort,
   type DownPolicy,
-  MEMBER_CREDENTIAL,
+  MEMBER_CREDENTIAL_SECRET_NAME,
   reapExpiredTokens,
   seedAcls,
   storedReplicationSecret,
@@ -16,7 +16,7 @@ import type { State } from '#state'
 import { type AgentTokens, consumeAclBootstrapResetFile } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** Dependencies of `aclPort()`, which supplies the ACL settings to the RPC endpoints. */
+/** Dependencies of `createAclPort()`, which supplies the ACL settings to the RPC endpoints. */
 export interface AclPortDependencies {
   readonly tokens: AgentTokens
   /** The recovery token from the data directory, or '' if there is none. */
@@ -25,13 +25,13 @@ export interface AclPortDependencies {
   readonly state: State
 }
 
-export function aclPort(
+export function createAclPort(
   { config, dataDir }: CoreOptions,
   { tokens, recoveryToken, federation, state }: AclPortDependencies,
 ): AclPort {
   const { acl, datacenter } = config
   const hasLocalManagement = acl.tokens['local_management'] !== undefined
-  const hasCredential = () => state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL)).value !== undefined
+  const hasCredential = () => state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)).value !== undefined
   return {
     enabled: acl.enabled,
     defaultPolicy: acl.defaultPolicy === 'deny' ? 'deny' : 'allow',
@@ -70,7 +70,7 @@ const DOWN_POLICIES: readonly DownPolicy[] = ['allow', 'deny', 'extend-cache', '
  * Leader task that writes the built-in policies and tokens, then reaps expired tokens. @returns a function that stops
  * the task
  */
-export async function startAcls(
+export async function startAclLeaderTask(
   { config }: CoreOptions,
   dependencies: CoreDependencies,
   state: State,

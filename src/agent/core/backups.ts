@@ -9,7 +9,7 @@ import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Returns the backup schedule, not yet started, or undefined if backups are off. */
-export function createBackups(
+export function createBackupSchedule(
   { config, nodeId }: CoreOptions,
   { logSink, ...shared }: CoreDependencies,
   { state, endpoints, leadership }: { state: State; endpoints: Endpoints; leadership: Leadership },

@@ -9,7 +9,7 @@ import { IdentityMemo } from '#base'
 import { activeMember, caError, parseSpiffeId, subjectOf, trustDomainOf } from '#ca'
 import { asTrustAnchor, certificatesFromPem } from '#codec'
 import type { AutoEncryptPort } from '#endpoints'
-import type { ClientAgents } from '#net'
+import type { AutoEncryptClientOptions } from '#net'
 import type { ReadTx, State } from '#state'
 import type { CoreOptions } from './options.ts'
 
@@ -17,11 +17,11 @@ import type { CoreOptions } from './options.ts'
  * Returns the settings with which the RPC port verifies client agents' certificates, or undefined if auto-encrypt is
  * disabled.
  */
-export function clientAgentVerificationOf(
+export function createClientAgentVerification(
   { config }: CoreOptions,
   state: () => State | undefined,
-  serve: ClientAgents['serve'],
-): ClientAgents | undefined {
+  serve: AutoEncryptClientOptions['serve'],
+): AutoEncryptClientOptions | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   const stored = () => state()?.read((tx) => tx.caRoots()).value
   const caPems = new IdentityMemo<string>()
@@ -71,7 +71,7 @@ function isClientAgent(uri: string, trustDomain: string, datacenter: string): bo
 }
 
 /** Returns the TLS settings sent to client agents, or undefined if auto-encrypt is disabled. */
-export function autoEncryptOf({ config, identity, tls }: CoreOptions): AutoEncryptPort | undefined {
+export function createAutoEncryptPort({ config, identity, tls }: CoreOptions): AutoEncryptPort | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   return {
     manualRoots: () => certificatesFromPem(identity()?.caPem ?? '', 'ca_file').map((each) => each.toString()),

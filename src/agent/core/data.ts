@@ -27,7 +27,7 @@ const FIRST_JOIN_TIMEOUT_MS = 5_000
 const CONFLICT_POLL_MS = 3_000
 
 /** The store and state of a running server. */
-export interface CoreData {
+export interface StoreAndState {
   readonly store: OpenStore
   readonly state: State
   /**
@@ -70,21 +70,21 @@ export async function openDatacenterState(
   dependencies: CoreDependencies,
   { ownStore, gossip, calls, joined }: CoreNetwork & { readonly ownStore: OpenStore | undefined },
   started: ComponentStack,
-): Promise<CoreData> {
+): Promise<StoreAndState> {
   const { config, nodeId } = options
   const { clock, logSink, metrics } = dependencies
   const { datacenter } = config
   const log = logSink.logger('agent.server')
-  const oneDataSet = new StoreIdGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
+  const storeIdGuard = new StoreIdGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
   await Promise.race([joined, sleep(clock, FIRST_JOIN_TIMEOUT_MS)])
   const store =
     ownStore ??
-    started.add(await openSharedStore(options, dependencies, gossip.lan, oneDataSet), (shared) => shared.close())
+    started.add(await openSharedStore(options, dependencies, gossip.lan, storeIdGuard), (shared) => shared.close())
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter })
   const state = started.add(await opening, (tables) => tables.close())
-  const own = await dataSetOf(state, oneDataSet, options, dependencies)
-  started.add(oneDataSet, (watch) => watch.stop()).monitor(own)
-  return { store, state, mustStop: oneDataSet.signal }
+  const own = await getOrCreateDataSet(state, storeIdGuard, options, dependencies)
+  started.add(storeIdGuard, (watch) => watch.stop()).monitor(own)
+  return { store, state, mustStop: storeIdGuard.signal }
 }
 
 /**
@@ -96,23 +96,23 @@ async function openSharedStore(
   options: CoreOptions,
   dependencies: CoreDependencies,
   lan: GossipPool,
-  oneDataSet: StoreIdGuard,
+  storeIdGuard: StoreIdGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
   // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if the
   // other server's data is already in etcd.
   const joins = options.moveFrom === undefined
-  const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
+  const conflict = isNew ? await storeIdGuard.findConflict({ joins }) : undefined
   if (conflict) throw conflict
   // Repeat the check while waiting for etcd, because a server with a separate store may join the LAN pool later.
   let waiting = isNew && joins
   const look = async () => {
-    const found = waiting ? await oneDataSet.findConflict({ joins }) : undefined
-    if (found && waiting) oneDataSet.end(found)
+    const found = waiting ? await storeIdGuard.findConflict({ joins }) : undefined
+    if (found && waiting) storeIdGuard.end(found)
   }
   const again = dependencies.clock.every(CONFLICT_POLL_MS, () => void look())
   try {
-    const signal = AbortSignal.any([dependencies.signal, oneDataSet.signal])
+    const signal = AbortSignal.any([dependencies.signal, storeIdGuard.signal])
     return await openManagedStore(options, { ...dependencies, lan, signal })
   } finally {
     waiting = false
@@ -124,9 +124,9 @@ async function openSharedStore(
  * Returns the `DataSet` record that identifies the store. Creates the record if it is missing, unless another server of
  * the datacenter already has data. @throws OTHER_DATA
  */
-async function dataSetOf(
+async function getOrCreateDataSet(
   state: State,
-  oneDataSet: StoreIdGuard,
+  storeIdGuard: StoreIdGuard,
   { config, dataDir }: CoreOptions,
   { clock, random }: CoreDependencies,
 ): Promise<DataSet> {
@@ -137,7 +137,7 @@ async function dataSetOf(
   if (isEmpty) {
     const kept = findAbandonedDataPath(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
-    const conflict = await oneDataSet.findConflict({ joins: false })
+    const conflict = await storeIdGuard.findConflict({ joins: false })
     // Another server that shares the store may have just created the `DataSet` record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value

@@ -28,7 +28,7 @@ test('the latest of an invitation, a promotion and an edit of the configuration 
       primaryGateways: ['configured'],
     }
     running = new EffectivePrimary(directory, () => config, silentLogger)
-    await running.follow(state)
+    await running.watchStore(state)
   }
   const promote = (Primary: string, Epoch: number) =>
     state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary, Epoch, Promotion: Promotion.of() })))

@@ -10,13 +10,13 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Logger, messageOf } from '#base'
-import { choosePrimary, type NamedPrimary, storedPrimary } from '#federation'
+import { choosePrimary, type PrimaryLocation, storedPrimary } from '#federation'
 import type { State } from '#state'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 type Configured = Pick<RuntimeConfig, 'primaryDatacenter' | 'namesPrimary' | 'primaryGateways'>
 
-interface Cached {
+interface PrimaryFileContents {
   readonly Primary: string
   /** The value of `primary_datacenter` that `Primary` overrode, or '' if the setting was absent. */
   readonly Configured: string
@@ -30,8 +30,8 @@ export class EffectivePrimary {
   readonly #configured: () => Configured
   readonly #log: Logger
   readonly #listeners = new Set<() => void>()
-  #cached: Cached | undefined
-  #stored: NamedPrimary | undefined
+  #cached: PrimaryFileContents | undefined
+  #stored: PrimaryLocation | undefined
   #cancelWatch = () => {}
 
   /** @param configured - returns the current configuration; a getter because a reload can change `primary_gateways` */
@@ -75,7 +75,7 @@ export class EffectivePrimary {
   }
 
   /** Reads the primary datacenter from the store, and watches it for changes. @throws the store's error */
-  async follow(state: State): Promise<void> {
+  async watchStore(state: State): Promise<void> {
     if (this.#isEdited) await this.#applyEdit(state)
     const read = () => {
       const { value, watch } = state.read(storedPrimary)
@@ -108,7 +108,7 @@ export class EffectivePrimary {
     )
   }
 
-  #use(stored: NamedPrimary | undefined): void {
+  #use(stored: PrimaryLocation | undefined): void {
     const before = { name: this.primaryDatacenter, text: JSON.stringify(this.#stored) }
     this.#stored = stored
     if (stored !== undefined || this.#cached !== undefined) this.#cache()
@@ -119,7 +119,7 @@ export class EffectivePrimary {
   }
 
   #cache(): void {
-    const cached: Cached = { Primary: this.primaryDatacenter, Configured: this.#setting }
+    const cached: PrimaryFileContents = { Primary: this.primaryDatacenter, Configured: this.#setting }
     if (JSON.stringify(cached) === JSON.stringify(this.#cached)) return
     try {
       writeFileSync(`${this.#path}.new`, `${JSON.stringify(cached)}\n`, { mode: 0o600, flush: true })
@@ -132,9 +132,9 @@ export class EffectivePrimary {
 }
 
 /** Reads `primary.json`. A missing or corrupt file is ignored, because the store also records the primary. */
-function readCached(path: string): Cached | undefined {
+function readCached(path: string): PrimaryFileContents | undefined {
   try {
-    const { Primary, Configured } = JSON.parse(readFileSync(path, 'utf8')) as Partial<Cached>
+    const { Primary, Configured } = JSON.parse(readFileSync(path, 'utf8')) as Partial<PrimaryFileContents>
     return typeof Primary === 'string' && typeof Configured === 'string' ? { Primary, Configured } : undefined
   } catch {
     return undefined

@@ -3,7 +3,7 @@
  */
 
 import type { CADriver } from '#ca'
-import { Endpoints, type Freshness, kvs, TrafficQueries } from '#endpoints'
+import { Endpoints, type Freshness, kvs, TrafficQueryState } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
 import { TRAFFIC_REPORTS_CONFIG } from '#mesh'
@@ -12,8 +12,8 @@ import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { EVENT_PREFIX } from '../user-events.ts'
-import { aclPort } from './acls.ts'
-import { autoEncryptOf } from './client-agents.ts'
+import { createAclPort } from './acls.ts'
+import { createAutoEncryptPort } from './client-agents.ts'
 import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 import type { ProxyInventory } from './proxy-inventory.ts'
@@ -55,7 +55,7 @@ export function makeEndpoints(
     ports: {
       keyring: { lan: gossip.lan.keys, ...(gossip.wan ? { wan: gossip.wan.keys } : {}) },
       ...(ca ? { ca } : {}),
-      autoEncrypt: autoEncryptOf(options),
+      autoEncrypt: createAutoEncryptPort(options),
       events: { fire: (name, payload) => gossip.lan.userEvent(`${EVENT_PREFIX}${name}`, payload, false) },
       untilCopied: (method) => federation.untilReplicated(method),
       spoolDirectory: dataDir,
@@ -63,7 +63,7 @@ export function makeEndpoints(
       freshness,
       proxies: () => proxies.list(),
       traffic: parts.traffic,
-      trafficQueries: new TrafficQueries({
+      trafficQueries: new TrafficQueryState({
         ...shared,
         runsConsul(datacenter) {
           const remote = federation.router.servers(datacenter)
@@ -89,6 +89,6 @@ export function makeEndpoints(
       maxMs: config.maxQueryTimeMs,
       callMs: config.limits.rpcClientTimeoutMs,
     },
-    acl: aclPort(options, parts),
+    acl: createAclPort(options, parts),
   })
 }

@@ -10,7 +10,7 @@ import type { CoreOptions } from './options.ts'
  * Creates the service that handles federation invitations. The service registers RPC operations, so it must be created
  * before the RPC endpoints.
  */
-export function createInvitations(
+export function createInvitationService(
   { config, identity, primary }: CoreOptions,
   federation: Federation,
   { wanIdentity }: CoreNetwork,

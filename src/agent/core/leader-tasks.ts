@@ -9,8 +9,8 @@ import type { State } from '#state'
 import type { StoreMembers } from '#store'
 import { startSchemaUpgrade } from '../members/common-schema.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
-import { removeDeadServers } from '../members/dead-servers.ts'
-import { startAcls } from './acls.ts'
+import { startDeadServerCleanup } from '../members/dead-servers.ts'
+import { startAclLeaderTask } from './acls.ts'
 import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
@@ -34,16 +34,17 @@ export async function registerLeaderTasks(
   const { config } = options
   const { clock, metrics, logSink } = dependencies
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
-  if (config.acl.enabled) await leadership.addTask('access control', () => startAcls(options, dependencies, state))
+  if (config.acl.enabled)
+    await leadership.addTask('access control', () => startAclLeaderTask(options, dependencies, state))
   await leadership.addTask('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
   await leadership.addTask('federation identity', () =>
-    config.datacenter === config.primaryDatacenter ? federation.identity.forget() : () => {},
+    config.datacenter === config.primaryDatacenter ? federation.identity.recordNoPrimary() : () => {},
   )
   await leadership.addTask('federation', (signal) => federation.lead(signal))
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
   await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
-  await leadership.addTask('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
+  await leadership.addTask('dead servers', () => startDeadServerCleanup(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
   await leadership.addTask('store schema', () => startSchemaUpgrade(shared, config.bootstrapExpect))
 }

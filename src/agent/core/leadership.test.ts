@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { LogSink, Metrics, systemClock } from '#base'
 import type { Engine, Lease } from '#store'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { until } from '../services/testing/fixture.ts'
 import { formatLeaseHolder, type LeaderServer, Leadership, parseLeaseHolder } from './leadership.ts'
 
@@ -39,7 +39,7 @@ function contender(context: TestContext, engine: Pick<Engine, 'lease'>, name: st
 }
 
 async function store(context: TestContext): Promise<Engine> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   context.after(() => engine.close())
   return engine
 }

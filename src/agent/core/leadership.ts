@@ -9,7 +9,7 @@
  *
  * The lease's holder string identifies the leader, so that any server can report the leader's name and address.
  */
-import { aborted, type Clock, type Logger, type Metrics, messageOf, sleep } from '#base'
+import { type Clock, type Logger, type Metrics, messageOf, sleep, waitForAbort } from '#base'
 import type { Engine, Lease } from '#store'
 
 const LEASE = 'leader'
@@ -250,7 +250,7 @@ export class Leadership {
       await this.#startTask(task, signal).tried
     }
     this.#settled.resolve()
-    await aborted(signal)
+    await waitForAbort(signal)
   }
 
   async #endTerm(): Promise<void> {
@@ -284,7 +284,7 @@ export class Leadership {
         try {
           const stop = await start(ended)
           tried.resolve()
-          await aborted(stopped.signal)
+          await waitForAbort(stopped.signal)
           await stop()
           return
         } catch (error) {
@@ -313,7 +313,7 @@ export class Leadership {
   async #pollLeader(): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {
-      if (this.#leaderSignal) await aborted(this.#leaderSignal)
+      if (this.#leaderSignal) await waitForAbort(this.#leaderSignal)
       await sleep(this.#dependencies.clock, LEADER_POLL_MS, signal).catch(() => undefined)
       if (!this.leading && !signal.aborted) await this.refreshLeader()
     }

@@ -3,7 +3,7 @@
  * secondary.
  */
 import { CADriver } from '#ca'
-import { connectMeshCa, type Federation, type FederationProblem, memberFacts } from '#federation'
+import { connectMeshCa, createMemberTrustView, type Federation, type FederationProblem } from '#federation'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
 import { replicationSecret } from './acls.ts'
@@ -33,7 +33,7 @@ export function createMeshCa(
       configuration: config.connect.authority,
       clusterId: config.connect.clusterId,
       isFederated,
-      members: isFederated ? memberFacts(federation.trust) : undefined,
+      members: isFederated ? createMemberTrustView(federation.trust) : undefined,
       rootFiles: config.connect.caFiles,
       state,
       clock: dependencies.clock,

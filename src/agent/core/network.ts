@@ -4,19 +4,19 @@
  * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
 import { formatHostPort } from '#base'
-import { type Endpoints, withLivePrimary } from '#endpoints'
+import { type Endpoints, withPrimaryDatacenterGetter } from '#endpoints'
 import { createWanLink, type InvitationService, LocalServers, WanIdentity, type WanLink } from '#federation'
 import type { Gossip } from '#gossip'
 import { GrpcPorts, type ServerPort } from '#net'
 import type { State } from '#state'
 import type { ComponentStack } from '../component-stack.ts'
-import { Drain } from '../drain.ts'
+import { RpcDrain } from '../drain.ts'
 import { parseGateway } from '../gateway-addresses.ts'
 import { type GrpcAddresses, openGrpcPorts } from '../listeners.ts'
 import { joinLan } from '../members/lan-join.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 import { startPools } from './pools.ts'
-import { listen, ServerPortHandlers } from './port.ts'
+import { listenOnServerPort, ServerPortHandlers } from './port.ts'
 
 export interface CoreNetwork {
   readonly serverPort: ServerPort
@@ -51,7 +51,7 @@ export async function startNetwork(
   const log = logSink.logger('agent.server.wan')
   const expectsInvitation = config.federation.invitationFile !== ''
   const wanIdentity = new WanIdentity({ datacenter, domain, expectsInvitation, local: identity, clock, log })
-  const link = createWanLink(withLivePrimary(config, { datacenter, domain, primaryGateways }), {
+  const link = createWanLink(withPrimaryDatacenterGetter(config, { datacenter, domain, primaryGateways }), {
     identity: () => wanIdentity.current(),
     admit: (socket, own, dialed) => wanIdentity.admit(socket, own, dialed),
     clock,
@@ -61,8 +61,10 @@ export async function startNetwork(
   })
   const answering = new ServerPortHandlers(link.gate)
   answering.connect({ wanIdentity })
-  const drain = new Drain()
-  const serverPort = started.add(await listen(options, dependencies, answering, drain), (port) => port.close())
+  const drain = new RpcDrain()
+  const serverPort = started.add(await listenOnServerPort(options, dependencies, answering, drain), (port) =>
+    port.close(),
+  )
   const { port } = serverPort.address
 
   const grpcLog = logSink.logger('agent.grpc')

@@ -4,7 +4,7 @@
 import { serverTags, type WanLink } from '#federation'
 import { type Gossip, startGossip } from '#gossip'
 import { STATE_SCHEMA_VERSION } from '#state'
-import { type GrpcAddresses, portOf } from '../listeners.ts'
+import { firstTcpPort, type GrpcAddresses } from '../listeners.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /**
@@ -26,8 +26,8 @@ export function startPools(
     ...(config.bootstrapExpect > 1 ? { bootstrap: false, expect: config.bootstrapExpect } : { bootstrap: true }),
     useTls: config.tls.internalRpc.caFile !== '' || config.tls.internalRpc.caPath !== '',
     acls: config.acl.enabled,
-    grpcPort: portOf(open.grpc),
-    grpcTlsPort: portOf(open.grpcTls),
+    grpcPort: firstTcpPort(open.grpc),
+    grpcTlsPort: firstTcpPort(open.grpcTls),
   }
   const wanPort = config.ports.serfWan
   return startGossip({

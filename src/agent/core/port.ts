@@ -24,8 +24,8 @@ import type { Gossip } from '#gossip'
 import {
   type ConnectionInfo,
   type GrpcCall,
-  LimitedLog,
-  RequestMemory,
+  RateLimitedLog,
+  RequestMemoryBudget,
   receivePackets,
   ServerPort,
   serveGrpc,
@@ -34,8 +34,8 @@ import {
   type WanTls,
 } from '#net'
 import type { State } from '#state'
-import type { Drain } from '../drain.ts'
-import { clientAgentVerificationOf } from './client-agents.ts'
+import type { RpcDrain } from '../drain.ts'
+import { createClientAgentVerification } from './client-agents.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Maximum RPCs started per event-loop tick, across all clients. */
@@ -88,16 +88,16 @@ function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): bo
  * Binds the server port. Until the handlers are attached, RPCs are rejected without being processed and other
  * connections are closed.
  */
-export async function listen(
+export async function listenOnServerPort(
   options: CoreOptions,
   { logSink, metrics, clock }: CoreDependencies,
   parts: ServerPortHandlers,
-  drain: Drain,
+  drain: RpcDrain,
 ): Promise<ServerPort> {
   const { config, identity, tls } = options
   const log = logSink.logger('agent.server.rpc')
-  const limitedLog = new LimitedLog(log, clock)
-  const memory = new RequestMemory({ metrics })
+  const limitedLog = new RateLimitedLog(log, clock)
+  const memory = new RequestMemoryBudget({ metrics })
   const turns = new TickBudget(MAX_CALLS_PER_TICK)
   const serveCalls = (stream: Duplex, info: ConnectionInfo, only?: CallLimits): void => {
     const { endpoints } = parts
@@ -160,7 +160,7 @@ export async function listen(
     log,
     metrics,
     accepting: () => parts.endpoints !== undefined && !drain.over,
-    clientAgents: clientAgentVerificationOf(
+    clientAgents: createClientAgentVerification(
       options,
       () => parts.state,
       (stream, info) => serveCalls(stream, info, UNCERTIFIED_AGENT_CALL_LIMITS),

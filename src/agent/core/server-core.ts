@@ -3,8 +3,14 @@
  * local services) on top of the core.
  */
 import { type Logger, messageOf } from '#base'
-import { type Endpoints, withLivePrimary } from '#endpoints'
-import { addTokenTrust, adoptReplicationToken, Federation, type FederationProblem, tokenProblems } from '#federation'
+import { type Endpoints, withPrimaryDatacenterGetter } from '#endpoints'
+import {
+  Federation,
+  type FederationProblem,
+  overrideStoredReplicationToken,
+  setUpTokenRotation,
+  tokenProblems,
+} from '#federation'
 import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
 import type { State } from '#state'
@@ -18,10 +24,10 @@ import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { OpenStore } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
-import { createBackups } from './backups.ts'
+import { createBackupSchedule } from './backups.ts'
 import { openDatacenterState, openStandaloneStore } from './data.ts'
 import { makeEndpoints } from './endpoints.ts'
-import { createInvitations } from './invitations.ts'
+import { createInvitationService } from './invitations.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
 import { Leadership } from './leadership.ts'
 import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
@@ -89,12 +95,12 @@ export async function startServerCore(
   // store, and so cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
-  await started.add(primary, (following) => following.stop()).follow(state)
+  await started.add(primary, (following) => following.stop()).watchStore(state)
 
   // Construct and wire all components before starting any of them.
   const certificates = new CertificateMonitor(datacenter, { ...options, state, clock, log, metrics })
   const federation = new Federation(
-    withLivePrimary(config, { datacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated }),
+    withPrimaryDatacenterGetter(config, { datacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated }),
     {
       ...dependencies,
       ...network,
@@ -111,8 +117,8 @@ export async function startServerCore(
       log: logSink.logger('agent.federation'),
     },
   )
-  addTokenTrust(federation.trust)
-  const invitations = createInvitations(options, federation, network)
+  setUpTokenRotation(federation.trust)
+  const invitations = createInvitationService(options, federation, network)
   const leadership = new Leadership(
     { address: rpcAddress, nodeId, name: nodeName },
     { engine, clock, log, metrics, announce: () => announceLeader(gossip, nodeName, log) },
@@ -136,14 +142,14 @@ export async function startServerCore(
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const endpoints = makeEndpoints(options, dependencies, { ...parts, traffic })
   federation.connect(endpoints)
-  const backups = createBackups(options, dependencies, { state, endpoints, leadership })
+  const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership })
 
   // Start the components. The RPC drain is registered last, so the drain runs first at shutdown. Clients then move to
   // other servers while all components still work.
   tokens.onSet((kind) => {
     if (kind !== 'replication') return
     federation.retryReplication()
-    void adoptReplicationToken(federation.trust, tokens.get(kind))
+    void overrideStoredReplicationToken(federation.trust, tokens.get(kind))
   })
   started.add(federation, (running) => running.stop()).start()
   federation.usePrimaryGateways(primary.gateways.map(parseGateway))

@@ -11,7 +11,7 @@ const POLL_INTERVAL_MS = 1_000
 const LOG_INTERVAL_MS = 10_000
 const NONCE_BYTES = 6
 
-export interface AgreementDependencies {
+export interface EtcdBootstrapDependencies {
   readonly peers: EtcdPeers
   readonly clock: Clock
   readonly random: Random
@@ -28,17 +28,17 @@ export interface AgreementDependencies {
 export async function awaitBootstrapDecision(
   self: InitialMember,
   expect: number,
-  { peers, clock, random, log, signal }: AgreementDependencies,
+  { peers, clock, random, log, signal }: EtcdBootstrapDependencies,
 ): Promise<Exclude<BootstrapDecision, { kind: 'wait' }>> {
   const bootstrap = new EtcdBootstrap(self, expect, () => random.bytes(NONCE_BYTES).toString('hex'))
-  let toldMs = -LOG_INTERVAL_MS
+  let lastLoggedMs = -LOG_INTERVAL_MS
   for (;;) {
     const decision = bootstrap.decide(peers.others())
     if (decision.kind !== 'wait') return decision
     const { proposal, present, gone } = decision
     await peers.announce('waiting', bootstrap.nonce, proposal)
-    if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
-      toldMs = clock.nowMs()
+    if (clock.nowMs() - lastLoggedMs >= LOG_INTERVAL_MS) {
+      lastLoggedMs = clock.nowMs()
       if (gone.length > 0) {
         log.warn(
           'waiting for servers that may have bootstrapped etcd before they disappeared; restart this server if they will not return',

@@ -98,7 +98,8 @@ export class EtcdBootstrap {
     const names = new Set(seen.map(({ name }) => name))
     const own: Proposal = { view, names, members, digest: digest(listOf(members)) }
     const bootstrapping = others.filter(({ phase }) => phase === 'bootstrapping')
-    if (bootstrapping.length > 0) return this.#adopted(bootstrapping, own) ?? this.#waitWithoutProposal(names)
+    if (bootstrapping.length > 0)
+      return this.#joinBootstrapInProgress(bootstrapping, own) ?? this.#waitWithoutProposal(names)
     const gone = this.#gone(names)
     if (this.#expect === 0 || seen.length < this.#expect || gone.length > 0)
       return this.#waitWithoutProposal(names, gone)
@@ -132,7 +133,7 @@ export class EtcdBootstrap {
    * - This server has made the same proposal, or would make it now (after a restart).
    * - This server has made no later proposal that could reach quorum without the servers that are bootstrapping.
    */
-  #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
+  #joinBootstrapInProgress(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))
     if (different.length > 0) return undefined
     const at = this.#proposals.findIndex((made) => token.startsWith(made.digest))

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverTags } from '#federation'
 import type { Member } from '#gossip'
-import { type EtcdPhase, isMembershipReconciler, tagOf } from './candidates.ts'
+import { type EtcdPhase, encodeEtcdTag, isMembershipReconciler } from './candidates.ts'
 
 const SERVER = {
   datacenter: 'dc1',
@@ -22,7 +22,7 @@ const url = (server: number) => `https://10.0.0.${server}:2379`
 
 /** @param schema - undefined for a server of an earlier release, which does not advertise a schema */
 function server(number: number, schema: number | undefined, phase: EtcdPhase = 'member'): Member {
-  const etcd = tagOf({
+  const etcd = encodeEtcdTag({
     phase,
     clientUrl: url(number),
     peerUrl: `https://10.0.0.${number}:2380`,

@@ -35,15 +35,15 @@ export interface EtcdCandidate {
  * Encodes the etcd gossip tag. The encoding is compact, because all of a node's tags must fit in 512 bytes. Only the
  * port of the peer URL is encoded, since the peer URL has the same host as the client URL.
  */
-export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
+export function encodeEtcdTag({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
 }
 
 /** Returns this datacenter's live servers that advertise an etcd phase. */
-export function candidatesAmong(members: readonly Member[], datacenter: string): readonly EtcdCandidate[] {
+export function findEtcdCandidates(members: readonly Member[], datacenter: string): readonly EtcdCandidate[] {
   return members.flatMap(({ name, tags, status }) => {
     if (status !== 'alive' || tags['role'] !== 'consul' || tags['dc'] !== datacenter) return []
-    const candidate = parseTag(name, tags[ETCD_TAG] ?? '')
+    const candidate = parseEtcdTag(name, tags[ETCD_TAG] ?? '')
     return candidate ? [candidate] : []
   })
 }
@@ -56,11 +56,11 @@ export function candidatesAmong(members: readonly Member[], datacenter: string):
  */
 export function isMembershipReconciler(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
   const able = others.filter((member) => (asServer(member)?.schema ?? 0) >= MIN_RECONCILER_SCHEMA)
-  return candidatesAmong(able, datacenter).every((other) => other.phase !== 'member' || clientUrl < other.clientUrl)
+  return findEtcdCandidates(able, datacenter).every((other) => other.phase !== 'member' || clientUrl < other.clientUrl)
 }
 
 /** Parses a server's etcd gossip tag. Returns undefined if it is missing or malformed. */
-export function parseTag(name: string, tag: string): EtcdCandidate | undefined {
+export function parseEtcdTag(name: string, tag: string): EtcdCandidate | undefined {
   const [said, clientUrl = '', peerPort = '', nonce = '', proposal = ''] = tag.split(' ')
   const phase = PHASES.find((each) => each === said)
   if (phase === undefined || !/^https?:\/\/[^/,]+:\d{1,5}$/.test(clientUrl) || !/^\d{1,5}$/.test(peerPort)) return

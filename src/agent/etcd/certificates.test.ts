@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { HanseError, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { loadConfig } from '../config/load.ts'
-import { createEtcdIdentityGetter, memberTls, serverNameOf } from './certificates.ts'
+import { createEtcdIdentityGetter, serverNameOf, validatedEtcdTlsFiles } from './certificates.ts'
 
 const dependencies = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
@@ -30,18 +30,18 @@ const { config } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '1
 const { config: bare } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '10.0.0.1'] })
 const name = 'server.dc1.consul'
 
-test("memberTls() accepts a certificate with the server name and this server's address or DNS name", () => {
+test("validatedEtcdTlsFiles() accepts a certificate with the server name and this server's address or DNS name", () => {
   const paths = { ca: '/ca', cert: '/c', key: '/k', allowedName: name }
   assert.equal(serverNameOf(config), name)
-  assert.deepEqual(memberTls(config, '10.0.0.1', identity([name], ['10.0.0.1'])), paths)
-  assert.deepEqual(memberTls(config, 'fd00::1', identity([name], ['fd00::1'])), paths)
-  assert.deepEqual(memberTls(config, 's1.hanse.svc', identity([name, 's1.hanse.svc'], [])), paths)
-  assert.deepEqual(memberTls(config, 's1.hanse.svc', identity([name, '*.hanse.svc'], [])), paths)
+  assert.deepEqual(validatedEtcdTlsFiles(config, '10.0.0.1', identity([name], ['10.0.0.1'])), paths)
+  assert.deepEqual(validatedEtcdTlsFiles(config, 'fd00::1', identity([name], ['fd00::1'])), paths)
+  assert.deepEqual(validatedEtcdTlsFiles(config, 's1.hanse.svc', identity([name, 's1.hanse.svc'], [])), paths)
+  assert.deepEqual(validatedEtcdTlsFiles(config, 's1.hanse.svc', identity([name, '*.hanse.svc'], [])), paths)
 })
 
-test('memberTls() requires no certificate on loopback', () => {
+test('validatedEtcdTlsFiles() requires no certificate on loopback', () => {
   for (const host of ['127.0.0.1', '127.1.2.3', '::1', 'localhost'])
-    assert.equal(memberTls(bare, host, undefined), undefined)
+    assert.equal(validatedEtcdTlsFiles(bare, host, undefined), undefined)
 })
 
 const REFUSED = [
@@ -96,9 +96,9 @@ const REFUSED = [
   },
 ]
 for (const { what, host, config: given, shown, says } of REFUSED) {
-  test(`memberTls() rejects ${what}`, () => {
+  test(`validatedEtcdTlsFiles() rejects ${what}`, () => {
     assert.throws(
-      () => memberTls(given, host, shown),
+      () => validatedEtcdTlsFiles(given, host, shown),
       (error) => {
         assert.ok(error instanceof HanseError)
         assert.equal(error.code, 'ETCD_CERTIFICATE')

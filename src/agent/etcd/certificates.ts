@@ -27,7 +27,7 @@ export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
  * @param host - the address advertised to other members
  * @throws ETCD_CERTIFICATE if other members would reject the certificate
  */
-export function memberTls(
+export function validatedEtcdTlsFiles(
   config: RuntimeConfig,
   host: string,
   identity: TlsIdentity | undefined,

@@ -7,7 +7,13 @@
  */
 
 import { type Clock, type Logger, messageOf } from '#base'
-import { type EtcdMemberProcess, type EtcdMembership, type KnownMember, type MembershipCall, storeError } from '#store'
+import {
+  type EtcdMemberInfo,
+  type EtcdMemberProcess,
+  type EtcdMembership,
+  type MembershipCallOptions,
+  storeError,
+} from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
@@ -28,7 +34,7 @@ const READY_TIMEOUT_MS = 2_000
 /** Timeout of one membership request. The next attempt looks up the endpoints again. */
 const CALL_TIMEOUT_MS = 5_000
 
-export interface JoiningDependencies {
+export interface EtcdJoinDependencies {
   readonly peers: Pick<EtcdPeers, 'memberUrls' | 'others' | 'isAlive' | 'changed'>
   readonly membership: EtcdMembership
   readonly clock: Clock
@@ -45,11 +51,11 @@ export interface JoiningDependencies {
  */
 export async function joinEtcdCluster(
   self: InitialMember,
-  dependencies: JoiningDependencies,
+  dependencies: EtcdJoinDependencies,
 ): Promise<readonly InitialMember[]> {
   const { peers, membership, clock, log, signal } = dependencies
   const startedMs = clock.nowMs()
-  let toldMs = startedMs
+  let lastLoggedMs = startedMs
   for (;;) {
     const endpoints = peers.memberUrls()
     try {
@@ -61,8 +67,8 @@ export async function joinEtcdCluster(
       }
     } catch (error) {
       if (!isTransient(error)) throw error
-      if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
-        toldMs = clock.nowMs()
+      if (clock.nowMs() - lastLoggedMs >= LOG_INTERVAL_MS) {
+        lastLoggedMs = clock.nowMs()
         log.warn('etcd has not accepted this server as a member yet', { error: messageOf(error) })
       }
     }
@@ -74,7 +80,7 @@ export async function joinEtcdCluster(
  * Makes one attempt to add this server as a learner.
  * @returns the members, or undefined if the learner was just added and the list must be read again
  */
-async function attempt(self: InitialMember, { peers, membership, log, signal }: JoiningDependencies, late: boolean) {
+async function attempt(self: InitialMember, { peers, membership, log, signal }: EtcdJoinDependencies, late: boolean) {
   const call = { signal, timeoutMs: CALL_TIMEOUT_MS }
   const members = await membership.list(call)
   for (const member of members) {
@@ -104,9 +110,9 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
  */
 async function rejectDuplicateName(
   self: InitialMember,
-  member: KnownMember,
+  member: EtcdMemberInfo,
   membership: EtcdMembership,
-  call: MembershipCall,
+  call: MembershipCallOptions,
 ): Promise<void> {
   const { name, peerUrl } = member
   if (name !== self.name || peerUrl === self.peerUrl || !(await membership.isRunning(member, call))) return
@@ -122,7 +128,7 @@ async function rejectDuplicateName(
  */
 export async function rejectClonedMember(
   self: InitialMember,
-  { peers, membership, log, signal }: JoiningDependencies,
+  { peers, membership, log, signal }: EtcdJoinDependencies,
 ): Promise<void> {
   const endpoints = peers.memberUrls()
   if (endpoints.length === 0) return
@@ -144,7 +150,7 @@ function isTransient(error: unknown): boolean {
  * Builds the initial cluster list. etcd matches members by URL but requires a name for each, so unnamed members get a
  * placeholder.
  */
-function clusterOf(members: readonly KnownMember[], { name, peerUrl }: InitialMember): readonly InitialMember[] {
+function clusterOf(members: readonly EtcdMemberInfo[], { name, peerUrl }: InitialMember): readonly InitialMember[] {
   return members.map((member, position) => ({
     name: member.peerUrl === peerUrl ? name : member.name || `member-${position}`,
     peerUrl: member.peerUrl,
@@ -163,9 +169,9 @@ export interface StartedMember extends InitialMember {
  * Resolves with true once the member responds and is a voter, or with false if it was removed. @throws ETCD_ENDS,
  * ETCD_NAME_TAKEN
  */
-export async function becomeVoter(self: StartedMember, dependencies: JoiningDependencies): Promise<boolean> {
+export async function becomeVoter(self: StartedMember, dependencies: EtcdJoinDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
-  let toldMs = clock.nowMs()
+  let lastLoggedMs = clock.nowMs()
   while (!self.isRemoved()) {
     self.process.assertAlive()
     try {
@@ -178,8 +184,8 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
     } catch (error) {
       signal.throwIfAborted()
       if (agentError.is(error, 'ETCD_NAME_TAKEN')) throw error
-      if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
-        toldMs = clock.nowMs()
+      if (clock.nowMs() - lastLoggedMs >= LOG_INTERVAL_MS) {
+        lastLoggedMs = clock.nowMs()
         log.warn('the local etcd member has no leader yet', {
           error: messageOf(error),
           last: self.process.lastOutput,
@@ -197,10 +203,10 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
  */
 async function promoteAndUpdate(
   { name, peerUrl, clientUrl }: StartedMember,
-  { peers, membership, log, signal }: JoiningDependencies,
+  { peers, membership, log, signal }: EtcdJoinDependencies,
 ): Promise<void> {
   const call = { signal, timeoutMs: READY_TIMEOUT_MS }
-  const isNew = (each: KnownMember) => each.peerUrl === peerUrl && each.name === ''
+  const isNew = (each: EtcdMemberInfo) => each.peerUrl === peerUrl && each.name === ''
   const others = peers.memberUrls()
   membership.useEndpoints(others.length > 0 ? others : [clientUrl])
   const members = await membership.list(call)

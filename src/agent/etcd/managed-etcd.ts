@@ -16,17 +16,17 @@ import {
   EtcdMemberProcess,
   EtcdMembership,
   type EtcdTlsFiles,
-  inspectEtcd,
+  inspectEtcdBinary,
 } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { awaitBootstrapDecision } from './agreement.ts'
 import type { BootstrapDecision, InitialMember } from './bootstrap.ts'
-import { createEtcdIdentityGetter, memberTls, serverNameOf } from './certificates.ts'
+import { createEtcdIdentityGetter, serverNameOf, validatedEtcdTlsFiles } from './certificates.ts'
 import { becomeVoter, joinEtcdCluster, rejectClonedMember } from './joining.ts'
 import { EtcdMembers } from './members.ts'
 import { EtcdPeers } from './peers.ts'
-import { EtcdDirectory, type EtcdRecord } from './record.ts'
+import { EtcdDirectory, type EtcdMemberRecord } from './record.ts'
 
 export interface ManagedEtcdOptions {
   readonly config: RuntimeConfig
@@ -128,8 +128,8 @@ export class ManagedEtcd {
     const { config, store, identity } = this.#options
     const { signal } = this.#dependencies
     const earlier = this.#directory.read(this.#owner)
-    const tls = memberTls(config, this.#host, identity())
-    const binary = await inspectEtcd(store.binary, { signal })
+    const tls = validatedEtcdTlsFiles(config, this.#host, identity())
+    const binary = await inspectEtcdBinary(store.binary, { signal })
     const run = { tls, binary }
     if (earlier !== undefined && (await this.#tryResume(earlier, run))) return
     const record = await this.#bootstrapOrJoin(run)
@@ -147,7 +147,7 @@ export class ManagedEtcd {
   }
 
   /** Restarts the existing member. @returns false if this server is no longer a member and must join again */
-  async #tryResume(record: EtcdRecord, run: LaunchSettings): Promise<boolean> {
+  async #tryResume(record: EtcdMemberRecord, run: LaunchSettings): Promise<boolean> {
     const { log, clock } = this.#dependencies
     const { bootstrap, begun } = record
     if (!this.#directory.hasData && (begun || bootstrap === undefined)) {
@@ -195,7 +195,7 @@ export class ManagedEtcd {
     await this.#process.start(check)
   }
 
-  async #finishStart(record: EtcdRecord): Promise<void> {
+  async #finishStart(record: EtcdMemberRecord): Promise<void> {
     if (!record.begun) await this.#options.fill?.(this.#clientUrl, this.identity)
     this.#directory.write({ ...record, begun: true, peerUrl: this.#self.peerUrl })
     this.#process?.markReady()
@@ -211,7 +211,7 @@ export class ManagedEtcd {
     if (wasRunning) this.#dependencies.onRemoved()
   }
 
-  async #bootstrapOrJoin(run: LaunchSettings): Promise<EtcdRecord> {
+  async #bootstrapOrJoin(run: LaunchSettings): Promise<EtcdMemberRecord> {
     const { log } = this.#dependencies
     const decision = this.#options.fill
       ? this.#bootstrapAlone()

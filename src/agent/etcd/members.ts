@@ -2,7 +2,7 @@
  * Lists, tracks and removes the members of the managed etcd cluster.
  */
 import { type Clock, type Logger, messageOf } from '#base'
-import type { EtcdMembership, KnownMember } from '#store'
+import type { EtcdMemberInfo, EtcdMembership } from '#store'
 
 /** How often the member list is refreshed. */
 const REFRESH_MS = 10_000
@@ -49,7 +49,7 @@ export class EtcdMembers {
     this.#stop()
   }
 
-  list(): Promise<readonly KnownMember[]> {
+  list(): Promise<readonly EtcdMemberInfo[]> {
     return this.#dependencies.membership.list()
   }
 

@@ -4,12 +4,12 @@
 import type { Clock } from '#base'
 import type { GossipPool } from '#gossip'
 import {
-  candidatesAmong,
   ETCD_TAG,
   type EtcdCandidate,
   type EtcdPhase,
+  encodeEtcdTag,
+  findEtcdCandidates,
   isMembershipReconciler,
-  tagOf,
 } from './candidates.ts'
 
 export interface EtcdUrls {
@@ -36,7 +36,7 @@ export class EtcdPeers {
   }
 
   async announce(phase: EtcdPhase, nonce = '', proposal = ''): Promise<void> {
-    const tag = tagOf({ ...this.#own, phase, nonce, proposal })
+    const tag = encodeEtcdTag({ ...this.#own, phase, nonce, proposal })
     if (tag === this.#advertisedTag) return
     const own = this.#lan.members().find(({ name }) => name === this.#lan.localName)
     await this.#lan.setTags({ ...own?.tags, [ETCD_TAG]: tag })
@@ -45,7 +45,7 @@ export class EtcdPeers {
 
   /** Returns the other live servers that advertise an etcd phase. */
   others(): readonly EtcdCandidate[] {
-    return candidatesAmong(this.#lan.members(), this.#datacenter).filter(({ name }) => name !== this.#lan.localName)
+    return findEtcdCandidates(this.#lan.members(), this.#datacenter).filter(({ name }) => name !== this.#lan.localName)
   }
 
   /** Returns the client URLs of the other servers that are etcd members. */

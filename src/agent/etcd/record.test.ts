@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { candidatesAmong, parseTag, tagOf } from './candidates.ts'
-import { EtcdDirectory, type EtcdRecord, parseRecord } from './record.ts'
+import { encodeEtcdTag, findEtcdCandidates, parseEtcdTag } from './candidates.ts'
+import { EtcdDirectory, type EtcdMemberRecord, parseEtcdMemberRecord } from './record.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-record-'))
 after(() => rmSync(root, { recursive: true }))
@@ -21,7 +21,7 @@ function folder(): string {
 
 const owner = { datacenter: 'dc1', nodeId: '11111111-2222-4333-8444-555555555555', name: 's1' }
 const members = [{ name: 's1', peerUrl: 'https://10.0.0.1:2380' }]
-const record: EtcdRecord = { ...owner, bootstrap: { members, token: 'abc' }, begun: true }
+const record: EtcdMemberRecord = { ...owner, bootstrap: { members, token: 'abc' }, begun: true }
 
 test('EtcdDirectory stores a record that only its owner can read', () => {
   const directory = folder()
@@ -89,19 +89,19 @@ test('putAside() keeps the data under another name', () => {
   kept.putAside(18)
 })
 
-test('parseRecord() fuzz: returns only valid records', () => {
-  assert.deepEqual(parseRecord(JSON.stringify(record)), record)
+test('parseEtcdMemberRecord() fuzz: returns only valid records', () => {
+  assert.deepEqual(parseEtcdMemberRecord(JSON.stringify(record)), record)
   const random = seededRandom(1)
   const text = JSON.stringify(record)
   for (let at = 0; at < 2_000; at++) {
     const bytes = Buffer.from(text)
     for (let flip = 0; flip <= random.int(3); flip++) bytes[random.int(bytes.length)] = random.int(256)
-    const parsed = parseRecord(bytes.toString('utf8', 0, random.int(bytes.length + 1)))
+    const parsed = parseEtcdMemberRecord(bytes.toString('utf8', 0, random.int(bytes.length + 1)))
     if (parsed) for (const key of ['datacenter', 'nodeId', 'name'] as const) assert.equal(typeof parsed[key], 'string')
   }
 })
 
-test('parseTag() reads the output of tagOf() and rejects invalid tags, for any input', () => {
+test('parseEtcdTag() reads the output of encodeEtcdTag() and rejects invalid tags, for any input', () => {
   const said = {
     name: 's1',
     phase: 'waiting',
@@ -110,9 +110,9 @@ test('parseTag() reads the output of tagOf() and rejects invalid tags, for any i
     nonce: 'n',
     proposal: 'abc',
   } as const
-  assert.deepEqual(parseTag('s1', tagOf(said)), said)
+  assert.deepEqual(parseEtcdTag('s1', encodeEtcdTag(said)), said)
   const silent = { ...said, phase: 'member', nonce: '', proposal: '' } as const
-  assert.deepEqual(parseTag('s1', tagOf(silent)), silent)
+  assert.deepEqual(parseEtcdTag('s1', encodeEtcdTag(silent)), silent)
   for (const tag of [
     '',
     'member',
@@ -122,23 +122,23 @@ test('parseTag() reads the output of tagOf() and rejects invalid tags, for any i
     'member https://a:1/x 2',
     'member https://a:1 x',
   ]) {
-    assert.equal(parseTag('s1', tag), undefined, tag)
+    assert.equal(parseEtcdTag('s1', tag), undefined, tag)
   }
   const random = seededRandom(2)
   for (let at = 0; at < 2_000; at++) {
-    const bytes = Buffer.from(tagOf(said))
+    const bytes = Buffer.from(encodeEtcdTag(said))
     for (let flip = 0; flip <= random.int(3); flip++) bytes[random.int(bytes.length)] = random.int(256)
-    const parsed = parseTag('s1', bytes.toString())
+    const parsed = parseEtcdTag('s1', bytes.toString())
     if (parsed) assert.match(parsed.peerUrl, /^https?:\/\/[^/,]+:\d{1,5}$/)
   }
 })
 
-test('candidatesAmong() excludes dead members, clients, other datacenters and servers without an etcd tag', () => {
+test('findEtcdCandidates() excludes dead members, clients, other datacenters and servers without an etcd tag', () => {
   const tags = { role: 'consul', dc: 'dc1', etcd: 'member https://a:1 2 n' }
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const member = { name: 's1', address: '10.0.0.1', port: 8301, status: 'alive', tags, ...versions } as const
   assert.deepEqual(
-    candidatesAmong([member], 'dc1').map(({ name }) => name),
+    findEtcdCandidates([member], 'dc1').map(({ name }) => name),
     ['s1'],
   )
   const none = [
@@ -148,7 +148,7 @@ test('candidatesAmong() excludes dead members, clients, other datacenters and se
     { ...member, tags: { ...tags, dc: 'dc2' } },
     { ...member, tags: { role: 'consul', dc: 'dc1' } },
   ] as const
-  assert.deepEqual(candidatesAmong(none, 'dc1'), [])
+  assert.deepEqual(findEtcdCandidates(none, 'dc1'), [])
 })
 
 function foreign(says: RegExp) {

@@ -17,7 +17,7 @@ export interface EtcdOwner {
 }
 
 /** The persisted record of a server's etcd member. */
-export interface EtcdRecord extends EtcdOwner {
+export interface EtcdMemberRecord extends EtcdOwner {
   /**
    * The initial members and cluster token, if this member helped to bootstrap the etcd cluster. Undefined if the member
    * joined an existing cluster.
@@ -39,7 +39,7 @@ export interface EtcdRecord extends EtcdOwner {
 export function etcdRecordState(dataDir: string): 'none' | 'bootstrapping' | 'begun' {
   const path = join(dataDir, RECORD_FILE)
   if (!existsSync(path)) return 'none'
-  return parseRecord(readFileSync(path, 'utf8'))?.begun === false ? 'bootstrapping' : 'begun'
+  return parseEtcdMemberRecord(readFileSync(path, 'utf8'))?.begun === false ? 'bootstrapping' : 'begun'
 }
 
 const RECORD_FILE = 'etcd.json'
@@ -70,12 +70,12 @@ export class EtcdDirectory {
    * Reads the record, or returns undefined if there has never been a member. @throws ETCD_FOREIGN without changing
    * anything
    */
-  read(owner: EtcdOwner): EtcdRecord | undefined {
+  read(owner: EtcdOwner): EtcdMemberRecord | undefined {
     if (!existsSync(this.#file)) {
       if (!existsSync(join(this.dataDir, 'member'))) return undefined
       throw agentError('ETCD_FOREIGN', { path: this.dataDir, reason: 'there is no record of which server owns it' })
     }
-    const record = parseRecord(this.#text())
+    const record = parseEtcdMemberRecord(this.#text())
     if (record === undefined)
       throw agentError('ETCD_FOREIGN', { path: this.#file, reason: 'the member record is malformed' })
     const { datacenter, nodeId, name } = record
@@ -100,7 +100,7 @@ export class EtcdDirectory {
    * Writes the member record atomically. The temporary file is flushed before it is renamed, so that a crash cannot
    * leave an empty record.
    */
-  write(record: EtcdRecord): void {
+  write(record: EtcdMemberRecord): void {
     writeFileSync(`${this.#file}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600, flush: true })
     renameSync(`${this.#file}.new`, this.#file)
   }
@@ -118,7 +118,7 @@ export class EtcdDirectory {
 }
 
 /** Parses a member record. Returns undefined if it is malformed. */
-export function parseRecord(text: string): EtcdRecord | undefined {
+export function parseEtcdMemberRecord(text: string): EtcdMemberRecord | undefined {
   try {
     const { datacenter, nodeId, name, bootstrap, begun, peerUrl } = Object(JSON.parse(text))
     if (!isText(datacenter) || !isText(nodeId) || !isText(name) || typeof begun !== 'boolean') return undefined

@@ -10,7 +10,7 @@ import type { CoreDependencies, CoreOptions } from '../core/options.ts'
 import type { ServerCore } from '../core/server-core.ts'
 import type { Settings } from '../settings.ts'
 import { MemberReconciler } from './member-reconcile.ts'
-import type { OwnNode } from './member-registration.ts'
+import type { LocalNodeFields } from './member-registration.ts'
 import { publishCoordinate } from './own-coordinate.ts'
 
 /** Starts reconciling the catalog with the LAN pool and the configuration. Only the leader reconciles other nodes. */
@@ -24,12 +24,12 @@ export async function startCatalogReconcilers(
   const log = logSink.logger('agent')
   const { leadership, gossip } = core
   const dependencies = { ...core, lan: gossip.lan, clock }
-  const options = { own: ownNodeOf(config), reconnectTimeoutMs: config.reconnectTimeoutLanMs }
+  const options = { own: localNodeFromConfig(config), reconnectTimeoutMs: config.reconnectTimeoutLanMs }
   const members = new MemberReconciler(options, { ...dependencies, log: log.named('members') })
   await started.add(members, (running) => running.stop()).start({ leading: leadership.leading })
   await leadership.addTask('members', () => members.lead())
   await leadership.addTask('config entries', async () => {
-    await seedEntries(settings.config, core, logSink)
+    await seedBootstrapConfigEntries(settings.config, core, logSink)
     return () => {}
   })
   if (!config.disableCoordinates) {
@@ -41,7 +41,7 @@ export async function startCatalogReconcilers(
  * Creates any missing bootstrap config entries, in the primary datacenter only. A secondary gets its config entries
  * through replication.
  */
-export async function seedEntries(
+export async function seedBootstrapConfigEntries(
   config: RuntimeConfig,
   { state, primary }: Pick<ServerCore, 'state' | 'primary'>,
   logSink: CoreDependencies['logSink'],
@@ -55,7 +55,7 @@ export async function seedEntries(
  * Returns this node's catalog fields from the configuration, including the fields that are not distributed through
  * gossip.
  */
-export function ownNodeOf(config: RuntimeConfig): OwnNode {
+export function localNodeFromConfig(config: RuntimeConfig): LocalNodeFields {
   const { nodeName: name, advertiseAddress: lan, advertiseAddressWan: wan } = config
   const { region: Region, zone: Zone } = config.locality
   const family = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')

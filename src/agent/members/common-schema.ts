@@ -27,7 +27,7 @@ export function allSupportSchema(members: readonly Member[], expected: number, s
   return servers.length >= expected && servers.every((server) => server.schema >= schema)
 }
 
-export interface CommonSchemaDependencies {
+export interface SchemaUpgradeDependencies {
   readonly lan: Pick<GossipPool, 'members'>
   readonly state: Pick<State, 'hasEarlierSchema' | 'raiseSchema'>
   readonly clock: Clock
@@ -38,7 +38,10 @@ export interface CommonSchemaDependencies {
  * Checks the servers' supported schema versions periodically, until the schema is upgraded. @returns a function that
  * stops the task
  */
-export function startSchemaUpgrade({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
+export function startSchemaUpgrade(
+  { lan, state, clock, log }: SchemaUpgradeDependencies,
+  expected: number,
+): () => void {
   const look = async () => {
     if (!state.hasEarlierSchema || !allSupportSchema(lan.members(), expected)) return
     try {

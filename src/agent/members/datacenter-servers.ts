@@ -79,7 +79,9 @@ export class DatacenterServers implements ServersPort {
     if (stored === undefined) return known
     const voters = new Set(stored.flatMap(({ name, voter }) => (voter ? name : [])))
     const servers = known.map((server) => ({ ...server, voter: voters.has(server.name) }))
-    return [...servers, ...this.#onlyStored(stored, known)].sort((one, other) => (one.name < other.name ? -1 : 1))
+    return [...servers, ...this.#etcdMembersMissingFromGossip(stored, known)].sort((one, other) =>
+      one.name < other.name ? -1 : 1,
+    )
   }
 
   isOwn({ id }: DatacenterServer): boolean {
@@ -90,7 +92,10 @@ export class DatacenterServers implements ServersPort {
    * Returns the servers that are etcd members but are missing from the LAN pool. These servers still count towards
    * quorum. Their details come from the catalog, if available.
    */
-  #onlyStored(stored: readonly StoreMember[], known: readonly DatacenterServer[]): readonly DatacenterServer[] {
+  #etcdMembersMissingFromGossip(
+    stored: readonly StoreMember[],
+    known: readonly DatacenterServer[],
+  ): readonly DatacenterServer[] {
     const { state, clock } = this.#dependencies
     const missing = stored.filter(({ name }) => name !== '' && known.every((server) => server.name !== name))
     return state.read((tx) =>

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AutopilotConfig } from '#codec'
 import type { DatacenterServer } from '#endpoints'
-import { deadServers, MISSING_SERVER_TIMEOUT_MS, MissingServers } from './dead-servers.ts'
+import { findRemovableDeadServers, MISSING_SERVER_TIMEOUT_MS, MissingServerTracker } from './dead-servers.ts'
 
 /** Consul's defaults. */
 const DEFAULTS = AutopilotConfig.of({ CleanupDeadServers: true, ServerStabilizationTime: 10_000_000_000 })
@@ -67,7 +67,12 @@ const cases: readonly [
 
 for (const [what, expected, config, all, gone] of cases) {
   test(`dead servers: ${what}`, () => {
-    const found = deadServers(servers(...all), AutopilotConfig.of({ ...DEFAULTS, ...config }), expected, NOW)
+    const found = findRemovableDeadServers(
+      servers(...all),
+      AutopilotConfig.of({ ...DEFAULTS, ...config }),
+      expected,
+      NOW,
+    )
     assert.deepEqual(
       found.map(({ name }) => name),
       gone,
@@ -76,7 +81,7 @@ for (const [what, expected, config, all, gone] of cases) {
 }
 
 test('an etcd member is missing once no server has had its name for MISSING_SERVER_TIMEOUT_MS without interruption', () => {
-  const missing = new MissingServers()
+  const missing = new MissingServerTracker()
   const both = servers('alive:99', 'failed:99')
   const look = (nowMs: number, there = both.slice(0, 1)) => missing.look(['s0', 's1'], there, nowMs)
   assert.deepEqual(look(0), [])

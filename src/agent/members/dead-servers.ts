@@ -25,7 +25,7 @@ export const MISSING_SERVER_TIMEOUT_MS = 60_000
 const NS_PER_MS = 1e6
 
 /** Returns the servers to remove now. @param expected - the datacenter's expected number of servers */
-export function deadServers(
+export function findRemovableDeadServers(
   servers: readonly DatacenterServer[],
   config: AutopilotConfig,
   expected: number,
@@ -53,7 +53,7 @@ function hasEnoughLiveServers(
 }
 
 /** Tracks, by name, the etcd members whose server is missing from the LAN pool. */
-export class MissingServers {
+export class MissingServerTracker {
   readonly #sinceMs = new Map<string, number>()
 
   /**
@@ -83,22 +83,22 @@ export interface DeadServersDependencies {
  *
  * @returns a function that stops the task
  */
-export function removeDeadServers(
+export function startDeadServerCleanup(
   { servers, members, state, clock, log, metrics }: DeadServersDependencies,
   { expected }: { readonly expected: number },
 ): () => void {
   let busy = false
-  const missing = new MissingServers()
+  const missing = new MissingServerTracker()
   const look = async () => {
     if (busy) return
     busy = true
     try {
-      const { healthy, failureTolerance, servers: found } = await operator.healthOf(servers)
+      const { healthy, failureTolerance, servers: found } = await operator.collectServerHealth(servers)
       metrics.gauge('consul.autopilot.healthy', healthy ? 1 : 0)
       metrics.gauge('consul.autopilot.failure_tolerance', failureTolerance)
       const config = operator.autopilotConfigOf({ state, ports: { servers } })
       const all = found.flatMap(({ server }) => (server.status === 'none' ? [] : server))
-      for (const server of deadServers(all, config, expected, clock.wallMs())) {
+      for (const server of findRemovableDeadServers(all, config, expected, clock.wallMs())) {
         log.info('removing a dead server: enough other servers are alive', { node: server.name, id: server.id })
         await servers.remove(server)
       }

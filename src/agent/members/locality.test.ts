@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { healthOf } from '#client'
+import { serviceHealthResource } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 
@@ -14,7 +14,7 @@ test("a node has its agent's locality, and a sidecar that of its service", { tim
   await eventually('the catalog has both', async () => {
     const body = { Name: 'api', Port: 1, Locality, Connect: { SidecarService: { Check: { TTL: '1h' } } } }
     await client.expect('PUT', '/v1/agent/service/register', { body })
-    const [sidecar] = await client.get(healthOf('api-sidecar-proxy'))
+    const [sidecar] = await client.get(serviceHealthResource('api-sidecar-proxy'))
     assert.deepEqual([sidecar?.Node?.Locality, sidecar?.Service?.Locality], [{ Region: 'eu', Zone: 'a' }, Locality])
   })
 })

@@ -15,12 +15,12 @@ import { catalog, type Endpoints } from '#endpoints'
 import type { GossipPool, Member } from '#gossip'
 import type { State } from '#state'
 import {
-  idOf,
+  buildFollowerSelfRegistration,
+  buildMemberRegistration,
   isRegistered,
+  type LocalNodeFields,
   missingSinceMs,
-  type OwnNode,
-  ownRegistration,
-  registrationOf,
+  nodeIdFromTags,
   SERF_HEALTH,
   unreachableRegistration,
 } from './member-registration.ts'
@@ -39,12 +39,12 @@ const MISSING_GRACE_MS = 30_000
 const REMOVAL_GRACE_MS = 10 * 60_000
 
 /** This server's node, and how long an unreachable node is retained. */
-export interface ReconcileOptions {
-  readonly own: OwnNode
+export interface MemberReconcilerOptions {
+  readonly own: LocalNodeFields
   readonly reconnectTimeoutMs: number
 }
 
-export interface ReconcileDependencies {
+export interface MemberReconcilerDependencies {
   readonly lan: Pick<GossipPool, 'member' | 'members' | 'on'>
   readonly state: State
   readonly endpoints: Endpoints
@@ -55,9 +55,9 @@ export interface ReconcileDependencies {
 const isPresent = (member: Member): boolean => member.status !== 'left' && member.status !== 'none'
 
 export class MemberReconciler {
-  readonly #own: OwnNode
+  readonly #own: LocalNodeFields
   readonly #reconnectTimeoutMs: number
-  readonly #dependencies: ReconcileDependencies
+  readonly #dependencies: MemberReconcilerDependencies
   #cancelEvents: () => void = () => {}
   /** Work queue: members that changed in gossip or need a retry. */
   #changed = new Set<string>()
@@ -77,7 +77,7 @@ export class MemberReconciler {
   #stopped = false
   #leading = false
 
-  constructor({ own, reconnectTimeoutMs }: ReconcileOptions, dependencies: ReconcileDependencies) {
+  constructor({ own, reconnectTimeoutMs }: MemberReconcilerOptions, dependencies: MemberReconcilerDependencies) {
     this.#own = own
     this.#reconnectTimeoutMs = reconnectTimeoutMs
     this.#dependencies = dependencies
@@ -240,7 +240,9 @@ export class MemberReconciler {
       const registered = tx.nodes.get(member.name)
       if (member.status === 'failed' && !registered) return undefined
       const ours = member.name === this.#own.name && !this.#leading
-      const wanted = ours ? ownRegistration(member, this.#own) : registrationOf(member, this.#own, registered)
+      const wanted = ours
+        ? buildFollowerSelfRegistration(member, this.#own)
+        : buildMemberRegistration(member, this.#own, registered)
       return isRegistered(tx, wanted) ? undefined : wanted
     }).value
     if (request) await endpoints.call(catalog.register, request, { internal: true })
@@ -253,7 +255,7 @@ export class MemberReconciler {
    */
   async #updateNodeId({ name, tags }: Member): Promise<void> {
     const { state, log } = this.#dependencies
-    const id = idOf(tags)
+    const id = nodeIdFromTags(tags)
     const isAnother = (node: Node | undefined) => node !== undefined && id !== '' && node.ID !== '' && node.ID !== id
     const before = state.read((tx) => tx.nodes.get(name)).value
     if (before === undefined || !isAnother(before)) return

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService } from '#codec'
 import type { Member } from '#gossip'
-import { registrationOf } from './member-registration.ts'
+import { buildMemberRegistration } from './member-registration.ts'
 
 const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
 const member = (name: string, more: Partial<Member>): Member => ({
@@ -15,14 +15,15 @@ const member = (name: string, more: Partial<Member>): Member => ({
 const SERVER_TAGS = { role: 'consul', dc: 'dc1', port: '8300', vsn: '2', build: '1.21.0:abc', grpc_tls_port: '8503' }
 const OWN = { name: 'a1', address: '127.0.0.1', taggedAddresses: {}, meta: {} }
 
-test('registrationOf() drops an invalid node ID, and the service of a server with incomplete tags', () => {
+test('buildMemberRegistration() drops an invalid node ID, and the service of a server with incomplete tags', () => {
   const odd = member('odd', { tags: { role: 'consul', id: 'nonsense' } })
-  const { ID, Service, Node } = registrationOf(odd, OWN, undefined)
+  const { ID, Service, Node } = buildMemberRegistration(odd, OWN, undefined)
   assert.deepEqual([ID, Service, Node], ['', null, 'odd'])
-  assert.ok(registrationOf(member('s', { tags: SERVER_TAGS }), OWN, undefined).Service instanceof Object)
+  assert.ok(buildMemberRegistration(member('s', { tags: SERVER_TAGS }), OWN, undefined).Service instanceof Object)
   assert.equal(
-    NodeService.of(registrationOf(member('s', { tags: SERVER_TAGS, status: 'failed' }), OWN, undefined).Service ?? {})
-      .ID,
+    NodeService.of(
+      buildMemberRegistration(member('s', { tags: SERVER_TAGS, status: 'failed' }), OWN, undefined).Service ?? {},
+    ).ID,
     '',
   )
 })

@@ -20,7 +20,7 @@ const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
  * The catalog fields of this server's node that are not distributed through gossip. Every agent registers these fields
  * for its own node.
  */
-export interface OwnNode {
+export interface LocalNodeFields {
   readonly name: string
   readonly address: string
   readonly taggedAddresses: Readonly<Record<string, string>>
@@ -55,21 +55,25 @@ function consulService(member: Member): NodeService | null {
  * Returns the registration that a non-leader server writes for its own node. It omits the `serfHealth` check and the
  * "consul" service, which the leader writes.
  */
-export function ownRegistration(member: Member, own: OwnNode): RegisterRequest {
-  return { ...registrationOf(member, own, undefined), Service: null, Check: null }
+export function buildFollowerSelfRegistration(member: Member, own: LocalNodeFields): RegisterRequest {
+  return { ...buildMemberRegistration(member, own, undefined), Service: null, Check: null }
 }
 
 /** Returns the node ID in a member's tags, or "" if there is no valid ID. */
-export function idOf(tags: Member['tags']): string {
+export function nodeIdFromTags(tags: Member['tags']): string {
   const id = tags.id ?? ''
   return UUID.test(id) ? id.toLowerCase() : ''
 }
 
 /** Returns the registration of a pool member, whether alive or failed. */
-export function registrationOf(member: Member, own: OwnNode, registered: Node | undefined): RegisterRequest {
+export function buildMemberRegistration(
+  member: Member,
+  own: LocalNodeFields,
+  registered: Node | undefined,
+): RegisterRequest {
   const alive = member.status === 'alive'
   const ours = member.name === own.name
-  const id = idOf(member.tags)
+  const id = nodeIdFromTags(member.tags)
   return RegisterRequest.of({
     Node: member.name,
     ID: id,

@@ -4,14 +4,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HealthCheck } from '#codec'
-import { type AliasTarget, aliasState } from './alias-checks.ts'
+import { type AliasTarget, evaluateAliasCheck } from './alias-checks.ts'
 
 type World = Readonly<Record<string, readonly (readonly [id: string, status: string, alias?: string])[]>>
 
 /** Computes an alias check's state in `world`, where a check's third element names the service that it aliases. */
 function stateIn(world: World, id: string, service: string) {
   const aliases = new Map(Object.values(world).flatMap((checks) => checks.map(([check, , alias]) => [check, alias])))
-  return aliasState(
+  return evaluateAliasCheck(
     id,
     { node: '', service },
     {
@@ -27,7 +27,7 @@ function stateIn(world: World, id: string, service: string) {
   )
 }
 
-test("aliasState() returns the worst status of the target's checks", () => {
+test("evaluateAliasCheck() returns the worst status of the target's checks", () => {
   const world = {
     web: [
       ['a', 'passing'],
@@ -51,12 +51,12 @@ test("aliasState() returns the worst status of the target's checks", () => {
   assert.deepEqual(stateIn({ web: [['a', 'strange']] }, 'x', 'web').status, 'critical')
 })
 
-test('aliasState() is passing for a service without checks and critical for a missing service', () => {
+test('evaluateAliasCheck() is passing for a service without checks and critical for a missing service', () => {
   assert.deepEqual(stateIn({ web: [] }, 'x', 'web'), { status: 'passing', output: 'No checks found.' })
   assert.deepEqual(stateIn({}, 'x', 'web'), { status: 'critical', output: 'Service web could not be found' })
 })
 
-test('aliasState() resolves nested aliases, and cycles or self-references do not keep it critical', () => {
+test('evaluateAliasCheck() resolves nested aliases, and cycles or self-references do not keep it critical', () => {
   const world = (status: string): World => ({
     a: [
       ['to-b', 'critical', 'b'],
@@ -74,7 +74,7 @@ test('aliasState() resolves nested aliases, and cycles or self-references do not
   })
 })
 
-test('aliasState() bounds its time and output for long chains and fully connected aliases', () => {
+test('evaluateAliasCheck() bounds its time and output for long chains and fully connected aliases', () => {
   const chain: Record<string, [string, string, string?][]> = {}
   for (let i = 0; i < 20_000; i++) chain[`s${i}`] = [[`alias-of-service-${i + 1}`, 'critical', `s${i + 1}`]]
   const { status, output } = stateIn(chain, 'x', 's0')

@@ -26,7 +26,7 @@ export interface AliasTarget {
   readonly service: string
 }
 
-export interface AliasView {
+export interface AliasCheckLookup {
   /** Returns the checks of the target and its node, or undefined if the service does not exist. */
   checks(target: AliasTarget): readonly HealthCheck[] | undefined
   /** If `check` is an alias check on this agent, returns the service or node that it mirrors. */
@@ -34,7 +34,7 @@ export interface AliasView {
 }
 
 /** Computes the status of the alias check `id`. */
-export function aliasState(id: string, target: AliasTarget, view: AliasView): ProbeResult {
+export function evaluateAliasCheck(id: string, target: AliasTarget, view: AliasCheckLookup): ProbeResult {
   return evaluate(target, view, new Set([id]), 0)
 }
 
@@ -42,7 +42,7 @@ export function aliasState(id: string, target: AliasTarget, view: AliasView): Pr
  * Returns the worst status among the target's checks, resolving nested aliases.
  * @param seen - the aliases already evaluated; evaluating an alias a second time cannot change the worst status
  */
-function evaluate(target: AliasTarget, view: AliasView, seen: Set<string>, depth: number): ProbeResult {
+function evaluate(target: AliasTarget, view: AliasCheckLookup, seen: Set<string>, depth: number): ProbeResult {
   const checks = view.checks(target)
   if (checks === undefined) {
     const place = target.node === '' ? '' : ` on node ${target.node}`

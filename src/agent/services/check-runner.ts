@@ -9,7 +9,7 @@
 import { type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
 import {
   DEFAULT_OUTPUT_BYTES,
-  isProbed,
+  isProbedCheckKind,
   MAX_TIMER_MS,
   NS_PER_MS,
   PROBES,
@@ -17,7 +17,7 @@ import {
   type ProbedKind,
   type ProbeResult,
 } from '#checks'
-import { LimitedLog } from '#net'
+import { RateLimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
 import { ProbeLimiter } from './probe-limiter.ts'
 
@@ -73,11 +73,11 @@ export class CheckRunner {
   readonly #dependencies: RunnerDependencies
   readonly #running = new Map<string, Running>()
   readonly #slots = new ProbeLimiter<Running>(MAX_CONCURRENT_PROBES)
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
 
   constructor(dependencies: RunnerDependencies) {
     this.#dependencies = dependencies
-    this.#log = new LimitedLog(dependencies.log, dependencies.clock)
+    this.#log = new RateLimitedLog(dependencies.log, dependencies.clock)
   }
 
   /** Number of probes in flight. */
@@ -164,7 +164,7 @@ export class CheckRunner {
     for (let running = this.#slots.next(); running; running = this.#slots.next()) {
       running.timer?.cancel()
       const { kind } = running.spec
-      if (isProbed(kind)) void this.#probe(running, kind)
+      if (isProbedCheckKind(kind)) void this.#probe(running, kind)
       else this.#slots.release(running.spec.serviceId)
     }
   }

@@ -7,13 +7,13 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock, Logger, Random, Timer } from '#base'
-import { isStatus, type ProbeResult } from '#checks'
+import { isCheckStatus, type ProbeResult } from '#checks'
 import type { HealthCheck, NodeService } from '#codec'
 import type { State } from '#state'
-import { type AliasTarget, aliasState } from './alias-checks.ts'
+import { type AliasTarget, evaluateAliasCheck } from './alias-checks.ts'
 import { CheckRunner, type ProbeEnvironment } from './check-runner.ts'
-import { type CheckSpec, initialCheck } from './definitions.ts'
-import { type ExposedAddress, exposedCheckFields, viaSidecar } from './exposed-checks.ts'
+import { type CheckSpec, initialCheckRecord } from './definitions.ts'
+import { type ExposedAddress, exposedCheckFields, routeCheckViaSidecar } from './exposed-checks.ts'
 
 /** Where a registration came from: the HTTP API or the configuration. */
 export type RegistrationOrigin = 'http' | 'configuration'
@@ -109,7 +109,7 @@ export class LocalChecks {
   put(spec: CheckSpec, origin: RegistrationOrigin): void {
     const before = this.#entries.get(spec.id)
     const detour = this.#dependencies.detourOf(spec)
-    const initial = initialCheck(spec, this.#options.nodeName, this.#dependencies.service(spec.serviceId))
+    const initial = initialCheckRecord(spec, this.#options.nodeName, this.#dependencies.service(spec.serviceId))
     const fresh = detour ? { ...initial, ...exposedCheckFields(detour, spec) } : initial
     const stays = before?.spec?.kind === spec.kind && before.record.ServiceID === fresh.ServiceID
     const record = stays ? { ...fresh, Status: before.record.Status, Output: before.record.Output } : fresh
@@ -126,7 +126,7 @@ export class LocalChecks {
     })
     if (!stays) before?.outputTimer?.cancel()
     if (!before || !isDeepStrictEqual([before.spec, before.detour], [spec, detour])) {
-      this.#runner.start(spec, detour && viaSidecar(detour, spec))
+      this.#runner.start(spec, detour && routeCheckViaSidecar(detour, spec))
     }
     if (spec.type.AliasNode !== '') this.#watchNodes()
     if (!same && before && before.record.ServiceID !== spec.serviceId) this.#changed(before.record.ServiceID)
@@ -211,7 +211,7 @@ export class LocalChecks {
       const entry = this.#entries.get(CheckID)
       const kind = entry?.spec?.kind
       if (!entry || kind === 'alias' || kind !== Type) continue
-      if (entry.record.ServiceID !== ServiceID || !isStatus(Status)) continue
+      if (entry.record.ServiceID !== ServiceID || !isCheckStatus(Status)) continue
       // Restart the TTL: the application could not report while the agent was down.
       if (kind === 'ttl') this.#runner.touch(CheckID)
       if (this.#set(entry, { status: Status, output: Output })) this.#changed(ServiceID)
@@ -304,7 +304,7 @@ export class LocalChecks {
 
   #updateAlias(id: string, entry: CheckEntry): void {
     const target = targetOf(entry)
-    if (target) this.report(id, aliasState(id, target, this.#view))
+    if (target) this.report(id, evaluateAliasCheck(id, target, this.#view))
   }
 
   readonly #view = {

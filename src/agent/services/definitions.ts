@@ -2,9 +2,9 @@
  * Normalizes service and check definitions: fills in addresses, expands sidecar definitions and assigns check IDs. No
  * I/O.
  */
-import { checksOf } from '#api'
+import { serviceCheckDefinitions } from '#api'
 import { formatDuration } from '#base'
-import { type CheckKind, isProbed, kindOf } from '#checks'
+import { type CheckKind, checkKindOf, isProbedCheckKind } from '#checks'
 import {
   type AgentCheckDefinition,
   AgentCheckType,
@@ -13,8 +13,8 @@ import {
   DEFAULT_WEIGHTS,
   HealthCheck,
   NodeService,
+  normalizeDefinitionKeys,
   type ServiceAddress,
-  snakeToDefinition,
 } from '#codec'
 import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
@@ -50,7 +50,7 @@ export function withDefaultPort(definition: AgentServiceDefinition): AgentServic
 }
 
 /** Converts a service definition to its catalog record. */
-export function nodeServiceOf(definition: AgentServiceDefinition): NodeService {
+export function toNodeService(definition: AgentServiceDefinition): NodeService {
   const { Address, Port } = definition
   return NodeService.of({
     Kind: definition.Kind,
@@ -99,14 +99,14 @@ function taggedAddresses(
  * @param portBefore - the sidecar's previous port, which is reused if the definition specifies none
  * @throws SIDECAR_PORTS_USED_UP, NESTED_SIDECAR; JSON_ codes of #codec
  */
-export function sidecarOf(
+export function expandSidecarDefinition(
   definition: AgentServiceDefinition,
   takenPorts: ReadonlySet<number>,
   portBefore?: number,
 ): AgentServiceDefinition | undefined {
   const asked = definition.Connect?.SidecarService
   if (asked === null || asked === undefined) return undefined
-  const given = AgentServiceDefinition.fromJson(snakeToDefinition(asked), 'Connect.SidecarService', {
+  const given = AgentServiceDefinition.fromJson(normalizeDefinitionKeys(asked), 'Connect.SidecarService', {
     unknownKeys: 'refuse',
   })
   const id = definition.ID || definition.Name
@@ -114,7 +114,7 @@ export function sidecarOf(
   const proxy = given.Proxy ?? ConnectProxyConfig.of()
   const port = given.Port || freePort(id, takenPorts, portBefore)
   const address = given.Address || definition.Address
-  const checks = checksOf(given)
+  const checks = serviceCheckDefinitions(given)
   return AgentServiceDefinition.of({
     ...given,
     Kind: 'connect-proxy',
@@ -210,13 +210,13 @@ export function enforceMaxChecks(service: string, checks: number): void {
 /** Returns the checks in a service definition. @throws ID_INVALID, ID_RESERVED, TOO_MANY_CHECKS */
 export function serviceChecks(definition: AgentServiceDefinition): readonly CheckSpec[] {
   const serviceId = definition.ID || definition.Name
-  const types = checksOf(definition)
+  const types = serviceCheckDefinitions(definition)
   checkId('service', serviceId)
   enforceMaxChecks(serviceId, types.length)
   for (const type of types) checkId('check', type.CheckID)
   return types.map((type, index) => ({
     id: type.CheckID || (types.length === 1 ? `service:${serviceId}` : `service:${serviceId}:${index + 1}`),
-    kind: kindOf(type),
+    kind: checkKindOf(type),
     serviceId,
     type: { ...type, Name: type.Name || `Service '${definition.Name}' check` },
   }))
@@ -227,7 +227,7 @@ export function standaloneCheck(definition: AgentCheckDefinition): CheckSpec {
   checkId('check', definition.ID || definition.CheckID || definition.Name)
   return {
     id: definition.ID || definition.CheckID || definition.Name,
-    kind: kindOf(definition),
+    kind: checkKindOf(definition),
     serviceId: definition.ServiceID,
     type: definition,
     alone: true,
@@ -235,9 +235,9 @@ export function standaloneCheck(definition: AgentCheckDefinition): CheckSpec {
 }
 
 /** Returns a check's record before its first run. */
-export function initialCheck(spec: CheckSpec, node: string, service: NodeService | undefined): HealthCheck {
+export function initialCheckRecord(spec: CheckSpec, node: string, service: NodeService | undefined): HealthCheck {
   const { type, kind, alone = false } = spec
-  const duration = (ns: number) => (alone || (isProbed(kind) && ns > 0) ? formatDuration(ns) : '')
+  const duration = (ns: number) => (alone || (isProbedCheckKind(kind) && ns > 0) ? formatDuration(ns) : '')
   return HealthCheck.of({
     Node: node,
     CheckID: spec.id,

@@ -135,7 +135,7 @@ function isExposable({ kind, type }: CheckSpec): boolean {
 }
 
 /** Rewrites a check to probe the sidecar. The application still receives the original Host header. */
-export function viaSidecar({ host, port }: ExposedAddress, spec: CheckSpec): CheckSpec {
+export function routeCheckViaSidecar({ host, port }: ExposedAddress, spec: CheckSpec): CheckSpec {
   const { kind, type } = spec
   const address = formatHostPort(host, port)
   if (kind === 'grpc') {

@@ -15,12 +15,12 @@ import { servicesError } from './errors.ts'
 
 const KINDS = ['services', 'checks', 'check-state'] as const
 /** The type of record in a registration file. */
-export type RecordKind = (typeof KINDS)[number]
+export type RegistrationFileKind = (typeof KINDS)[number]
 const TEMPORARY_SUFFIX = '.new'
 /** File containing the Unix time, in milliseconds, at which the agent was last running. */
 const LAST_ALIVE_FILE = 'last-alive'
 
-export class LocalFiles {
+export class RegistrationFiles {
   readonly #root: string
   readonly #log: Logger
   /**
@@ -45,12 +45,12 @@ export class LocalFiles {
     }
   }
 
-  has(kind: RecordKind, id: string): boolean {
+  has(kind: RegistrationFileKind, id: string): boolean {
     return this.#present.has(this.#path(kind, id))
   }
 
   /** Writes a record's file atomically. @throws LOCAL_FILE_UNWRITABLE */
-  save(kind: RecordKind, id: string, value: unknown): void {
+  save(kind: RegistrationFileKind, id: string, value: unknown): void {
     const path = this.#path(kind, id)
     attempt(path, () => {
       // Skip fsync for the states of TTL checks, which are rewritten often and are soon outdated.
@@ -62,7 +62,7 @@ export class LocalFiles {
   }
 
   /** Deletes a record's file, if it exists. @throws LOCAL_FILE_UNWRITABLE */
-  remove(kind: RecordKind, id: string): void {
+  remove(kind: RegistrationFileKind, id: string): void {
     const path = this.#path(kind, id)
     if (!this.#present.has(path)) return
     attempt(path, () => rmSync(path, { force: true }))
@@ -73,7 +73,7 @@ export class LocalFiles {
    * Loads every record of a kind with `parse`. An invalid file is renamed. A file with a disallowed script check is
    * skipped, but is not renamed.
    */
-  load<T>(kind: RecordKind, parse: (json: unknown) => T): readonly T[] {
+  load<T>(kind: RegistrationFileKind, parse: (json: unknown) => T): readonly T[] {
     const directory = join(this.#root, kind)
     const records: T[] = []
     for (const path of [...this.#present].filter((each) => each.startsWith(`${directory}/`)).sort()) {
@@ -118,7 +118,7 @@ export class LocalFiles {
     }
   }
 
-  #path(kind: RecordKind, id: string): string {
+  #path(kind: RegistrationFileKind, id: string): string {
     return join(this.#root, kind, `${createHash('sha256').update(id).digest('hex').slice(0, 40)}.json`)
   }
 }

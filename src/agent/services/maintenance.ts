@@ -7,7 +7,7 @@ const NODE_CHECK = '_node_maintenance'
 const SERVICE_CHECK = '_service_maintenance:'
 
 /** Returns the ID of the maintenance check. @param serviceId - "" for the node */
-export function maintenanceId(serviceId: string): string {
+export function maintenanceCheckId(serviceId: string): string {
   return serviceId === '' ? NODE_CHECK : SERVICE_CHECK + serviceId
 }
 
@@ -20,7 +20,7 @@ export function maintenanceCheck(node: string, service: NodeService | undefined,
   const what = service ? 'service' : 'node'
   return HealthCheck.of({
     Node: node,
-    CheckID: maintenanceId(service?.ID ?? ''),
+    CheckID: maintenanceCheckId(service?.ID ?? ''),
     Name: service ? 'Service Maintenance Mode' : 'Node Maintenance Mode',
     Status: 'critical',
     Notes:

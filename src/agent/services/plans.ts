@@ -11,13 +11,13 @@ import type { LocalServices, ServicePlan } from './services.ts'
 const STRICT = { unknownKeys: 'refuse' } as const
 
 /** The services and checks that a configuration defines. */
-export interface Definitions {
+export interface ServiceAndCheckDefinitions {
   readonly services: readonly ServiceDefinitionBody[]
   readonly checks: readonly CheckDefinitionBody[]
 }
 
 /** The planned registrations for a set of definitions. */
-export interface Plans {
+export interface RegistrationPlans {
   readonly services: readonly ServicePlan[]
   /** Checks that are defined separately from a service. */
   readonly checks: readonly CheckSpec[]
@@ -31,10 +31,10 @@ export type OnInvalidDefinition = (definition: ServiceDefinitionBody | CheckDefi
  *
  * @param held - the agent's current services, whose sidecars keep their ports
  */
-export function planDefinitions(
-  { services, checks }: Definitions,
+export function planRegistrations(
+  { services, checks }: ServiceAndCheckDefinitions,
   { held, rules, onFault }: { held: LocalServices; rules: DefinitionRules; onFault: OnInvalidDefinition },
-): Plans {
+): RegistrationPlans {
   const each = <T>(bodies: readonly ServiceDefinitionBody[], plan: (body: ServiceDefinitionBody) => readonly T[]) =>
     bodies.flatMap((body) => {
       try {

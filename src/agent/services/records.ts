@@ -4,7 +4,7 @@
  * File contents are untrusted input, and are validated like API requests.
  */
 import { type DefinitionRules, validateCheckDefinition, validateServiceDefinition } from '#api'
-import { isStatus, type ProbeResult } from '#checks'
+import { isCheckStatus, type ProbeResult } from '#checks'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
 import { type CheckSpec, standaloneCheck } from './definitions.ts'
 
@@ -21,7 +21,7 @@ export type StoredCheck =
   | { readonly kind: 'maintenance'; readonly serviceId: string; readonly reason: string }
 
 /** The persisted state of a TTL check. */
-export interface StoredState {
+export interface StoredTtlState {
   readonly id: string
   readonly result: ProbeResult
   readonly expiresWallMs: number
@@ -46,13 +46,14 @@ export function checkToJson(stored: StoredCheck): unknown {
 /**
  * Parses a persisted check or maintenance marker.
  *
- * @throws RecordError; the errors of `fromJson()`, `validateCheckDefinition()` and `standaloneCheck()`
+ * @throws InvalidRegistrationFileError; the errors of `fromJson()`, `validateCheckDefinition()` and `standaloneCheck()`
  */
 export function checkFromJson(json: unknown, rules: DefinitionRules): StoredCheck {
   const { definition, ofService, maintenance } = members(json)
   if (maintenance !== undefined) {
     const { serviceId, reason } = members(maintenance)
-    if (typeof serviceId !== 'string' || typeof reason !== 'string') throw new RecordError('invalid maintenance record')
+    if (typeof serviceId !== 'string' || typeof reason !== 'string')
+      throw new InvalidRegistrationFileError('invalid maintenance record')
     return { kind: 'maintenance', serviceId, reason }
   }
   const check = AgentCheckDefinition.fromJson(definition, 'definition', LENIENT_JSON_OPTIONS)
@@ -61,29 +62,30 @@ export function checkFromJson(json: unknown, rules: DefinitionRules): StoredChec
   return { kind: 'check', spec: ofService === true ? spec : { ...spec, alone: true } }
 }
 
-export function stateToJson({ id, result, expiresWallMs }: StoredState): unknown {
+export function ttlStateToJson({ id, result, expiresWallMs }: StoredTtlState): unknown {
   return { id, status: result.status, output: result.output, expiresWallMs }
 }
 
-/** Parses the persisted state of a TTL check. @throws RecordError */
-export function stateFromJson(json: unknown): StoredState {
+/** Parses the persisted state of a TTL check. @throws InvalidRegistrationFileError */
+export function ttlStateFromJson(json: unknown): StoredTtlState {
   const { id, status, output, expiresWallMs } = members(json)
   if (
     typeof id !== 'string' ||
     typeof status !== 'string' ||
-    !isStatus(status) ||
+    !isCheckStatus(status) ||
     typeof output !== 'string' ||
     typeof expiresWallMs !== 'number'
   ) {
-    throw new RecordError('invalid check state record')
+    throw new InvalidRegistrationFileError('invalid check state record')
   }
   return { id, result: { status, output }, expiresWallMs }
 }
 
 /** Thrown for an invalid registration file. The error's message becomes the reason in LOCAL_FILE_CORRUPT. */
-export class RecordError extends Error {}
+export class InvalidRegistrationFileError extends Error {}
 
 function members(json: unknown): Readonly<Record<string, unknown>> {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw new RecordError('not a JSON object')
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw new InvalidRegistrationFileError('not a JSON object')
   return { ...json }
 }

@@ -7,13 +7,13 @@
 
 import type { AuthorizeRegistration, CheckStatus } from '#api'
 import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
-import { DEFAULT_OUTPUT_BYTES, NS_PER_MS, outputBytesOf, truncateOutput } from '#checks'
+import { checkOutputLimitBytes, DEFAULT_OUTPUT_BYTES, NS_PER_MS, truncateOutput } from '#checks'
 import type { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, NodeService } from '#codec'
 import { type Endpoints, withCentralConfig } from '#endpoints'
 import type { State, Watch } from '#state'
 import { CatalogSync } from './catalog-sync.ts'
 import { servicesError } from './errors.ts'
-import type { Definitions } from './plans.ts'
+import type { ServiceAndCheckDefinitions } from './plans.ts'
 import { LocalRegistry, type RegistryOptions } from './registry.ts'
 
 /** How long a registration waits for the catalog sync. */
@@ -23,7 +23,7 @@ const REAP_INTERVAL_MS = 30_000
 const MIN_DEREGISTER_AFTER_MS = 60_000
 
 /** Persistence settings, and the services and checks defined in the configuration. */
-export interface RegisteredServicesOptions extends RegistryOptions, Definitions {}
+export interface RegisteredServicesOptions extends RegistryOptions, ServiceAndCheckDefinitions {}
 
 export interface RegisteredServicesDependencies {
   readonly endpoints: Endpoints
@@ -165,7 +165,7 @@ export class RegisteredServices {
       const spec = checks.get(id)?.spec
       if (!checks.get(id)) throw servicesError('UNKNOWN_CHECK_ID', { id })
       if (spec?.kind !== 'ttl') throw servicesError('CHECK_NOT_TTL', { id })
-      const maxBytes = outputBytesOf(spec.type, this.#options.checkOutputMaxBytes ?? DEFAULT_OUTPUT_BYTES)
+      const maxBytes = checkOutputLimitBytes(spec.type, this.#options.checkOutputMaxBytes ?? DEFAULT_OUTPUT_BYTES)
       const result = { status, output: truncateOutput(output, maxBytes) }
       checks.touch(id)
       checks.report(id, result)
@@ -181,14 +181,14 @@ export class RegisteredServices {
 
   /** Enables or disables maintenance mode for this node. @throws LOCAL_FILE_UNWRITABLE */
   nodeMaintenance(enable: boolean, reason: string): Promise<void> {
-    return this.#change(() => this.#registry.maintain('', enable, reason))
+    return this.#change(() => this.#registry.setMaintenance('', enable, reason))
   }
 
   /** Enables or disables maintenance mode for a service. @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
   serviceMaintenance(id: string, enable: boolean, reason: string): Promise<void> {
     return this.#change(() => {
       if (id === '') throw servicesError('UNKNOWN_SERVICE_ID', { id })
-      this.#registry.maintain(id, enable, reason)
+      this.#registry.setMaintenance(id, enable, reason)
     })
   }
 
@@ -207,7 +207,7 @@ export class RegisteredServices {
    * @returns a function that applies the change and resolves after the catalog sync
    * @throws the validation error of an invalid definition
    */
-  prepareDefinitions(definitions: Definitions): () => Promise<void> {
+  prepareDefinitions(definitions: ServiceAndCheckDefinitions): () => Promise<void> {
     const configure = this.#registry.prepare(definitions)
     return () => this.#change(configure)
   }

@@ -16,17 +16,23 @@ import { type CheckEntry, LocalChecks, type LocalChecksOptions, type Registratio
 import { type CheckSpec, enforceMaxChecks, withoutSidecar } from './definitions.ts'
 import { servicesError } from './errors.ts'
 import { ExposedChecks } from './exposed-checks.ts'
-import { LocalFiles } from './files.ts'
-import { maintenanceCheck, maintenanceId } from './maintenance.ts'
-import { type Definitions, type OnInvalidDefinition, type Plans, planCheck, planDefinitions } from './plans.ts'
+import { RegistrationFiles } from './files.ts'
+import { maintenanceCheck, maintenanceCheckId } from './maintenance.ts'
+import {
+  type OnInvalidDefinition,
+  planCheck,
+  planRegistrations,
+  type RegistrationPlans,
+  type ServiceAndCheckDefinitions,
+} from './plans.ts'
 import {
   checkFromJson,
   checkToJson,
-  type StoredState,
+  type StoredTtlState,
   serviceFromJson,
   serviceToJson,
-  stateFromJson,
-  stateToJson,
+  ttlStateFromJson,
+  ttlStateToJson,
 } from './records.ts'
 import { LocalServices, type ServiceEntry, type ServicePlan } from './services.ts'
 
@@ -49,7 +55,7 @@ export interface RegistryDependencies {
 }
 
 /** If the agent was down for longer than this, the check states in the catalog are too stale to restore at startup. */
-export const MAX_DOWNTIME_MS = 5 * 60_000
+export const MAX_RESTORED_CHECK_STATE_AGE_MS = 5 * 60_000
 
 /**
  * Throws for an invalid definition. On a reload, a script check can pass configuration validation and still be rejected
@@ -66,7 +72,7 @@ export class LocalRegistry {
   readonly checks: LocalChecks
   readonly #nodeName: string
   readonly #dependencies: RegistryDependencies
-  readonly #files: LocalFiles
+  readonly #files: RegistrationFiles
   readonly #exposed: ExposedChecks
   readonly #scripts: ScriptChecks
   /** Standalone checks from the configuration, including those whose service is not registered yet. */
@@ -77,7 +83,7 @@ export class LocalRegistry {
     this.#nodeName = options.nodeName
     this.#scripts = options.scriptChecks ?? 'none'
     this.#dependencies = dependencies
-    this.#files = new LocalFiles(options.dataDir, dependencies.log)
+    this.#files = new RegistrationFiles(options.dataDir, dependencies.log)
     this.#exposed = new ExposedChecks(options.nodeName, {
       ...dependencies,
       service: (id) => this.service(id),
@@ -108,7 +114,7 @@ export class LocalRegistry {
    *
    * @throws LOCAL_FILE_UNWRITABLE
    */
-  load(definitions: Definitions): void {
+  load(definitions: ServiceAndCheckDefinitions): void {
     const rules = this.#rules('http')
     // A file with an invalid definition is treated as corrupt and is renamed. A file with a disallowed script check is
     // skipped, but is not renamed.
@@ -122,9 +128,9 @@ export class LocalRegistry {
     configure()
     // Restore checks last, because they may belong to a service from the configuration.
     this.#files.load('checks', (json) => this.#restoreCheck(json))
-    for (const state of this.#files.load('check-state', stateFromJson)) this.#restoreState(state)
+    for (const state of this.#files.load('check-state', ttlStateFromJson)) this.#restoreState(state)
     const awayMs = this.#dependencies.clock.wallMs() - (this.#files.lastAliveMs() ?? Number.NEGATIVE_INFINITY)
-    if (awayMs <= MAX_DOWNTIME_MS) {
+    if (awayMs <= MAX_RESTORED_CHECK_STATE_AGE_MS) {
       this.checks.resume(this.#dependencies.state.read((tx) => tx.checks.ofNode(this.#nodeName)).value)
     }
     this.noteAlive()
@@ -219,10 +225,10 @@ export class LocalRegistry {
    * @param serviceId - "" for the node
    * @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE
    */
-  maintain(serviceId: string, enable: boolean, reason: string): void {
+  setMaintenance(serviceId: string, enable: boolean, reason: string): void {
     const service = this.service(serviceId)
     if (serviceId !== '' && !service) throw servicesError('UNKNOWN_SERVICE_ID', { id: serviceId })
-    const id = maintenanceId(serviceId)
+    const id = maintenanceCheckId(serviceId)
     if (!enable) {
       this.removeCheck(id)
       return
@@ -232,8 +238,8 @@ export class LocalRegistry {
   }
 
   /** Saves a TTL check's state, so that it survives a restart. @throws LOCAL_FILE_UNWRITABLE */
-  persistState(state: StoredState): void {
-    this.#files.save('check-state', state.id, stateToJson(state))
+  persistState(state: StoredTtlState): void {
+    this.#files.save('check-state', state.id, ttlStateToJson(state))
   }
 
   /**
@@ -242,10 +248,10 @@ export class LocalRegistry {
    *
    * @param onFault - called for each invalid definition, which is then skipped; by default it throws
    * @returns a function that applies the change
-   * @throws the errors of `planDefinitions()`
+   * @throws the errors of `planRegistrations()`
    */
-  prepare(definitions: Definitions, onFault: OnInvalidDefinition = rejectDefinition): () => void {
-    const planned = planDefinitions(definitions, {
+  prepare(definitions: ServiceAndCheckDefinitions, onFault: OnInvalidDefinition = rejectDefinition): () => void {
+    const planned = planRegistrations(definitions, {
       held: this.services,
       rules: this.#rules('configuration'),
       onFault,
@@ -253,7 +259,7 @@ export class LocalRegistry {
     return () => this.#configure(planned)
   }
 
-  #configure({ services: plans, checks: specs }: Plans): void {
+  #configure({ services: plans, checks: specs }: RegistrationPlans): void {
     this.#standaloneChecks = specs
     const wanted = new Set(plans.map(({ entry }) => entry.service.ID))
     const gone = this.services.entries().filter((each) => configured(each) && !wanted.has(each.service.ID))
@@ -400,7 +406,7 @@ export class LocalRegistry {
   }
 
   /** Restores a TTL check with its remaining time. */
-  #restoreState({ id, result, expiresWallMs }: StoredState): void {
+  #restoreState({ id, result, expiresWallMs }: StoredTtlState): void {
     const remainingMs = expiresWallMs - this.#dependencies.clock.wallMs()
     if (remainingMs > 0 && this.checks.get(id)?.spec?.kind === 'ttl') this.checks.restore(id, result, remainingMs)
     else this.#files.remove('check-state', id)

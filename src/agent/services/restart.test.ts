@@ -9,8 +9,8 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { checkFromJson, checkToJson, serviceFromJson, serviceToJson, stateFromJson } from './records.ts'
-import { MAX_DOWNTIME_MS } from './registry.ts'
+import { checkFromJson, checkToJson, serviceFromJson, serviceToJson, ttlStateFromJson } from './records.ts'
+import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './registry.ts'
 import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 
 const NO_SCRIPTS = { scripts: false }
@@ -22,7 +22,7 @@ test('TTL checks get their full TTL after a short restart, because clients could
   await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' })), clock)
   await pumped(first.updateTtl('a', 'passing', 'well'), clock)
   await pumped(first.stop(), clock)
-  clock.advance(MAX_DOWNTIME_MS)
+  clock.advance(MAX_RESTORED_CHECK_STATE_AGE_MS)
   const { index } = at.state
   const second = await at.start()
   clock.advance(9_999)
@@ -74,7 +74,7 @@ test('a check keeps its status across a restart until its first probe completes,
 
   await new Promise<void>((resolve) => void server.close(() => resolve()))
   const { index } = at.state
-  clock.advance(MAX_DOWNTIME_MS)
+  clock.advance(MAX_RESTORED_CHECK_STATE_AGE_MS)
   const second = await at.start({ services })
   assert.deepEqual([status(), at.state.index], ['passing', index], 'nothing was written')
   clock.advance(100)
@@ -84,7 +84,7 @@ test('a check keeps its status across a restart until its first probe completes,
     RegisterRequest.of({ Node: NODE, SkipNodeUpdate: true, Check: { ...held(at).checks[0]!, Status: 'passing' } }),
   )
   await pumped(second.stop(), clock)
-  clock.advance(MAX_DOWNTIME_MS + 1)
+  clock.advance(MAX_RESTORED_CHECK_STATE_AGE_MS + 1)
   await at.start({ services })
   assert.equal(status(), 'critical')
 })
@@ -97,7 +97,7 @@ test('a persisted expiry in the far future does not extend a check beyond its TT
   await pumped(first.stop(), clock)
   const state = { id: 'a', status: 'passing', output: '', expiresWallMs: Number.MAX_VALUE }
   writeFileSync(join(at.dataDir, 'check-state', 'x.json'), JSON.stringify(state))
-  clock.advance(MAX_DOWNTIME_MS + 1)
+  clock.advance(MAX_RESTORED_CHECK_STATE_AGE_MS + 1)
   const second = await at.start()
   assert.equal(second.check('a')?.Status, 'passing')
   clock.advance(10_000)
@@ -201,7 +201,7 @@ test('records round-trip, and invalid records are rejected with a descriptive er
     } catch {
       json = [null, 1, 'text', [], {}, { definition: [] }, { maintenance: 1 }][random.int(7)]
     }
-    for (const read of [serviceFromJson, checkFromJson, stateFromJson]) {
+    for (const read of [serviceFromJson, checkFromJson, ttlStateFromJson]) {
       try {
         read(json, NO_SCRIPTS)
       } catch (error) {

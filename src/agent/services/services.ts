@@ -9,10 +9,10 @@ import type { AgentServiceDefinition, NodeService } from '#codec'
 import type { RegistrationOrigin } from './checks.ts'
 import {
   type CheckSpec,
-  nodeServiceOf,
+  expandSidecarDefinition,
   serviceChecks,
   sidecarId,
-  sidecarOf,
+  toNodeService,
   withDefaultPort,
   withSidecarOf,
   withSidecarPort,
@@ -75,7 +75,7 @@ export class LocalServices {
     const before = origin === 'http' && !sidecar && this.sidecarOf(id) ? this.#entries.get(id) : undefined
     const whole = before ? withSidecarOf(definition, before.definition) : withSidecarPort(definition, sidecar?.Port)
     const plan = (of: AgentServiceDefinition, parent: string | undefined): ServicePlan => ({
-      entry: { service: nodeServiceOf(of), origin, definition: parent === undefined ? whole : of, parent },
+      entry: { service: toNodeService(of), origin, definition: parent === undefined ? whole : of, parent },
       checks: serviceChecks(of),
     })
     if (!sidecar) return [plan(definition, undefined)]
@@ -92,7 +92,7 @@ export class LocalServices {
     const id = sidecarId(definition)
     const taken = new Set(reserved)
     for (const { service } of this.#entries.values()) if (service.ID !== id) taken.add(service.Port)
-    return sidecarOf(definition, taken, this.#entries.get(id)?.service.Port)
+    return expandSidecarDefinition(definition, taken, this.#entries.get(id)?.service.Port)
   }
 
   /** Whether a definition has the same tags as the definition that it replaces. Also true for a new service. */

@@ -2,11 +2,11 @@
  * Opens a store in an external etcd or in the managed etcd. This file needs a gRPC client, so `open-store.ts` imports
  * it only for servers that use etcd.
  */
-import { aborted, type Logger } from '#base'
+import { type Logger, waitForAbort } from '#base'
 import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
 import { readExternalEtcdIdentity } from '../etcd/certificates.ts'
 import { ManagedEtcd } from '../etcd/managed-etcd.ts'
-import { moveToEtcd } from './location.ts'
+import { migrateToEtcd } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
 /** Opens the store in the configured external etcd. @throws STORE_ codes, TLS_FILE_UNREADABLE, X509_ codes of #codec */
@@ -46,7 +46,7 @@ export async function openManagedEtcd(
       : (clientUrl: string, identity: () => EtcdIdentity | undefined) => {
           const open = () =>
             openEtcd({ ...etcdOptions(store.prefix, options, dependencies), endpoints: [clientUrl], identity })
-          return moveToEtcd({ from: moveFrom, datacenter }, open, { ...dependencies, log })
+          return migrateToEtcd({ from: moveFrom, datacenter }, open, { ...dependencies, log })
         }
   const etcd = await ManagedEtcd.start({ ...options, store, fill }, { ...dependencies, log })
   try {
@@ -76,7 +76,7 @@ export async function openManagedEtcd(
  * the signal's reason
  */
 async function unlessAborted(signal: AbortSignal, opening: Promise<EtcdEngine>): Promise<EtcdEngine> {
-  const stopped = aborted(signal).then(() => undefined)
+  const stopped = waitForAbort(signal).then(() => undefined)
   const engine = await Promise.race([opening, stopped])
   if (engine !== undefined) return engine
   void opening.then((late) => late.close()).catch(() => undefined)

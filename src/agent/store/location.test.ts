@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
 import { loadConfig } from '../config/load.ts'
-import { checkNotConsulData } from './location.ts'
+import { rejectConsulDataDirectory } from './location.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-location-'))
 after(() => rmSync(root, { recursive: true }))
@@ -18,7 +18,7 @@ function check(files: readonly string[], ...args: string[]): string | undefined 
     mkdirSync(dirname(join(dataDir, file)), { recursive: true })
     writeFileSync(join(dataDir, file), '')
   }
-  return checkNotConsulData(
+  return rejectConsulDataDirectory(
     loadConfig({ args: ['-server', '-bind=127.0.0.1', `-data-dir=${dataDir}`, ...args] }).config,
   )
 }

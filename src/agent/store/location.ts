@@ -3,7 +3,7 @@
  * store that holds that data, regardless of `bootstrap_expect`. Otherwise a changed setting would start the server with
  * an empty store and abandon the data.
  *
- * When a single server grows into a cluster, its data is migrated to etcd (`moveToEtcd()`). There is no migration back,
+ * When a single server grows into a cluster, its data is migrated to etcd (`migrateToEtcd()`). There is no migration back,
  * because etcd also runs with one member. If the configuration explicitly selects another store, startup fails as long
  * as data would be abandoned.
  */
@@ -18,7 +18,7 @@ import { etcdRecordState } from '../etcd/record.ts'
 
 /** Whether a data directory contains Hanse server data, in any store. */
 export function hasServerData(dataDir: string): boolean {
-  return existsSync(join(embeddedStoreIn(dataDir), 'store.db')) || etcdRecordState(dataDir) !== 'none'
+  return existsSync(join(embeddedStorePath(dataDir), 'store.db')) || etcdRecordState(dataDir) !== 'none'
 }
 
 /** The Raft log files of a Consul server: BoltDB or the WAL backend. */
@@ -38,7 +38,10 @@ function hasOnlyConsulData(dataDir: string): boolean {
  * @returns a warning if the outcome depends on the external etcd; see `checkExternalStore()`
  * @throws DATA_OF_CONSUL
  */
-export function checkNotConsulData({ dataDir, store }: Pick<RuntimeConfig, 'dataDir' | 'store'>): string | undefined {
+export function rejectConsulDataDirectory({
+  dataDir,
+  store,
+}: Pick<RuntimeConfig, 'dataDir' | 'store'>): string | undefined {
   if (!hasOnlyConsulData(dataDir)) return undefined
   if (store.kind !== 'named-etcd') throw agentError('DATA_OF_CONSUL', { path: dataDir })
   return `data_dir "${dataDir}" contains the Raft data of a Consul server: the server will start only if etcd already contains Hanse data (see docs/moving-from-consul.md)`
@@ -64,7 +67,7 @@ export interface StoreLocation {
   readonly moveFrom?: string
 }
 
-export function embeddedStoreIn(dataDir: string): string {
+export function embeddedStorePath(dataDir: string): string {
   return join(dataDir, 'store')
 }
 
@@ -74,7 +77,7 @@ export function embeddedStoreIn(dataDir: string): string {
  * @throws DATA_ELSEWHERE
  */
 export function locateStore(configured: StoreConfig, dataDir: string, log: Logger): StoreLocation {
-  const embedded = embeddedStoreIn(dataDir)
+  const embedded = embeddedStorePath(dataDir)
   const hasEmbedded = existsSync(join(embedded, 'store.db'))
   const etcd = etcdRecordState(dataDir)
   if (configured.kind === 'sqlite' && etcd !== 'none' && !hasEmbedded) {
@@ -97,11 +100,11 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
 /** Returns the path of existing data that the configured store would abandon, or undefined if there is none. */
 export function findAbandonedDataPath({ kind }: StoreConfig, dataDir: string): string | undefined {
   if (kind !== 'named-etcd') return undefined
-  if (existsSync(join(embeddedStoreIn(dataDir), 'store.db'))) return embeddedStoreIn(dataDir)
+  if (existsSync(join(embeddedStorePath(dataDir), 'store.db'))) return embeddedStorePath(dataDir)
   return etcdRecordState(dataDir) === 'none' ? undefined : join(dataDir, 'etcd')
 }
 
-export interface MoveDependencies {
+export interface StoreMigrationDependencies {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -113,10 +116,10 @@ export interface MoveDependencies {
  *
  * @throws the error of either store, leaving the embedded store unchanged
  */
-export async function moveToEtcd(
+export async function migrateToEtcd(
   { from, datacenter }: { readonly from: string; readonly datacenter: string },
   openTarget: () => Promise<Engine>,
-  dependencies: MoveDependencies,
+  dependencies: StoreMigrationDependencies,
 ): Promise<void> {
   const { log, metrics, clock } = dependencies
   const source = await openSqlite({ directory: from, metrics })

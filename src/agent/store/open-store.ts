@@ -1,9 +1,9 @@
 /**
  * Opens the configured store: SQLite in the data directory, memory with -dev, an external etcd, or the managed etcd.
  */
-import { openMemory, openSqlite } from '#store'
+import { openMemoryStore, openSqlite } from '#store'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { embeddedStoreIn } from './location.ts'
+import { embeddedStorePath } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
 /** Whether the store can be opened only together with the datacenter's other servers. */
@@ -21,8 +21,8 @@ export async function openStore(options: StoreOptions, dependencies: StoreDepend
   }
   const engine =
     config.dev && config.dataDir === ''
-      ? await openMemory({ metrics })
-      : await openSqlite({ directory: embeddedStoreIn(dataDir), metrics })
+      ? await openMemoryStore({ metrics })
+      : await openSqlite({ directory: embeddedStorePath(dataDir), metrics })
   return { engine, renew: () => () => {}, close: () => engine.close() }
 }
 

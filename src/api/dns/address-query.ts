@@ -12,11 +12,11 @@ import {
   HEADER_BYTES,
   MAX_LABEL_BYTES,
   MAX_NAME_BYTES,
-  malformed,
+  malformedDnsError,
   RCODE,
   TYPE,
   type WireName,
-  wireNameOf,
+  wireNameFromLabels,
 } from './message.ts'
 
 export interface AddressResponse {
@@ -38,7 +38,7 @@ export function encodeAddressQuery(name: WireName, type: number): Buffer {
 
 /** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
 export function parseAddressResponse(message: Buffer): AddressResponse {
-  if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
+  if (message.length < HEADER_BYTES) throw malformedDnsError('shorter than a header')
   const flags = message.readUInt16BE(2)
   const truncated = (flags & FLAG_TC) !== 0
   if ((flags & 0xf) !== RCODE.NOERROR) return { records: [], truncated }
@@ -47,15 +47,15 @@ export function parseAddressResponse(message: Buffer): AddressResponse {
   const records: DnsRecord[] = []
   for (let left = message.readUInt16BE(6); left > 0; left--) {
     const { labels, end } = nameAt(message, at)
-    if (end + 10 > message.length) throw malformed('a record is truncated')
+    if (end + 10 > message.length) throw malformedDnsError('a record is truncated')
     const start = end + 10
     at = start + message.readUInt16BE(end + 8)
-    if (at > message.length) throw malformed('a record is truncated')
+    if (at > message.length) throw malformedDnsError('a record is truncated')
     const [type, ttlSeconds] = [message.readUInt16BE(end), message.readUInt32BE(end + 4)]
     const bytes = Buffer.from(message.subarray(start, at))
-    const name = wireNameOf(labels)
+    const name = wireNameFromLabels(labels)
     if (type === TYPE.CNAME) {
-      const data = { kind: 'name', name: wireNameOf(nameAt(message, start).labels) } as const
+      const data = { kind: 'name', name: wireNameFromLabels(nameAt(message, start).labels) } as const
       records.push({ name, type, ttlSeconds, data })
     } else if ((type === TYPE.A && bytes.length === 4) || (type === TYPE.AAAA && bytes.length === 16)) {
       records.push({ name, type, ttlSeconds, data: { kind: 'bytes', bytes } })
@@ -72,19 +72,19 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
   let bytes = 0
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is truncated')
+    if (length === undefined) throw malformedDnsError('a name is truncated')
     if (length === 0) return { labels, end: end ?? at + 1 }
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) {
       const to = ((length & ~COMPRESSION_POINTER_BITS) << 8) | (message[at + 1] ?? 0)
       // DNS name compression pointers must point backwards, so that they cannot form a loop.
-      if (to >= at) throw malformed('a name points forward')
+      if (to >= at) throw malformedDnsError('a name points forward')
       end ??= at + 2
       at = to
       continue
     }
     bytes += 1 + length
-    if (length > MAX_LABEL_BYTES || bytes >= MAX_NAME_BYTES) throw malformed('a name or a label is too long')
-    if (at + 1 + length > message.length) throw malformed('a name is truncated')
+    if (length > MAX_LABEL_BYTES || bytes >= MAX_NAME_BYTES) throw malformedDnsError('a name or a label is too long')
+    if (at + 1 + length > message.length) throw malformedDnsError('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length
   }

@@ -7,9 +7,9 @@ import { test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { ADMISSION_THRESHOLD } from '#cache'
 import { ServiceExport, ServiceImport, ServiceVirtualIp } from '#codec'
-import { clusterSetAddressName } from '#mesh'
+import { clusterSetVirtualIpKey } from '#mesh'
 import { twoDatacenters } from '../testing/fixture.ts'
-import { clusterSetAnswer, clusterSetLookupOf } from './cluster-set.ts'
+import { clusterSetAnswer, parseClusterSetLookup } from './cluster-set.ts'
 import { TYPE } from './message.ts'
 import { addressRecord } from './resolution.ts'
 import { Responder } from './responder.ts'
@@ -63,7 +63,7 @@ test('clusterset.local', async (context) => {
   await state.write((tx) => {
     tx.putMultiClusterSettings({ Enabled: true })
     for (const record of [CART, DB]) tx.putServiceExport(record)
-    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: clusterSetAddressName('shop_cart'), Address: '240.0.0.7' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: clusterSetVirtualIpKey('shop_cart'), Address: '240.0.0.7' }))
   })
 
   await context.test('has the virtual IP and the ports of a ClusterSetIP import', () =>
@@ -112,7 +112,7 @@ function srvTargets(label: string, hostnames: readonly string[], ports: number):
   const found = ServiceImport.fromJson({ Namespace: label, Name: label, Headless: true, Sources }, '', {
     unknownKeys: 'refuse',
   })
-  const lookup = clusterSetLookupOf([label, label, 'svc'])
+  const lookup = parseClusterSetLookup([label, label, 'svc'])
   const { units } = clusterSetAnswer(TYPE.SRV, lookup, found, addressRecord(undefined, '10.0.0.1', 0))
   return units.map(({ answer: { data } }) => (data.kind === 'srv' ? (data.target.labels[0] ?? '') : ''))
 }

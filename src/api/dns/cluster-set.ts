@@ -7,7 +7,14 @@ import type { ExportedPort, ServiceImport } from '#codec'
 import { CLUSTER_SET_DOMAIN, isExportId, qualifiedName } from '#mesh'
 import { type DnsRecord, MAX_NAME_BYTES, RCODE, TYPE, wireName } from './message.ts'
 import { txtData } from './message-writer.ts'
-import { type AnswerGroup, addressRecord, answerGroupOf, type Resolution, record, resolution } from './resolution.ts'
+import {
+  type AnswerGroup,
+  addressRecord,
+  createDnsRecord,
+  createResolution,
+  type Resolution,
+  toAnswerGroup,
+} from './resolution.ts'
 
 /** The TTL of all answers, including negative answers. CoreDNS caches every answer for at least this long. */
 export const CLUSTER_SET_TTL_SECONDS = 5
@@ -32,7 +39,7 @@ export interface ClusterSetLookup {
  * Parses a name in `clusterset.local` into a service and a prefix.
  * @param labels - the lowercase labels to the left of the domain
  */
-export function clusterSetLookupOf(labels: readonly string[]): ClusterSetLookup {
+export function parseClusterSetLookup(labels: readonly string[]): ClusterSetLookup {
   const [name = '', namespace = '', kind] = labels.slice(-3)
   const named =
     kind === 'svc' && isExportId(`${namespace}/${name}`)
@@ -66,14 +73,14 @@ function addresses(targets: readonly Target[], type: number): readonly AnswerGro
   return [...new Set(targets.map(({ address }) => address))]
     .map((address) => addressRecord(undefined, address, CLUSTER_SET_TTL_SECONDS))
     .filter((found) => type === found.type || type === TYPE.ANY)
-    .map(answerGroupOf)
+    .map(toAnswerGroup)
 }
 
 /**
  * Builds one SRV record per target name and port number. SRV data has no protocol field, so a TCP and a UDP port with
  * the same number share a record.
  */
-function services(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
+function srvRecords(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
   const byName = Map.groupBy(targets, ({ prefix }) => [...prefix, Name, Namespace, 'svc', CLUSTER_SET_DOMAIN].join('.'))
   let count = 0
   return [...byName].flatMap(([name, own]) => {
@@ -87,7 +94,7 @@ function services(targets: readonly Target[], { Name, Namespace }: ServiceImport
     return [...numbers].map((port, at) => {
       const data = { kind: 'srv', priority: 0, weight: 100, port, target } as const
       return {
-        answer: record(undefined, TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
+        answer: createDnsRecord(undefined, TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
         essential: [],
         extra: at === 0 ? extra : [],
       }
@@ -111,21 +118,21 @@ function serviceRecords(
       .map((each) => ({ ...each, ports: each.ports.filter(isAsked) }))
       .filter(({ ports }) => ports.length > 0)
     if (serving.length === 0) return undefined
-    return type === TYPE.SRV && first !== undefined ? services(serving, found) : []
+    return type === TYPE.SRV && first !== undefined ? srvRecords(serving, found) : []
   }
   const named = all.filter((each) => prefix.every((label, at) => each.prefix.at(at - prefix.length) === label))
   if (named.length === 0) return undefined
   // The specification forbids records that select a single cluster.
   if (prefix.length === 1) return []
-  return type === TYPE.SRV ? services(named, found) : addresses(named, type)
+  return type === TYPE.SRV ? srvRecords(named, found) : addresses(named, type)
 }
 
 /** Returns the records for a name that belongs to no Service, or undefined if the name does not exist. */
 function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): readonly AnswerGroup[] | undefined {
-  if (prefix.length === 0) return type === TYPE.SOA ? [answerGroupOf(soa)] : []
+  if (prefix.length === 0) return type === TYPE.SOA ? [toAnswerGroup(soa)] : []
   if (prefix.length === 1 && prefix[0] === 'dns-version') {
-    const version = record(undefined, TYPE.TXT, CLUSTER_SET_TTL_SECONDS, txtData(SCHEMA_VERSION))
-    return type === TYPE.TXT ? [answerGroupOf(version)] : []
+    const version = createDnsRecord(undefined, TYPE.TXT, CLUSTER_SET_TTL_SECONDS, txtData(SCHEMA_VERSION))
+    return type === TYPE.TXT ? [toAnswerGroup(version)] : []
   }
   // Answer `svc` and `<namespace>.svc` with an empty NOERROR. After NXDOMAIN, a resolver may assume that none of their
   // subdomains exist either (RFC 8020).
@@ -141,6 +148,6 @@ export function clusterSetAnswer(
 ): Resolution {
   const units =
     service === '' ? zoneRecords(type, prefix, soa) : found ? serviceRecords(type, prefix, found) : undefined
-  if (units === undefined) return resolution({ rcode: RCODE.NXDOMAIN, authority: [soa] })
-  return resolution({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
+  if (units === undefined) return createResolution({ rcode: RCODE.NXDOMAIN, authority: [soa] })
+  return createResolution({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
 }

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DnsCache, MAX_DNS_CACHE_BYTES, MAX_DNS_ENTRIES } from '#cache'
-import { addressRecord, answerGroupOf, resolution } from './resolution.ts'
+import { addressRecord, createResolution, toAnswerGroup } from './resolution.ts'
 
 const MESSAGE = Buffer.from([1, 2])
-const found = resolution({ sources: [] })
+const found = createResolution({ sources: [] })
 
 test('small answers are cached up to the entry limit, and the oldest is evicted first', () => {
   const cache = new DnsCache(() => '')
@@ -30,9 +30,11 @@ test('large answers for many spellings of one name stay within the memory limit'
 
 test('every cached record order is eventually regenerated, so that no order is served forever', () => {
   const cache = new DnsCache(() => '')
-  const unit = answerGroupOf(addressRecord(undefined, '10.0.0.1', 0))
+  const unit = toAnswerGroup(addressRecord(undefined, '10.0.0.1', 0))
   let made = 0
-  cache.store('web', resolution({ sources: [], choice: 'any', units: [unit, unit] }), () => Buffer.from([0, 0, made++]))
+  cache.store('web', createResolution({ sources: [], choice: 'any', units: [unit, unit] }), () =>
+    Buffer.from([0, 0, made++]),
+  )
   const orders = (times: number) => new Set(Array.from({ length: times }, () => cache.answer('web', MESSAGE)?.[2]))
   const first = orders(8)
   orders(1_000)

@@ -12,7 +12,7 @@ import type { DnsSettings } from './settings.ts'
 export type Transport = 'udp' | 'tcp'
 
 /** Encodes the response, with the query's ID. */
-export function encodeToFit(
+export function encodeWithinSizeLimit(
   question: Question,
   found: Resolution,
   transport: Transport,
@@ -25,7 +25,7 @@ export function encodeToFit(
     choice === 'no' || found.needsAll
       ? found.units.length
       : limitedCount(question, found.units, transport, settings, limitBytes)
-  const units = choice === 'any' ? picked(found.units, count, random) : found.units.slice(0, count)
+  const units = choice === 'any' ? pickRandom(found.units, count, random) : found.units.slice(0, count)
   const wasLimited = transport === 'udp' && limitedByTransport(count, found.units.length, settings)
   const write = (kept: readonly AnswerGroup[], extras: boolean) => {
     const isCut = wasLimited || kept.length < units.length
@@ -63,7 +63,7 @@ function limitedByTransport(count: number, total: number, settings: DnsSettings)
 }
 
 /** Picks `count` record groups (`AnswerGroup`) in random order with a partial Fisher-Yates shuffle. */
-function picked(units: readonly AnswerGroup[], count: number, random: Random): AnswerGroup[] {
+function pickRandom(units: readonly AnswerGroup[], count: number, random: Random): AnswerGroup[] {
   const out = [...units]
   for (let index = 0; index < count; index++) {
     const other = index + random.int(out.length - index)

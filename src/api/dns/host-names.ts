@@ -8,7 +8,7 @@ import { type Random, shuffled } from '#base'
 import { type AddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
-import { type AnswerGroup, answerGroupOf, FORWARD_TO_RECURSORS, type Resolution } from './resolution.ts'
+import { type AnswerGroup, FORWARD_TO_RECURSORS, type Resolution, toAnswerGroup } from './resolution.ts'
 
 /** Maximum length of a CNAME chain within the domains that this server serves. The limit stops CNAME loops. */
 export const MAX_CNAME_CHAIN_LENGTH = 3
@@ -57,7 +57,7 @@ export class CnameResolver {
     if (alias === undefined || alias.answer.data.kind !== 'name') return found
     const named = (behind: readonly DnsRecord[]): Resolution => {
       const ttlSeconds = alias.answer.ttlSeconds
-      const units = [alias, ...behind.map((each) => answerGroupOf(withMaxTtl(each, ttlSeconds))), ...others]
+      const units = [alias, ...behind.map((each) => toAnswerGroup(withMaxTtl(each, ttlSeconds))), ...others]
       return { ...found, units, choice: 'no', sources: undefined }
     }
     const type = cnameTargetType(question.type)

@@ -4,7 +4,7 @@
  */
 import { bytesToIp } from '#base'
 import { CLUSTER_SET_DOMAIN, DEFAULT_NAMESPACE, isNamespaceName, qualifiedName } from '#mesh'
-import { type ClusterSetLookup, clusterSetLookupOf } from './cluster-set.ts'
+import { type ClusterSetLookup, parseClusterSetLookup } from './cluster-set.ts'
 
 /** The fields common to all lookups that are scoped to a datacenter. */
 interface InDatacenter {
@@ -59,7 +59,7 @@ export interface Zone {
 }
 
 /** Parses a DNS question name into a lookup. @param questionLabels - the labels of the name, in upper or lower case */
-export function lookupOf(questionLabels: readonly string[], zone: Zone): Lookup {
+export function parseLookup(questionLabels: readonly string[], zone: Zone): Lookup {
   const labels = questionLabels.map((label) => label.toLowerCase())
   const reverse = reverseAddress(labels)
   if (reverse !== undefined) return { kind: 'reverse', address: reverse, domain: zone.domain }
@@ -67,7 +67,7 @@ export function lookupOf(questionLabels: readonly string[], zone: Zone): Lookup 
     const suffix = domain.toLowerCase().split('.')
     if (domain !== '' && endsWith(labels, suffix)) return inZone(labels.slice(0, -suffix.length), domain, zone)
   }
-  if (endsWith(labels, CLUSTER_SET_LABELS)) return clusterSetLookupOf(labels.slice(0, -CLUSTER_SET_LABELS.length))
+  if (endsWith(labels, CLUSTER_SET_LABELS)) return parseClusterSetLookup(labels.slice(0, -CLUSTER_SET_LABELS.length))
   return { kind: 'foreign' }
 }
 

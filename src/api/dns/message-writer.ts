@@ -19,7 +19,7 @@ import {
   RCODE,
   type RecordData,
   type Reply,
-  ROOT,
+  ROOT_LABEL,
   TYPE,
   type WireName,
 } from './message.ts'
@@ -108,7 +108,7 @@ class Writer {
       this.#bytes[this.#at++] = label.length
       this.#at += label.copy(this.#bytes, this.#at)
     }
-    this.raw(ROOT)
+    this.raw(ROOT_LABEL)
   }
 }
 
@@ -176,7 +176,7 @@ function writeData(writer: Writer, data: RecordData): void {
 }
 
 function writeOpt(writer: Writer, edns: Edns, rcode: number): void {
-  writer.raw(ROOT)
+  writer.raw(ROOT_LABEL)
   writer.u16(TYPE.OPT)
   writer.u16(edns.udpBytes)
   writer.u32(((rcode >> 4) << 24) >>> 0)

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { lookupOf } from './lookup.ts'
+import { parseLookup } from './lookup.ts'
 import { CLASS_IN, type DnsRecord, RCODE, readQuestion, TYPE, wireName } from './message.ts'
 import { txtData, writeReply } from './message-writer.ts'
 import { addressRecord } from './resolution.ts'
@@ -83,9 +83,9 @@ test('a label with a dot inside stays one label', () => {
   assert.ok(bytes.includes(Buffer.from('\x0ehost.with.dots\x04node')))
 })
 
-test('lookupOf() distinguishes nodes, services, tags, datacenters and addresses', () => {
+test('parseLookup() distinguishes nodes, services, tags, datacenters and addresses', () => {
   const zone = { domain: 'consul', altDomain: 'alt.example', datacenter: 'dc1' }
-  const of = (name: string) => lookupOf(name.split('.'), zone)
+  const of = (name: string) => parseLookup(name.split('.'), zone)
   assert.deepEqual(of('foo.node.dc2.consul'), { kind: 'node', node: 'foo', datacenter: 'dc2', domain: 'consul' })
   const service = { kind: 'service', service: 'db', of: 'service', datacenter: 'dc1', domain: 'consul' }
   assert.deepEqual(of('v1.2.db.service.consul'), { ...service, tag: 'v1.2' })
@@ -105,7 +105,7 @@ test('lookupOf() distinguishes nodes, services, tags, datacenters and addresses'
   assert.deepEqual(of('www.example.com'), { kind: 'foreign' })
 })
 
-test('lookupOf() extracts a prepared query name, also with dots or an SRV protocol label', () => {
+test('parseLookup() extracts a prepared query name, also with dots or an SRV protocol label', () => {
   const zone = { domain: 'consul', altDomain: '', datacenter: 'dc1' }
   for (const [name, query] of [
     ['my.q.query.consul', 'my.q'],
@@ -115,7 +115,7 @@ test('lookupOf() extracts a prepared query name, also with dots or an SRV protoc
     ['_my.query.consul', '_my'],
   ] as const) {
     const found = { kind: 'query', query, datacenter: 'dc1', domain: 'consul' }
-    assert.deepEqual(lookupOf(name.split('.'), zone), found, name)
+    assert.deepEqual(parseLookup(name.split('.'), zone), found, name)
   }
 })
 
@@ -136,7 +136,7 @@ test('readQuestion() throws only DNS_MESSAGE on corrupted and random messages', 
     if (cut.length > 2) cut[2] = (cut[2] ?? 0) & 0x7f
     try {
       const question = readQuestion(cut)
-      lookupOf(question.labels, { domain: 'consul', altDomain: '', datacenter: 'dc1' })
+      parseLookup(question.labels, { domain: 'consul', altDomain: '', datacenter: 'dc1' })
       writeReply(question, {
         rcode: 3,
         authoritative: true,

@@ -63,13 +63,13 @@ export interface Question {
  * name or OPT record
  */
 export function readQuestion(message: Buffer): Question {
-  if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
-  if (message.length > MAX_QUERY_BYTES) throw malformed(`longer than ${MAX_QUERY_BYTES} bytes`)
+  if (message.length < HEADER_BYTES) throw malformedDnsError('shorter than a header')
+  if (message.length > MAX_QUERY_BYTES) throw malformedDnsError(`longer than ${MAX_QUERY_BYTES} bytes`)
   const flags = message.readUInt16BE(2)
-  if ((flags & FLAG_QR) !== 0) throw malformed('a response, not a query')
-  if (message.readUInt16BE(4) !== 1) throw malformed('not exactly one question')
+  if ((flags & FLAG_QR) !== 0) throw malformedDnsError('a response, not a query')
+  if (message.readUInt16BE(4) !== 1) throw malformedDnsError('not exactly one question')
   const { labels, end } = readName(message, HEADER_BYTES)
-  if (end + 4 > message.length) throw malformed('the question is truncated')
+  if (end + 4 > message.length) throw malformedDnsError('the question is truncated')
   return {
     id: message.readUInt16BE(0),
     opcode: (flags >> OPCODE_SHIFT) & 0xf,
@@ -87,11 +87,11 @@ function readName(message: Buffer, start: number): { labels: string[]; end: numb
   let at = start
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is truncated')
+    if (length === undefined) throw malformedDnsError('a name is truncated')
     if (length === 0) return { labels, end: at + 1 }
-    if (length > MAX_LABEL_BYTES) throw malformed('a name is compressed or has a label longer than 63 bytes')
-    if (at + 1 + length - start >= MAX_NAME_BYTES) throw malformed('a name is longer than 255 bytes')
-    if (at + 1 + length > message.length) throw malformed('a name is truncated')
+    if (length > MAX_LABEL_BYTES) throw malformedDnsError('a name is compressed or has a label longer than 63 bytes')
+    if (at + 1 + length - start >= MAX_NAME_BYTES) throw malformedDnsError('a name is longer than 255 bytes')
+    if (at + 1 + length > message.length) throw malformedDnsError('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length
   }
@@ -105,12 +105,12 @@ function readEdns(message: Buffer, start: number): Edns | undefined {
   let at = start
   for (let index = 0; index < records; index++) {
     at = skipName(message, at)
-    if (at + 10 > message.length) throw malformed('a record is truncated')
+    if (at + 10 > message.length) throw malformedDnsError('a record is truncated')
     const length = message.readUInt16BE(at + 8)
     const end = at + 10 + length
-    if (end > message.length) throw malformed('a record is truncated')
+    if (end > message.length) throw malformedDnsError('a record is truncated')
     if (message.readUInt16BE(at) === TYPE.OPT && index >= others) {
-      if (found !== undefined) throw malformed('two OPT records')
+      if (found !== undefined) throw malformedDnsError('two OPT records')
       found = {
         udpBytes: message.readUInt16BE(at + 2),
         version: message[at + 5] ?? 0,
@@ -126,10 +126,10 @@ function skipName(message: Buffer, start: number): number {
   let at = start
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is truncated')
+    if (length === undefined) throw malformedDnsError('a name is truncated')
     if (length === 0) return at + 1
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) return at + 2
-    if (length > MAX_LABEL_BYTES) throw malformed('a label is longer than 63 bytes')
+    if (length > MAX_LABEL_BYTES) throw malformedDnsError('a label is longer than 63 bytes')
     at += 1 + length
   }
 }
@@ -138,7 +138,7 @@ function subnetOf(options: Buffer): Buffer | undefined {
   let at = 0
   while (at + 4 <= options.length) {
     const end = at + 4 + options.readUInt16BE(at + 2)
-    if (end > options.length) throw malformed('an EDNS option is truncated')
+    if (end > options.length) throw malformedDnsError('an EDNS option is truncated')
     if (options.readUInt16BE(at) === CLIENT_SUBNET_OPTION) return Buffer.from(options.subarray(at, end))
     at = end
   }
@@ -154,7 +154,7 @@ export function subnetAddress({ edns }: Question): string | undefined {
   return bytesToIp(address)
 }
 
-export function malformed(problem: string): Error {
+export function malformedDnsError(problem: string): Error {
   return apiError('DNS_MESSAGE', { problem })
 }
 
@@ -175,19 +175,19 @@ export function escapeDnsName(name: string): string {
 
 /** Parses a name in which a backslash escapes a dot inside a label. Labels are truncated to 63 bytes. */
 export function wireName(text: string): WireName {
-  return wireNameOf(labelsOf(text))
+  return wireNameFromLabels(labelsOf(text))
 }
 
-export function wireNameOf(labels: readonly string[]): WireName {
+export function wireNameFromLabels(labels: readonly string[]): WireName {
   const parts: Buffer[] = []
   for (const label of labels) {
     const bytes = Buffer.from(label, 'latin1').subarray(0, MAX_LABEL_BYTES)
     parts.push(Buffer.from([bytes.length]), bytes)
   }
-  return { key: labels.join('.').toLowerCase(), labels, wire: Buffer.concat([...parts, ROOT]) }
+  return { key: labels.join('.').toLowerCase(), labels, wire: Buffer.concat([...parts, ROOT_LABEL]) }
 }
 
-export const ROOT = Buffer.from([0])
+export const ROOT_LABEL = Buffer.from([0])
 
 function labelsOf(name: string): string[] {
   if (!name.includes('\\')) return name.split('.').filter((label) => label !== '')

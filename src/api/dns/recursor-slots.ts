@@ -5,7 +5,7 @@
  * are unresponsive, and one client may query many different domains. At the limit, the oldest query of the client or
  * domain with the most queries is aborted.
  */
-import { FairSlots, networkOf } from '#base'
+import { clientNetworkKey, FairSlots } from '#base'
 
 /** Maximum queries in flight to recursors. */
 export const MAX_RECURSOR_QUERIES = 512
@@ -39,9 +39,9 @@ export class RecursorSlots {
    */
   async withSlot<T>({ address, labels, signal }: RecursorClient, work: (lost: AbortSignal) => Promise<T>): Promise<T> {
     const domain = labels.slice(-DOMAIN_LABELS).join('.').toLowerCase()
-    const slot = { client: networkOf(address), domain, lost: new AbortController() }
-    this.#byClient.take(slot.client, slot)
-    this.#byDomain.take(slot.domain, slot)
+    const slot = { client: clientNetworkKey(address), domain, lost: new AbortController() }
+    this.#byClient.acquire(slot.client, slot)
+    this.#byDomain.acquire(slot.domain, slot)
     if (this.taken > MAX_RECURSOR_QUERIES) this.#evict()
     try {
       const { signal: lost } = slot.lost
@@ -61,7 +61,7 @@ export class RecursorSlots {
   }
 
   #leave(slot: PendingQuery): void {
-    this.#byClient.leave(slot.client, slot)
-    this.#byDomain.leave(slot.domain, slot)
+    this.#byClient.release(slot.client, slot)
+    this.#byDomain.release(slot.domain, slot)
   }
 }

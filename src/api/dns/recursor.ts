@@ -49,8 +49,10 @@ export class Recursor {
       ...ordered.filter((server) => this.#isSlow(server)),
     ]
     const one = (server: string, signal: AbortSignal) =>
-      this.#one(message, transport, server, { timeoutMs: recursorTimeoutMs, signal })
-    return this.#slots.withSlot(client, (lost) => this.#first(servers, recursorTimeoutMs * HEDGE_FRACTION, lost, one))
+      this.#queryRecursor(message, transport, server, { timeoutMs: recursorTimeoutMs, signal })
+    return this.#slots.withSlot(client, (lost) =>
+      this.#firstResponse(servers, recursorTimeoutMs * HEDGE_FRACTION, lost, one),
+    )
   }
 
   #isSlow(server: string): boolean {
@@ -60,10 +62,10 @@ export class Recursor {
     return false
   }
 
-  /** Tries the recursors in order, starting the next when the previous one fails or takes longer than `patienceMs`. */
-  #first(
+  /** Tries the recursors in order, starting the next when the previous one fails or takes longer than `hedgeDelayMs`. */
+  #firstResponse(
     servers: readonly string[],
-    patienceMs: number,
+    hedgeDelayMs: number,
     lost: AbortSignal,
     query: (server: string, signal: AbortSignal) => Promise<Buffer | undefined>,
   ): Promise<Buffer | undefined> {
@@ -71,16 +73,16 @@ export class Recursor {
     return new Promise<Buffer | undefined>((resolve) => {
       const waiting = [...servers]
       let inFlight = 0
-      let patience: ReturnType<Clock['after']> | undefined
+      let hedgeTimer: ReturnType<Clock['after']> | undefined
       const next = () => {
-        patience?.cancel()
+        hedgeTimer?.cancel()
         const server = waiting.shift()
         if (server === undefined) {
           if (inFlight === 0) resolve(undefined)
           return
         }
         inFlight++
-        patience = this.#clock.after(patienceMs, () => {
+        hedgeTimer = this.#clock.after(hedgeDelayMs, () => {
           this.#slow.set(server, this.#clock.nowMs())
           next()
         })
@@ -90,13 +92,13 @@ export class Recursor {
           else if (!done.signal.aborted) next()
         })
       }
-      done.signal.addEventListener('abort', () => patience?.cancel())
+      done.signal.addEventListener('abort', () => hedgeTimer?.cancel())
       lost.addEventListener('abort', () => resolve(undefined))
       next()
     }).finally(() => done.abort())
   }
 
-  async #one(
+  async #queryRecursor(
     message: Buffer,
     transport: Transport,
     server: string,

@@ -50,31 +50,37 @@ const EMPTY: Resolution = {
   sources: [],
 }
 
-export function resolution(given: Partial<Resolution>): Resolution {
+export function createResolution(given: Partial<Resolution>): Resolution {
   return { ...EMPTY, ...given }
 }
 
 /** Sentinel result of an asynchronous lookup that must be forwarded to the recursors. */
-export const FORWARD_TO_RECURSORS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
+export const FORWARD_TO_RECURSORS = createResolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
-export function answerGroupOf(answer: DnsRecord): AnswerGroup {
+export function toAnswerGroup(answer: DnsRecord): AnswerGroup {
   return { answer, essential: [], extra: [] }
 }
 
-export function record(name: WireName | undefined, type: number, ttlSeconds: number, data: RecordData): DnsRecord {
+export function createDnsRecord(
+  name: WireName | undefined,
+  type: number,
+  ttlSeconds: number,
+  data: RecordData,
+): DnsRecord {
   return { name, type, ttlSeconds, data }
 }
 
 /** Builds an A or AAAA record for an IP address, or a CNAME record for a host name. */
 export function addressRecord(name: WireName | undefined, address: string, ttlSeconds: number): DnsRecord {
   const bytes = ipToBytes(address)
-  if (bytes === undefined) return record(name, TYPE.CNAME, ttlSeconds, { kind: 'name', name: wireName(address) })
-  return record(name, bytes.length === 4 ? TYPE.A : TYPE.AAAA, ttlSeconds, { kind: 'bytes', bytes })
+  if (bytes === undefined)
+    return createDnsRecord(name, TYPE.CNAME, ttlSeconds, { kind: 'name', name: wireName(address) })
+  return createDnsRecord(name, bytes.length === 4 ? TYPE.A : TYPE.AAAA, ttlSeconds, { kind: 'bytes', bytes })
 }
 
 /**
  * Returns whether an address or CNAME record of type `recordType` answers a question of `type`. A CNAME answers all types.
  */
-export function answersType(type: number, recordType: number): boolean {
+export function matchesQueryType(type: number, recordType: number): boolean {
   return recordType === type || recordType === TYPE.CNAME || type === TYPE.ANY || type === TYPE.TXT
 }

@@ -48,15 +48,15 @@ import { txtData } from './message-writer.ts'
 import {
   type AnswerGroup,
   addressRecord,
-  answerGroupOf,
-  answersType,
+  createDnsRecord,
+  createResolution,
+  matchesQueryType,
   type Resolution,
-  record,
-  resolution,
+  toAnswerGroup,
 } from './resolution.ts'
-import { ReverseNames } from './reverse.ts'
+import { ReverseDnsIndex } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
-import { virtualIpOf } from './virtual-ip.ts'
+import { resolveVirtualIp } from './virtual-ip.ts'
 
 /** Timeout for a lookup in another datacenter. DNS clients give up after 5 s. */
 const REMOTE_TIMEOUT_MS = 4000
@@ -92,12 +92,12 @@ export class Resolver {
   readonly settings: DnsSettings
   readonly #options: ResolverOptions
   #servesClusterSet = false
-  readonly #reverse: ReverseNames
+  readonly #reverse: ReverseDnsIndex
 
   constructor(options: ResolverOptions, settings: DnsSettings) {
     this.settings = settings
     this.#options = options
-    this.#reverse = new ReverseNames(options.endpoints.datacenter)
+    this.#reverse = new ReverseDnsIndex(options.endpoints.datacenter)
   }
 
   /**
@@ -110,7 +110,7 @@ export class Resolver {
     lookup: Exclude<Lookup, { kind: 'foreign' }>,
     queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
-    if ('otherwise' in lookup) return this.#eitherReading(question, lookup, queryContext)
+    if ('otherwise' in lookup) return this.#resolveAmbiguous(question, lookup, queryContext)
     try {
       const found = this.#resolve(question, lookup, queryContext)
       return found instanceof Promise ? found.catch((thrown) => this.#failure(thrown, lookup.domain)) : found
@@ -125,7 +125,7 @@ export class Resolver {
    * names. The result is not cached, because the list of datacenters can change without a state store write that would
    * invalidate the cache.
    */
-  async #eitherReading(
+  async #resolveAmbiguous(
     question: Question,
     { otherwise, ...plain }: Extract<Lookup, { datacenter: string }>,
     queryContext: DnsQueryContext,
@@ -152,7 +152,7 @@ export class Resolver {
   ): Resolution | Promise<Resolution> {
     const { domain } = lookup
     if (lookup.kind === 'clusterset') return this.#clusterSet(question.type, lookup, queryContext)
-    if (question.type === TYPE.AXFR) return resolution({ rcode: RCODE.NOTIMP })
+    if (question.type === TYPE.AXFR) return createResolution({ rcode: RCODE.NOTIMP })
     if (lookup.kind === 'reverse') return this.#pointer(lookup.address, domain, queryContext)
     if (question.type === TYPE.SOA || question.type === TYPE.NS) return this.#zone(question.type, domain, queryContext)
     if (lookup.kind === 'nothing') return this.#nameError(domain, [])
@@ -191,7 +191,7 @@ export class Resolver {
     if (NXDOMAIN_ERROR_CODES.has(codeOf(thrown) ?? '')) return { ...this.#nameError(domain, []), sources: undefined }
     const remedy = aclError.is(thrown, 'ACL_NOT_FOUND') ? UNKNOWN_TOKEN_REMEDY : undefined
     this.#options.log.warn('DNS lookup failed', { error: messageOf(thrown), remedy })
-    return resolution({ rcode: RCODE.SERVFAIL, sources: undefined })
+    return createResolution({ rcode: RCODE.SERVFAIL, sources: undefined })
   }
 
   #soa(domain: string, minTtlSeconds = this.settings.soa.minTtlSeconds): DnsRecord {
@@ -200,18 +200,18 @@ export class Resolver {
     const numbers = [serial, refreshSeconds, retrySeconds, expireSeconds, minTtlSeconds]
     const [mname, rname] = [wireName(`ns.${domain}`), wireName(`hostmaster.${domain}`)]
     const data = { kind: 'soa', mname, rname, numbers } as const
-    return record(wireName(domain), TYPE.SOA, minTtlSeconds, data)
+    return createDnsRecord(wireName(domain), TYPE.SOA, minTtlSeconds, data)
   }
 
   #nameError(domain: string, sources: Resolution['sources']): Resolution {
-    return resolution({ rcode: RCODE.NXDOMAIN, authority: [this.#soa(domain)], sources })
+    return createResolution({ rcode: RCODE.NXDOMAIN, authority: [this.#soa(domain)], sources })
   }
 
   #address(type: number, address: string): Resolution {
     const found = addressRecord(undefined, address, this.settings.nodeTtlSeconds)
-    return answersType(type, found.type)
-      ? resolution({ units: [answerGroupOf(found)] })
-      : resolution({ additional: [found] })
+    return matchesQueryType(type, found.type)
+      ? createResolution({ units: [toAnswerGroup(found)] })
+      : createResolution({ additional: [found] })
   }
 
   #pointer(address: string, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
@@ -221,8 +221,8 @@ export class Resolver {
       const name = this.#reverse.nameOf(address, reply)
       if (name === undefined) return this.#nameError(domain, sources)
       const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
-      return resolution({
-        units: [answerGroupOf(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))],
+      return createResolution({
+        units: [toAnswerGroup(createDnsRecord(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))],
         sources,
       })
     })
@@ -242,19 +242,19 @@ export class Resolver {
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
       const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
-      if (type === TYPE.TXT) return resolution({ units: texts.map(answerGroupOf), sources })
-      if (type === TYPE.ANY) return resolution({ units: [address, ...texts].map(answerGroupOf), sources })
+      if (type === TYPE.TXT) return createResolution({ units: texts.map(toAnswerGroup), sources })
+      if (type === TYPE.ANY) return createResolution({ units: [address, ...texts].map(toAnswerGroup), sources })
       const isAddress = type === TYPE.A || type === TYPE.AAAA || type === TYPE.CNAME
-      if (!isAddress || !answersType(type, address.type)) return resolution({ sources })
+      if (!isAddress || !matchesQueryType(type, address.type)) return createResolution({ sources })
       const extra = this.settings.enableAdditionalNodeMetaTxt ? texts : []
-      return resolution({ units: [{ answer: address, essential: [], extra }], sources })
+      return createResolution({ units: [{ answer: address, essential: [], extra }], sources })
     })
   }
 
   #metaTexts(node: Node, name: WireName | undefined): DnsRecord[] {
     return Object.entries(node.Meta ?? {}).map(([key, value]) => {
       const text = key.toLowerCase().startsWith(RAW_META_PREFIX) ? value : `${key}=${value}`
-      return record(name, TYPE.TXT, this.settings.nodeTtlSeconds, txtData(text))
+      return createDnsRecord(name, TYPE.TXT, this.settings.nodeTtlSeconds, txtData(text))
     })
   }
 
@@ -290,7 +290,7 @@ export class Resolver {
       : instances
     const shown = translated.map((each) => withoutSelfReference(each, labels))
     const units = type === TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
-    return resolution({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
+    return createResolution({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
   }
 
   /**
@@ -329,12 +329,13 @@ export class Resolver {
     lookup: Extract<Lookup, { kind: 'virtual' }>,
     { token, signal: ended }: DnsQueryContext,
   ): Promise<Resolution> {
-    if (type !== TYPE.AAAA && !answersType(type, TYPE.A)) return resolution({ authority: [this.#soa(lookup.domain)] })
+    if (type !== TYPE.AAAA && !matchesQueryType(type, TYPE.A))
+      return createResolution({ authority: [this.#soa(lookup.domain)] })
     const address = await this.#withTimeout(ended, (signal) =>
-      virtualIpOf(this.#options.endpoints, lookup, { token, signal }),
+      resolveVirtualIp(this.#options.endpoints, lookup, { token, signal }),
     )
-    const units = address === '' ? [] : [answerGroupOf(addressRecord(undefined, address, 0))]
-    return resolution({ units, sources: undefined })
+    const units = address === '' ? [] : [toAnswerGroup(addressRecord(undefined, address, 0))]
+    return createResolution({ units, sources: undefined })
   }
 
   /**
@@ -353,7 +354,7 @@ export class Resolver {
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: lookup.service, AllowStale: true })
     return this.#read(catalog.getServiceImport, args, queryContext, ({ reply, source }) => {
       this.#servesClusterSet = reply.Enabled
-      if (!reply.Enabled) return resolution({ rcode: RCODE.REFUSED, sources: undefined })
+      if (!reply.Enabled) return createResolution({ rcode: RCODE.REFUSED, sources: undefined })
       const soa = this.#soa(lookup.domain, CLUSTER_SET_TTL_SECONDS)
       return { ...clusterSetAnswer(type, lookup, reply.Import, soa), sources: source && [source] }
     })
@@ -381,7 +382,7 @@ export class Resolver {
       const essential = isName ? [] : [addressRecord(target, own || Node.Address, ttl)]
       const showsMeta = own === '' && !isName && this.settings.enableAdditionalNodeMetaTxt
       const extra = showsMeta ? this.#metaTexts(Node, target) : []
-      units.push({ answer: record(undefined, TYPE.SRV, ttl, data), essential, extra })
+      units.push({ answer: createDnsRecord(undefined, TYPE.SRV, ttl, data), essential, extra })
     }
     return units
   }
@@ -397,11 +398,11 @@ export class Resolver {
         node,
         name: wireName(`${escapeDnsName(node.Node)}.node.${datacenter}.${domain}`),
       }))
-      const names = named.map(({ name }) => record(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
+      const names = named.map(({ name }) => createDnsRecord(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
       const additional = named.map(({ node, name }) => addressRecord(name, node.Address, ttl))
       const sources = source && [source]
-      if (type === TYPE.NS) return resolution({ units: names.map(answerGroupOf), additional, sources })
-      return resolution({ units: [answerGroupOf(this.#soa(domain))], authority: names, additional, sources })
+      if (type === TYPE.NS) return createResolution({ units: names.map(toAnswerGroup), additional, sources })
+      return createResolution({ units: [toAnswerGroup(this.#soa(domain))], authority: names, additional, sources })
     })
   }
 }
@@ -428,7 +429,7 @@ function addresses(instances: readonly CheckServiceNode[], type: number, ttl: nu
     if (address === '' || seen.has(address)) continue
     seen.add(address)
     const found = addressRecord(undefined, address, ttl)
-    if (answersType(type, found.type)) units.push(answerGroupOf(found))
+    if (matchesQueryType(type, found.type)) units.push(toAnswerGroup(found))
   }
   return units
 }

@@ -1,16 +1,24 @@
 /**
  * Produces the response to a DNS message from the cache, the resolver or the recursors. It does no socket I/O.
  */
-import { type Clock, FairSlots, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
-import { DnsCache, MAX_DNS_KEY_BYTES, RepeatFilter, type ShareableDnsEntry } from '#cache'
+import {
+  type Clock,
+  clientNetworkKey,
+  FairSlots,
+  type Logger,
+  type Metrics,
+  type Random,
+  type SampleSeries,
+} from '#base'
+import { CacheAdmissionFilter, DnsCache, MAX_DNS_KEY_BYTES, type ShareableDnsEntry } from '#cache'
 import type { Endpoints } from '#endpoints'
-import { encodeToFit, type Transport } from './fit.ts'
+import { encodeWithinSizeLimit, type Transport } from './fit.ts'
 import { CnameResolver, type DnsQueryContext, MAX_CNAME_CHAIN_LENGTH } from './host-names.ts'
-import { lookupOf } from './lookup.ts'
+import { parseLookup } from './lookup.ts'
 import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
 import { writeFormatError } from './message-writer.ts'
 import { Recursor } from './recursor.ts'
-import { FORWARD_TO_RECURSORS, type Resolution, resolution } from './resolution.ts'
+import { createResolution, FORWARD_TO_RECURSORS, type Resolution } from './resolution.ts'
 import { Resolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
@@ -51,7 +59,7 @@ type Forwarded = Pick<Received, 'message' | 'transport' | 'client'>
 export class Responder {
   readonly #options: ResponderOptions
   readonly #cache: DnsCache
-  readonly #repeats = new RepeatFilter()
+  readonly #repeats = new CacheAdmissionFilter()
   readonly #recursor: Recursor
   #resolver: Resolver
   readonly #hosts: CnameResolver
@@ -133,7 +141,8 @@ export class Responder {
     { message, transport, key, client, token, startedMs }: Received,
   ): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
-    const encode = (found: Resolution) => encodeToFit(question, found, transport, settings, this.#options.random)
+    const encode = (found: Resolution) =>
+      encodeWithinSizeLimit(question, found, transport, settings, this.#options.random)
     const slot = new AbortController()
     const queryContext = { address: client, token, signal: slot.signal, aliasesLeft: MAX_CNAME_CHAIN_LENGTH }
     const found = this.#resolve(question, queryContext)
@@ -143,23 +152,23 @@ export class Responder {
       this.#answered(startedMs)
       return encode(found)
     }
-    const network = networkOf(client)
-    this.#pending.take(network, slot)?.abort()
+    const network = clientNetworkKey(client)
+    this.#pending.acquire(network, slot)?.abort()
     const answer = (late: Resolution) =>
       late === FORWARD_TO_RECURSORS ? this.#forward(question, { message, transport, client }) : encode(late)
     return found.then(answer).finally(() => {
       this.#answered(startedMs)
-      this.#pending.leave(network, slot)
+      this.#pending.release(network, slot)
     })
   }
 
   #resolve(question: Question, queryContext: DnsQueryContext): Resolution | Promise<Resolution> | 'foreign' {
     const { settings } = this.#resolver
-    if (question.opcode !== 0) return resolution({ rcode: RCODE.NOTIMP, authoritative: false })
-    if ((question.edns?.version ?? 0) > 0) return resolution({ rcode: RCODE.BADVERS, authoritative: false })
+    if (question.opcode !== 0) return createResolution({ rcode: RCODE.NOTIMP, authoritative: false })
+    if ((question.edns?.version ?? 0) > 0) return createResolution({ rcode: RCODE.BADVERS, authoritative: false })
     const zone = { ...settings, datacenter: this.#options.endpoints.datacenter }
-    const lookup = lookupOf(question.labels, zone)
-    if (question.class !== CLASS_IN) return resolution({ rcode: RCODE.REFUSED, authoritative: false })
+    const lookup = parseLookup(question.labels, zone)
+    if (question.class !== CLASS_IN) return createResolution({ rcode: RCODE.REFUSED, authoritative: false })
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'clusterset') {
@@ -189,15 +198,15 @@ export class Responder {
     const answer = await this.#recursor.query(message, transport, from, settings)
     if (answer !== undefined) return answer
     this.#options.metrics.count('hanse.dns.recursors_failed')
-    const failed = resolution({ rcode: RCODE.SERVFAIL, authoritative: false })
-    return encodeToFit(question, failed, transport, settings, this.#options.random)
+    const failed = createResolution({ rcode: RCODE.SERVFAIL, authoritative: false })
+    return encodeWithinSizeLimit(question, failed, transport, settings, this.#options.random)
   }
 
   #forward(question: Question, forwarded: Forwarded): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
     if (settings.recursors.length > 0) return this.#recurse(question, forwarded)
-    const refused = resolution({ rcode: RCODE.REFUSED, authoritative: false })
-    return encodeToFit(question, refused, forwarded.transport, settings, this.#options.random)
+    const refused = createResolution({ rcode: RCODE.REFUSED, authoritative: false })
+    return encodeWithinSizeLimit(question, refused, forwarded.transport, settings, this.#options.random)
   }
 }
 

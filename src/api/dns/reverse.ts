@@ -9,7 +9,7 @@ import { escapeDnsName } from './message.ts'
 
 type Nodes = NonNullable<IndexedNodeDump['Dump']>
 
-export class ReverseNames {
+export class ReverseDnsIndex {
   readonly #datacenter: string
   readonly #tables = new WeakMap<Nodes, ReadonlyMap<string, string>>()
 

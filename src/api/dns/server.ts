@@ -3,8 +3,8 @@
  */
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
-import { FairSlots, messageOf, networkOf } from '#base'
-import { limitedLogger, listenError, listeningAddress, listenOn } from '#net'
+import { clientNetworkKey, FairSlots, messageOf } from '#base'
+import { listenError, listeningAddress, listenOn, rateLimitedLogger } from '#net'
 import type { Listener } from '../http/ports.ts'
 import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
@@ -34,7 +34,7 @@ export class DnsServer {
   #answeredAtOnce = 0
 
   constructor(options: DnsServerOptions) {
-    this.#options = { ...options, log: limitedLogger(options.log, options.clock) }
+    this.#options = { ...options, log: rateLimitedLogger(options.log, options.clock) }
     this.#responder = new Responder(this.#options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
   }
 
@@ -154,9 +154,9 @@ export class DnsServer {
   }
 
   #onConnection(socket: Socket): void {
-    const client = networkOf(socket.remoteAddress ?? '')
-    socket.once('close', () => this.#connections.leave(client, socket))
-    const evicted = this.#connections.take(client, socket)
+    const client = clientNetworkKey(socket.remoteAddress ?? '')
+    socket.once('close', () => this.#connections.release(client, socket))
+    const evicted = this.#connections.acquire(client, socket)
     if (evicted !== undefined) {
       this.#options.metrics.count('hanse.dns.connections_closed')
       evicted.destroy()

@@ -21,7 +21,7 @@ const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError 
  * The virtual IP always comes from the local datacenter, even for a service in another datacenter, because a virtual IP
  * is valid only in the datacenter that allocated it.
  */
-export async function virtualIpOf(
+export async function resolveVirtualIp(
   endpoints: Endpoints,
   { service, part, datacenter }: Extract<Lookup, { kind: 'virtual' }>,
   { token, signal }: { readonly token: string; readonly signal: AbortSignal },

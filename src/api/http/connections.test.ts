@@ -12,7 +12,7 @@ import { ADMISSION_THRESHOLD } from '#cache'
 import { createCertificate, createCertificateAuthority, DirEntry, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { httpApi } from '../http-api.ts'
+import { createHttpApi } from '../http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import { MAX_BODY_CHUNKS, MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
@@ -38,7 +38,7 @@ async function serve(
 ) {
   const metrics = new Metrics()
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics }
-  const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent(), ...options })
+  const server = createHttpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent(), ...options })
   context.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   await use(server)

@@ -4,8 +4,8 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { type Clock, formatHostPort, type Logger, type Metrics, networkOf } from '#base'
-import { LimitedLog, MAX_PENDING_CONNECTIONS, PendingConnections } from '#net'
+import { type Clock, clientNetworkKey, formatHostPort, type Logger, type Metrics } from '#base'
+import { MAX_PENDING_CONNECTIONS, PendingConnections, RateLimitedLog } from '#net'
 import { apiError } from '../errors.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
 import type { ApiResponse } from './response.ts'
@@ -46,7 +46,7 @@ const TOO_MANY_CONNECTIONS_RESPONSE: ApiResponse = {
   body: Buffer.from(`${REFUSAL_TEXT}\n`),
 }
 
-export interface ConnectionsOptions {
+export interface ConnectionLimiterOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -55,17 +55,17 @@ export interface ConnectionsOptions {
   readonly limits: HttpLimits
 }
 
-export class Connections {
-  readonly #options: ConnectionsOptions
-  readonly #log: LimitedLog
+export class ConnectionLimiter {
+  readonly #options: ConnectionLimiterOptions
+  readonly #log: RateLimitedLog
   readonly #pending: PendingConnections
   /** The number of connections that have sent a request, by client network. */
   readonly #open = new Map<string, number>()
   readonly #pipelined = new WeakMap<Socket, number>()
 
-  constructor(options: ConnectionsOptions) {
+  constructor(options: ConnectionLimiterOptions) {
     this.#options = options
-    this.#log = new LimitedLog(options.log, options.clock)
+    this.#log = new RateLimitedLog(options.log, options.clock)
     const { limits, clock } = options
     this.#pending = new PendingConnections({
       limit: limits.pendingConnections,
@@ -87,7 +87,7 @@ export class Connections {
   onRequest(socket: Socket): ApiResponse | undefined {
     // A connection is counted against the per-client limit on its first request. Later requests return here.
     if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
-    const client = networkOf(socket.remoteAddress ?? '')
+    const client = clientNetworkKey(socket.remoteAddress ?? '')
     const open = this.#open.get(client) ?? 0
     const { perClient } = this.#options
     if (perClient > 0 && open >= perClient) {

@@ -17,7 +17,7 @@ import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
 import type { ReadRequestClient } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
 import { type ApiResponse, jsonResponse, textResponse } from './response.ts'
-import { call, type Route } from './route.ts'
+import { type Route, requestHandler } from './route.ts'
 import { HttpServer, type HttpServerOptions } from './server.ts'
 import { get, open, put } from './testing/raw-client-fixture.ts'
 
@@ -45,19 +45,19 @@ interface Waiting {
 async function serve(context: TestContext, options: Partial<HttpServerOptions> = {}) {
   const waiting: Waiting[] = []
   const arrivals: (() => void)[] = []
-  const wait = call(
+  const wait = requestHandler(
     (request) =>
       new Promise((answer) => {
         waiting.push({ request, answer })
         arrivals.shift()?.()
       }),
   )
-  const echo = call(async (request) => textResponse(200, (await request.body(1_000)).toString()))
-  const length = call(async (request) => textResponse(200, `${(await request.body(100_000)).length}`))
-  const fail = call(() => {
+  const echo = requestHandler(async (request) => textResponse(200, (await request.body(1_000)).toString()))
+  const length = requestHandler(async (request) => textResponse(200, `${(await request.body(100_000)).length}`))
+  const fail = requestHandler(() => {
     throw apiError('BAD_PARAMETER', { text: 'no' })
   })
-  const header = call((request) =>
+  const header = requestHandler((request) =>
     textResponse(200, 'x', ['X-Said', request.header('X-Say') ?? '', 'X-Text', request.rest]),
   )
   const routes: readonly Route[] = [
@@ -66,7 +66,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
     { pattern: '/length', methods: { PUT: length } },
     { pattern: '/fail', methods: { PUT: fail } },
     { pattern: '/header/', methods: { GET: header } },
-    { pattern: '/large', methods: { GET: call(() => jsonResponse('x'.repeat(100_000), false)) } },
+    { pattern: '/large', methods: { GET: requestHandler(() => jsonResponse('x'.repeat(100_000), false)) } },
   ]
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
   const server = new HttpServer({ ...base, routes, ...options })

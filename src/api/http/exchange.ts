@@ -3,7 +3,7 @@
  */
 import type { Clock, HanseError } from '#base'
 import type { CachedRequest, ReadRequestClient } from './read-plan.ts'
-import type { RequestTimes } from './request-times.ts'
+import type { RequestLatencyMetric } from './request-times.ts'
 import type { ApiResponse } from './response.ts'
 
 export abstract class Exchange implements ReadRequestClient {
@@ -11,7 +11,7 @@ export abstract class Exchange implements ReadRequestClient {
    * The latency series for the request. Undefined until a route matches, so that arbitrary client paths cannot create
    * series.
    */
-  times: RequestTimes | undefined
+  times: RequestLatencyMetric | undefined
   readonly #clock: Clock
   readonly #startedMs: number
   #controller: AbortController | undefined

@@ -9,7 +9,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
-import { isCacheable, RepeatFilter, RequestCache, requestCacheKey } from '#cache'
+import { CacheAdmissionFilter, isCacheable, RequestCache, requestCacheKey } from '#cache'
 import { FastPathExchange, type FastPathExchangeOptions } from './direct.ts'
 import type { CachedRequest } from './read-plan.ts'
 import { type InFlightCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
@@ -38,7 +38,7 @@ export type OnIdle = (last: CachedRequest | undefined) => void
 export class FastPath {
   readonly #options: FastPathOptions
   readonly #requests = new RequestCache<CachedRequest>()
-  readonly #repeats = new RepeatFilter()
+  readonly #repeats = new CacheAdmissionFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
   readonly #writeBatcher = new WriteBatcher()
   /** The connection whose bytes node:http is currently parsing. */
@@ -74,11 +74,11 @@ export class FastPath {
       if (socket.destroyed) return
       const bytes = connection.isAtStart ? requestCacheKey(chunk) : ''
       const cached = bytes === '' ? undefined : this.#requests.get(bytes)
-      const leaves =
-        connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#leaves(connection))
+      const shouldClose =
+        connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#shouldClose(connection))
       // Backpressure: a client that does not read its responses takes the slow path, where node:http stops reading that
       // client's requests.
-      if (!leaves && connection.isFree && !socket.writableNeedDrain) {
+      if (!shouldClose && connection.isFree && !socket.writableNeedDrain) {
         if (cached !== undefined && this.#options.answer(cached, socket)) {
           this.#cacheHits++
           onIdle?.(cached)
@@ -91,7 +91,7 @@ export class FastPath {
           return
         }
       }
-      connection.begin(cached, leaves)
+      connection.begin(cached, shouldClose)
       this.#read = connection
       toParser.call(socket, chunk)
       this.#read = undefined
@@ -131,7 +131,7 @@ export class FastPath {
     if (connection !== undefined) connection.mustClose = true
   }
 
-  #leaves(connection: Connection): boolean {
+  #shouldClose(connection: Connection): boolean {
     connection.rebalanceRound = this.#rebalance.time
     return this.#options.random.float() < this.#rebalance.share
   }
@@ -159,7 +159,7 @@ class Connection {
   #request: IncomingMessage | undefined
   #response: ServerResponse | undefined
   #cached: CachedRequest | undefined
-  #leaves = false
+  #shouldClose = false
   readonly #onIdle: OnIdle | undefined
   answered: CachedRequest | undefined
   /** The last rebalancing round in which this connection was a candidate for closing. */
@@ -186,9 +186,9 @@ class Connection {
     return this.#arrived === 1 && this.#missing === 0
   }
 
-  begin(cached: CachedRequest | undefined, leaves: boolean): void {
+  begin(cached: CachedRequest | undefined, shouldClose: boolean): void {
     this.#cached = cached
-    this.#leaves = leaves
+    this.#shouldClose = shouldClose
     this.#arrived = 0
     this.answered = undefined
   }
@@ -197,7 +197,7 @@ class Connection {
     this.#arrived++
     this.#request = request
     this.#response = response
-    if (this.#leaves) response.shouldKeepAlive = false
+    if (this.#shouldClose) response.shouldKeepAlive = false
     const onIdle = this.#onIdle
     const cached = this.#cached
     if (onIdle !== undefined) {

@@ -5,7 +5,7 @@
  */
 import { constants, crc32, deflateRawSync, gzipSync } from 'node:zlib'
 import type { HeaderList } from './response.ts'
-import type { Steps } from './time-slicer.ts'
+import type { PausableWork } from './time-slicer.ts'
 
 /** Smaller bodies are not worth compressing. Consul's handler uses the same threshold. */
 export const GZIP_MIN_BYTES = 1400
@@ -22,7 +22,7 @@ export function gzipBytes(body: Buffer): Buffer {
   return gzipSync(body, { level: LEVEL })
 }
 
-export function* gzipInSteps(body: Buffer): Steps<Buffer> {
+export function* gzipInSteps(body: Buffer): PausableWork<Buffer> {
   if (body.length <= GZIP_STEP_BYTES) return gzipBytes(body)
   const parts = [HEADER]
   let checksum = 0

@@ -11,13 +11,13 @@ const halfCloses = new WeakMap<Socket, DeferredHalfClose>()
  * response can be written first.
  */
 export function deferHalfClose(socket: Socket, work: Promise<unknown>): void {
-  const end = halfCloseOf(socket)
+  const end = getDeferredHalfClose(socket)
   const release = () => void setImmediate(() => end.release())
   end.hold()
   work.then(release, release)
 }
 
-export function halfCloseOf(socket: Socket): DeferredHalfClose {
+export function getDeferredHalfClose(socket: Socket): DeferredHalfClose {
   const known = halfCloses.get(socket)
   if (known !== undefined) return known
   const end = new DeferredHalfClose(socket)

@@ -7,10 +7,12 @@ import { createServer, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { systemClock } from '#base'
-import { Incoming } from './incoming.ts'
+import { NodeHttpExchange } from './incoming.ts'
 
 /** Opens a request that has no response yet. */
-async function asked(context: TestContext): Promise<{ socket: Socket; response: ServerResponse; exchange: Incoming }> {
+async function asked(
+  context: TestContext,
+): Promise<{ socket: Socket; response: ServerResponse; exchange: NodeHttpExchange }> {
   const server: Server = createServer()
   context.after(() => {
     server.closeAllConnections()
@@ -22,7 +24,11 @@ async function asked(context: TestContext): Promise<{ socket: Socket; response: 
   socket.on('error', () => {})
   socket.write('GET / HTTP/1.1\r\nHost: h\r\n\r\n')
   const [request, response] = await once(server, 'request')
-  const exchange = new Incoming(request, response, { clock: systemClock, write: () => {}, answeredBy: () => {} })
+  const exchange = new NodeHttpExchange(request, response, {
+    clock: systemClock,
+    write: () => {},
+    answeredBy: () => {},
+  })
   return { socket, response, exchange }
 }
 

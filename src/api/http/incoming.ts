@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
-import { CollectedBytes } from '#net'
+import { ByteAccumulator } from '#net'
 import { apiError } from '../errors.ts'
 import { Exchange } from './exchange.ts'
 import { deferHalfClose } from './half-close.ts'
@@ -23,19 +23,19 @@ export const MAX_BODY_CHUNKS = 8_192
 export const MAX_DISCARDED_BODY_BYTES = 4 * 1024 * 1024
 const MAX_DROPPED_CHUNKS = 1_024
 
-export interface IncomingOptions {
+export interface NodeHttpExchangeOptions {
   readonly clock: Clock
   readonly write: (answer: ApiResponse, response: ServerResponse) => void
   readonly answeredBy: (response: ServerResponse, known: CachedRequest) => void
 }
 
 /** A request that node:http parsed and will write the response for. */
-export class Incoming extends Exchange {
+export class NodeHttpExchange extends Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
-  readonly #options: IncomingOptions
+  readonly #options: NodeHttpExchangeOptions
 
-  constructor(request: IncomingMessage, response: ServerResponse, options: IncomingOptions) {
+  constructor(request: IncomingMessage, response: ServerResponse, options: NodeHttpExchangeOptions) {
     super(options.clock)
     this.request = request
     this.response = response
@@ -122,7 +122,7 @@ function readBody(
   whenLarge?: () => Promise<void>,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    const body = new CollectedBytes()
+    const body = new ByteAccumulator()
     let size = 0
     let chunks = 0
     let authorize = whenLarge

@@ -1,7 +1,7 @@
 /**
  * Encodes replies as Consul-compatible JSON, with Go's escaping and the indented `?pretty` format.
  */
-import type { Steps } from './time-slicer.ts'
+import type { PausableWork } from './time-slicer.ts'
 
 /** Characters that Go escapes and JSON.stringify does not. In JSON text they occur only inside strings. */
 const GO_ESCAPED = /[<>&\u2028\u2029]/
@@ -25,7 +25,11 @@ export function jsonBytes(value: unknown, pretty: boolean): Buffer {
  * Encodes a list incrementally, producing the same bytes as jsonBytes(). @param show - converts an item to its JSON
  * value
  */
-export function* jsonListBytes<T>(items: readonly T[], show: (item: T) => unknown, pretty: boolean): Steps<Buffer> {
+export function* jsonListBytes<T>(
+  items: readonly T[],
+  show: (item: T) => unknown,
+  pretty: boolean,
+): PausableWork<Buffer> {
   const part = (at: number) =>
     jsonBytes(
       items.slice(at, at + JSON_ITEMS_PER_STEP).map((item) => show(item)),

@@ -3,7 +3,7 @@
  */
 import { apiError } from '../errors.ts'
 import type { Exchange } from './exchange.ts'
-import { type ApiRequest, datacenterOf } from './request.ts'
+import { type ApiRequest, parseDatacenterParam } from './request.ts'
 import type { Route } from './route.ts'
 
 const ENTERPRISE_PARAMETERS = [
@@ -46,7 +46,7 @@ export class ParsedRequest implements ApiRequest {
     this.#allowLargeBody = allowLargeBody
     this.rest = about.rest
     this.query = about.query
-    this.datacenter = about.query.size === 0 ? '' : datacenterOf(about.query)
+    this.datacenter = about.query.size === 0 ? '' : parseDatacenterParam(about.query)
     this.pretty = about.pretty
     this.token = about.token
     this.bringsToken = about.bringsToken

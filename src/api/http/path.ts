@@ -17,7 +17,7 @@ const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
 /** KV keys can be arbitrary, so their paths are not cleaned. */
 const UNCLEANED_PREFIX = '/v1/kv/'
 
-export function readPath(target: string): PathParseResult {
+export function parseRequestTarget(target: string): PathParseResult {
   if (target.length > MAX_TARGET_CHARACTERS) return { kind: 'bad' }
   const mark = target.indexOf('?')
   const raw = mark === -1 ? target : target.slice(0, mark)

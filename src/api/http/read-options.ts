@@ -7,7 +7,7 @@
 import { parseDuration } from '#base'
 import { QuerySource } from '#codec'
 import { apiError } from '../errors.ts'
-import { isSet } from './request.ts'
+import { hasQueryFlag } from './request.ts'
 
 /** Fields of `queryOptions` that come from parameters. */
 export interface ReadOptions {
@@ -24,9 +24,9 @@ export interface ReadOptions {
  * Parses the blocking, consistency and filter parameters of a read.
  * @throws HanseError BAD_PARAMETER with Consul's text
  */
-export function readOptions(query: URLSearchParams): ReadOptions {
-  const stale = isSet(query, 'stale')
-  const consistent = isSet(query, 'consistent')
+export function parseReadOptions(query: URLSearchParams): ReadOptions {
+  const stale = hasQueryFlag(query, 'stale')
+  const consistent = hasQueryFlag(query, 'consistent')
   const MinQueryIndex = indexOf(query.get('index'))
   const MaxQueryTime = waitOf(query.get('wait'))
   const MaxStaleDuration = maxStaleOf(query.get('max_stale'))
@@ -36,7 +36,7 @@ export function readOptions(query: URLSearchParams): ReadOptions {
     MaxQueryTime,
     AllowStale: stale,
     RequireConsistent: consistent,
-    UseCache: isSet(query, 'cached'),
+    UseCache: hasQueryFlag(query, 'cached'),
     MaxStaleDuration,
     Filter: query.get('filter') ?? '',
   }
@@ -68,7 +68,7 @@ function maxStaleOf(text: string | null): number {
 }
 
 /** Parses `?near=`, which sorts by distance from a node. `_agent` means the agent that received the request. */
-export function sourceOf(
+export function parseNearParam(
   query: URLSearchParams,
   datacenter: string,
   agentNode: string,
@@ -79,7 +79,7 @@ export function sourceOf(
 }
 
 /** Parses all `?node-meta=key:value` parameters. Returns null if there are none. */
-export function nodeMetaOf(query: URLSearchParams): Readonly<Record<string, string>> | null {
+export function parseNodeMetaParams(query: URLSearchParams): Readonly<Record<string, string>> | null {
   const pairs = query.getAll('node-meta')
   if (pairs.length === 0) return null
   return Object.fromEntries(

@@ -11,7 +11,7 @@ import type { QueryMeta, QueryOptions } from '#codec'
 import { ALWAYS_FRESH, type Endpoints, type LeaderContact, type ReadOperation } from '#endpoints'
 import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes } from './json-bytes.ts'
-import type { RequestTimes } from './request-times.ts'
+import type { RequestLatencyMetric } from './request-times.ts'
 import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './response.ts'
 import { andThen, type TimeSlicer } from './time-slicer.ts'
 
@@ -83,7 +83,7 @@ export interface ReadPlan {
 /** A parsed read request, as the request cache stores it. */
 export interface CachedRequest {
   readonly plan: ReadPlan
-  readonly times: RequestTimes
+  readonly times: RequestLatencyMetric
   readonly gzip: boolean
   /** The agent's default token, if the plan uses it because the request has no token. */
   readonly defaultToken: string | undefined
@@ -108,7 +108,7 @@ export const ERROR_META_HEADERS: HeaderList = [
  */
 const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
 /** Marks a response as filtered by ACLs. */
-export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
+export const ACL_FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
 interface Prepared {
   readonly validity: Validity
@@ -126,7 +126,7 @@ export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
   readonly present: (reply: R & QueryMeta) => ReadResponseContent
 }
 
-export function readPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
+export function createReadPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
   // Clone the arguments, because they are substrings of the URL. V8 keeps the whole URL in memory as long as any
   // substring exists, and cached query results outlive their request.
   return new Plan({ ...options, args: structuredClone(options.args) })
@@ -357,7 +357,7 @@ export function queryMetaHeaders(reply: QueryMeta): HeaderList {
     String(Math.round(reply.LastContact / NS_PER_MS)),
     'X-Consul-Query-Backend',
     'blocking-query',
-    ...(reply.ResultsFilteredByACLs ? FILTERED_HEADER : []),
+    ...(reply.ResultsFilteredByACLs ? ACL_FILTERED_HEADER : []),
   ]
 }
 
@@ -379,7 +379,7 @@ export function metaHeaders(reply: QueryMeta, args: Consistency): HeaderList {
 }
 
 /** Returns the metadata of `metaHeaders()` as fields, for the few responses that repeat it in the body. */
-export function metaFields(reply: QueryMeta, args: Consistency): object {
+export function queryMetaFields(reply: QueryMeta, args: Consistency): object {
   const { Index, LastContact, KnownLeader, ResultsFilteredByACLs } = reply
   const freshness = { Index: Math.max(1, Index), LastContact, KnownLeader, ConsistencyLevel: levelOf(args) }
   return { ...freshness, NotModified: false, Backend: 0, ResultsFilteredByACLs }

@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '#base'
-import { MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache } from '#cache'
+import { MAX_CACHED_REQUESTS, MAX_REQUEST_CACHE_BYTES, RequestCache } from '#cache'
 import type { CachedRequest } from './read-plan.ts'
-import { RequestTimes } from './request-times.ts'
+import { RequestLatencyMetric } from './request-times.ts'
 import { errorResponse } from './response.ts'
 
-const times = new RequestTimes(new Metrics(), { method: 'GET', path: 'x' })
+const times = new RequestLatencyMetric(new Metrics(), { method: 'GET', path: 'x' })
 
 function answeredBy(plan: { readonly heldBytes: number }): CachedRequest {
   const answer = errorResponse(new Error('x'))
@@ -32,7 +32,7 @@ test('long requests are bounded by their bytes', () => {
   const known = new RequestCache<CachedRequest>()
   const path = 'x'.repeat(1_900)
   for (let n = 0; n < MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${path}${n}`), answeredBy({ heldBytes: 0 }))
-  assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_BYTES / (2 * path.length), `${known.size} requests`)
+  assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_CACHE_BYTES / (2 * path.length), `${known.size} requests`)
 })
 
 test('the size limit holds when responses grow on re-rendering', () => {

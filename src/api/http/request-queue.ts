@@ -8,7 +8,7 @@
  */
 import type { Socket } from 'node:net'
 import type { FastPathExchange } from './direct.ts'
-import { halfCloseOf } from './half-close.ts'
+import { getDeferredHalfClose } from './half-close.ts'
 
 /** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
 const MAX_QUEUED_BYTES = 64 * 1024
@@ -129,13 +129,13 @@ export class RequestQueue {
     this.#count(true, 1)
     this.#hold(chunk)
     // Defer the client's half-close too. With TLS or a Unix socket, it may arrive in the same tick as the request.
-    halfCloseOf(this.#socket).hold()
+    getDeferredHalfClose(this.#socket).hold()
   }
 
   #readDeferred(): void {
     this.#isDeferred = false
     this.#count(true, -1)
-    const end = halfCloseOf(this.#socket)
+    const end = getDeferredHalfClose(this.#socket)
     // The client's half-close has arrived, or may be queued behind unread data. Handle it in the next event loop
     // iteration, so that a response that needs no store access is written first.
     if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())

@@ -8,7 +8,7 @@ import type { Labels, Metrics, SampleSeries } from '#base'
 
 const NAME = 'consul.api.http'
 
-export class RequestTimes {
+export class RequestLatencyMetric {
   readonly #metrics: Metrics
   readonly #labels: Labels
   #series: SampleSeries | undefined

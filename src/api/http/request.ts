@@ -30,18 +30,18 @@ export interface ApiRequest {
 export const MAX_JSON_BODY_BYTES = 2 * 1024 * 1024
 
 /** Returns the requested datacenter. `?datacenter=` takes precedence over `?dc=`. */
-export function datacenterOf(query: URLSearchParams): string {
+export function parseDatacenterParam(query: URLSearchParams): string {
   return query.get('datacenter') || query.get('dc') || ''
 }
 
 /** Returns the request's token from `?token=`, `X-Consul-Token` or a bearer token, or an empty string. */
-export function tokenOf(query: URLSearchParams, request: Pick<ApiRequest, 'header'>): string {
+export function extractRequestToken(query: URLSearchParams, request: Pick<ApiRequest, 'header'>): string {
   const named = query.get('token') || request.header('x-consul-token')
   return named || (/^bearer +(\S+) *$/i.exec(request.header('authorization') ?? '')?.[1] ?? '')
 }
 
 /** Returns whether a flag is present, regardless of its value. */
-export function isSet(query: URLSearchParams, name: string): boolean {
+export function hasQueryFlag(query: URLSearchParams, name: string): boolean {
   return query.has(name)
 }
 

@@ -56,7 +56,7 @@ export interface Route {
   readonly readsNamespace?: true
 }
 
-export const call = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })
+export const requestHandler = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })
 
 /** The route that matched a path, and the path after its prefix. */
 export interface RouteMatch {

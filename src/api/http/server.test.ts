@@ -16,9 +16,9 @@ import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { httpApi } from '../http-api.ts'
+import { createHttpApi } from '../http-api.ts'
 import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { readPath } from './path.ts'
+import { parseRequestTarget } from './path.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
 
 let federation: TwoDatacenters
@@ -56,7 +56,7 @@ test('HTTP is served on a Unix socket; a stale socket file is replaced, but a li
   const path = join(folder, 'c.sock')
   const open = async () => {
     const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
+    const server = createHttpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
     servers.push(server)
     await server.listen({ host: `unix://${path}`, port: 0, socket: { path, mode: 0o660 } })
     return server
@@ -117,7 +117,7 @@ test('default_query_time and max_query_time limit local and forwarded blocking q
 }, async (context) => {
   const short = await twoDatacenters({ waits: { defaultMs: 20, maxMs: 40, callMs: 60_000 } })
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: short.dc1.endpoints, agent: emptyAgent() })
+  const server = createHttpApi({ ...base, endpoints: short.dc1.endpoints, agent: emptyAgent() })
   context.after(async () => {
     await server.close()
     await short.close()
@@ -203,7 +203,7 @@ test('HTTPS serves the same routes, and rejects clients without a required certi
     ipAddresses: ['127.0.0.1'],
   })
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
+  const server = createHttpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent() })
   servers.push(server)
   const identity = { cert: issued.certPem, key: issued.keyPem, ca: ca.certPem }
   const tls = { ...identity, requestCert: true, rejectUnauthorized: true }
@@ -231,7 +231,7 @@ test('an HTTPS client that does not start TLS within limits.https_handshake_time
   const issued = createCertificate({ ca, commonName: 'server.dc1.consul', dnsNames: ['localhost'], ipAddresses: [] })
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
   const options = { ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent(), handshakeTimeoutMs: 50 }
-  const server = httpApi(options)
+  const server = createHttpApi(options)
   servers.push(server)
   const tls = { cert: issued.certPem, key: issued.keyPem, requestCert: false, rejectUnauthorized: false }
   const { port } = await server.listen({ host: '127.0.0.1', port: 0, tls })
@@ -287,7 +287,7 @@ test('the keyring lists reachable pools and reports unreachable pools; a change 
   assert.match(refused.body.toString(), /^1 error occurred:\n\t\* dc2 \(LAN\) error: /)
 })
 
-test('readPath() handles any request target and never returns an unclean path', () => {
+test('parseRequestTarget() handles any request target and never returns an unclean path', () => {
   const random = seededRandom(4)
   const parts = [
     '/',
@@ -310,7 +310,7 @@ test('readPath() handles any request target and never returns an unclean path', 
   for (let run = 0; run < 20_000; run++) {
     let target = '/'
     for (let n = random.int(8); n > 0; n--) target += parts[random.int(parts.length)] ?? ''
-    const reading = readPath(target)
+    const reading = parseRequestTarget(target)
     if (reading.kind === 'path' && !reading.path.startsWith('/v1/kv/')) {
       assert.doesNotMatch(reading.path, /\/\/|\/\.\.?(?:\/|$)/)
     }

@@ -18,21 +18,21 @@ import {
   type Random,
 } from '#base'
 import { endpointError } from '#endpoints'
-import { limitedLogger } from '#net'
+import { rateLimitedLogger } from '#net'
 import { apiError } from '../errors.ts'
-import { Connections, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
+import { ConnectionLimiter, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
 import type { FastPathExchange } from './direct.ts'
 import type { Exchange } from './exchange.ts'
 import { FastPath } from './fast-path.ts'
 import { configuredHeaders } from './header-text.ts'
-import { Incoming, type IncomingOptions } from './incoming.ts'
+import { NodeHttpExchange, type NodeHttpExchangeOptions } from './incoming.ts'
 import { ParsedRequest, rejectEnterpriseParams } from './parsed-request.ts'
-import { type PathParseResult, readPath } from './path.ts'
+import { type PathParseResult, parseRequestTarget } from './path.ts'
 import type { HttpsOptions } from './port-tls.ts'
 import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import type { CachedRequest } from './read-plan.ts'
-import { datacenterOf, isSet, tokenOf } from './request.ts'
-import { RequestTimes } from './request-times.ts'
+import { extractRequestToken, hasQueryFlag, parseDatacenterParam } from './request.ts'
+import { RequestLatencyMetric } from './request-times.ts'
 import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './response.ts'
 import { ResponseWriter } from './response-writer.ts'
 import {
@@ -110,13 +110,13 @@ export class HttpServer {
   readonly limits: HttpLimits
   readonly #options: HttpServerOptions
   readonly #table: RouteTable
-  readonly #times = new Map<Route, Map<string, RequestTimes>>()
+  readonly #times = new Map<Route, Map<string, RequestLatencyMetric>>()
   readonly #fastPath: FastPath
-  readonly #connections: Connections
+  readonly #connections: ConnectionLimiter
   readonly #ports: HttpPorts
   readonly #writer: ResponseWriter
   readonly #writers: CidrMatcher | undefined
-  readonly #incoming: IncomingOptions
+  readonly #incoming: NodeHttpExchangeOptions
   #onTlsRenewed: (() => Promise<void>) | undefined
 
   /** Lists the served routes as method and pattern, such as `GET /v1/agent/self`. */
@@ -127,7 +127,7 @@ export class HttpServer {
   }
 
   constructor(given: HttpServerOptions) {
-    const options = { ...given, log: limitedLogger(given.log, given.clock) }
+    const options = { ...given, log: rateLimitedLogger(given.log, given.clock) }
     const { hasFastPath = true, isShared = false } = options
     this.#options = options
     this.#table = new RouteTable(options.routes)
@@ -141,7 +141,7 @@ export class HttpServer {
     const limits = { ...HTTP_LIMITS, ...options.limits }
     this.limits = limits
     const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
-    this.#connections = new Connections({ ...given, perClient, limits })
+    this.#connections = new ConnectionLimiter({ ...given, perClient, limits })
     this.#ports = new HttpPorts({
       ...options,
       isShared: isShared && hasFastPath,
@@ -275,8 +275,8 @@ export class HttpServer {
     else this.#handle(this.#exchange(request, response), cached)
   }
 
-  #exchange(request: IncomingMessage, response: ServerResponse): Incoming {
-    return new Incoming(request, response, this.#incoming)
+  #exchange(request: IncomingMessage, response: ServerResponse): NodeHttpExchange {
+    return new NodeHttpExchange(request, response, this.#incoming)
   }
 
   #handle(exchange: Exchange, cached?: CachedRequest): void {
@@ -293,7 +293,7 @@ export class HttpServer {
       this.#serve(cached, exchange)
       return true
     }
-    const reading = readPath(exchange.target)
+    const reading = parseRequestTarget(exchange.target)
     const match = reading.kind === 'path' ? this.#table.match(reading.path) : undefined
     if (reading.kind !== 'path' || match === undefined) return false
     const { methods } = match.route
@@ -310,7 +310,7 @@ export class HttpServer {
   }
 
   #route(exchange: Exchange): void {
-    const reading = readPath(exchange.target)
+    const reading = parseRequestTarget(exchange.target)
     const match = reading.kind === 'path' ? this.#table.match(reading.path) : undefined
     if (reading.kind === 'bad') exchange.deliver({ status: 400, headers: [], body: NO_BODY })
     else if (reading.kind === 'redirect') exchange.deliver(redirect(reading.location))
@@ -337,13 +337,13 @@ export class HttpServer {
     rejectEnterpriseParams(route, query, exchange)
     const handler = route.methods[exchange.method]
     if (handler === undefined) return
-    const pretty = isSet(query, 'pretty')
+    const pretty = hasQueryFlag(query, 'pretty')
     const { acl } = this.#options
-    const own = acl === undefined ? '' : tokenOf(query, exchange)
+    const own = acl === undefined ? '' : extractRequestToken(query, exchange)
     const token = own || (acl?.defaultToken() ?? '')
     const bringsToken = own !== ''
     if (handler.kind === 'read') {
-      const plan = handler.plan({ rest, query, datacenter: datacenterOf(query), pretty, token, bringsToken })
+      const plan = handler.plan({ rest, query, datacenter: parseDatacenterParam(query), pretty, token, bringsToken })
       const times = exchange.times ?? this.#timesOf(route, exchange.method)
       const defaultToken = acl === undefined || bringsToken ? undefined : token
       this.#serve({ plan, times, gzip: exchange.gzip, defaultToken }, exchange)
@@ -351,13 +351,13 @@ export class HttpServer {
     }
     const request = new ParsedRequest(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
     if (handler.kind === 'call') this.#deliverLater(runHandler(handler, request), exchange)
-    else if (exchange instanceof Incoming) this.#stream(handler, request, exchange)
+    else if (exchange instanceof NodeHttpExchange) this.#stream(handler, request, exchange)
   }
 
   readonly #allowLargeBody = async (token: string): Promise<void> => this.#options.acl?.allowLargeBody(token)
 
   /** A stream handler rejects only before it has written anything, so the error can still be sent as the response. */
-  #stream(handler: StreamHandler, request: ParsedRequest, exchange: Incoming): void {
+  #stream(handler: StreamHandler, request: ParsedRequest, exchange: NodeHttpExchange): void {
     this.#connections.closeIfUnread(exchange.response)
     const begun = handler.run(request, exchange.response)
     if (begun instanceof Promise) begun.catch((thrown) => this.#fail(thrown, exchange))
@@ -405,7 +405,7 @@ export class HttpServer {
     )
   }
 
-  #timesOf(route: Route, method = ''): RequestTimes {
+  #timesOf(route: Route, method = ''): RequestLatencyMetric {
     let byMethod = this.#times.get(route)
     if (byMethod === undefined) {
       byMethod = new Map()
@@ -414,7 +414,7 @@ export class HttpServer {
     let times = byMethod.get(method)
     if (times === undefined) {
       const path = route.pattern.slice(1).replaceAll('/', '_')
-      times = new RequestTimes(this.#options.metrics, { method, path })
+      times = new RequestLatencyMetric(this.#options.metrics, { method, path })
       byMethod.set(method, times)
     }
     return times

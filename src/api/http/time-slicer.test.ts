@@ -14,7 +14,7 @@ import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
 import { JSON_ITEMS_PER_STEP, jsonBytes, jsonListBytes } from './json-bytes.ts'
 import { get } from './testing/raw-client-fixture.ts'
-import { MAX_PAUSED_TASKS, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
+import { MAX_PAUSED_TASKS, type PausableWork, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 
 /** A clock on which each step takes a whole time slice. */
 function slowClock(): Clock {
@@ -30,7 +30,7 @@ function slowClock(): Clock {
   }
 }
 
-function* counting(name: string, steps: number, ended: string[] = []): Steps<string> {
+function* counting(name: string, steps: number, ended: string[] = []): PausableWork<string> {
   for (let left = steps; left > 0; left--) yield left
   ended.push(name)
   return name
@@ -52,7 +52,7 @@ test('short work does not wait behind long work, and long work is not starved', 
 
 test('work that fails after a pause does not affect other work', async () => {
   const work = new TimeSlicer(slowClock())
-  function* failing(): Steps<never> {
+  function* failing(): PausableWork<never> {
     yield 1
     throw new Error('too long')
   }

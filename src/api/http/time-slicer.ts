@@ -5,7 +5,7 @@
 import type { Clock } from '#base'
 
 /** Work that can pause after each step. It yields the approximate number of remaining steps. */
-export type Steps<T> = Generator<number, T, undefined>
+export type PausableWork<T> = Generator<number, T, undefined>
 
 /** How long work runs before it yields to the event loop. */
 export const TIME_SLICE_MS = 4
@@ -34,7 +34,7 @@ export class TimeSlicer {
   /**
    * Runs the work and returns its result, synchronously if it fits in one slice. @throws errors from the first slice
    */
-  run<T>(steps: Steps<T>): T | Promise<T> {
+  run<T>(steps: PausableWork<T>): T | Promise<T> {
     const first = this.#advance(
       steps,
       this.#paused.length < MAX_PAUSED_TASKS ? TIME_SLICE_MS : Number.POSITIVE_INFINITY,
@@ -59,7 +59,7 @@ export class TimeSlicer {
     return promise
   }
 
-  #advance<T>(steps: Steps<T>, forMs: number): IteratorResult<number, T> {
+  #advance<T>(steps: PausableWork<T>, forMs: number): IteratorResult<number, T> {
     const untilMs = this.#clock.nowMs() + forMs
     let step = steps.next()
     while (!step.done && this.#clock.nowMs() < untilMs) step = steps.next()

@@ -11,7 +11,7 @@ import { type ApiRequest, MAX_JSON_BODY_BYTES } from '../http/request.ts'
  *
  * @throws HanseError BAD_PARAMETER
  */
-export async function jsonBody<T>(request: ApiRequest, kind: Kind<T>, what: string): Promise<T> {
+export async function readJsonBody<T>(request: ApiRequest, kind: Kind<T>, what: string): Promise<T> {
   const body = await request.body(MAX_JSON_BODY_BYTES)
   try {
     return kind.fromJson(parseGoJson(body.toString()), 'Body', { unknownKeys: 'skip' })
@@ -24,7 +24,7 @@ export async function jsonBody<T>(request: ApiRequest, kind: Kind<T>, what: stri
 const EMPTY_OBJECT_JSON = Buffer.from(JSON.stringify({}))
 
 /** Reads an ACL object. With `optional`, a missing body counts as an empty object. */
-export async function aclBody<T>(
+export async function readAclBody<T>(
   request: ApiRequest,
   kind: Kind<T>,
   name: string,
@@ -32,7 +32,7 @@ export async function aclBody<T>(
 ): Promise<T> {
   const body = await request.body(MAX_JSON_BODY_BYTES)
   const given = optional && body.length === 0 ? EMPTY_OBJECT_JSON : body
-  return jsonBody({ ...request, body: async () => given }, kind, `${name} decoding failed`)
+  return readJsonBody({ ...request, body: async () => given }, kind, `${name} decoding failed`)
 }
 
 /**

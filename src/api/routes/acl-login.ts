@@ -22,10 +22,10 @@ import {
 import { acl } from '#endpoints'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type ReadHandler, type Route } from '../http/route.ts'
-import { aclBody, requireMatchingId } from './acl-bodies.ts'
+import { type Handler, type ReadHandler, type Route, requestHandler } from '../http/route.ts'
+import { readAclBody, requireMatchingId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const META = { metaOnError: true }
 
@@ -49,7 +49,7 @@ export function aclLoginRoutes(context: RouteContext): Route[] {
 }
 
 function methodsHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.authMethodList,
     format: 'acl auth-methods',
@@ -59,12 +59,12 @@ function methodsHandler(context: RouteContext): ReadHandler {
 }
 
 function methodHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.authMethodRead,
     format: 'acl auth-method',
     args: (request, target) =>
-      ACLAuthMethodGetRequest.of({ ...target, AuthMethodName: nameOf(request, 'Missing auth method name') }),
+      ACLAuthMethodGetRequest.of({ ...target, AuthMethodName: requirePathName(request, 'Missing auth method name') }),
     present: ({ AuthMethod }) => {
       if (AuthMethod === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'auth method' })
       return asJson(() => ACLAuthMethod.toJson(AuthMethod))
@@ -73,8 +73,8 @@ function methodHandler(context: RouteContext): ReadHandler {
 }
 
 function setMethodHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const body = await aclBody(request, ACLAuthMethod, 'AuthMethod')
+  return requestHandler(async (request) => {
+    const body = await readAclBody(request, ACLAuthMethod, 'AuthMethod')
     const Name =
       request.rest === '' ? body.Name : requireMatchingId(request, body.Name, 'AuthMethod Name', 'auth method')
     const Datacenter = request.datacenter
@@ -96,8 +96,8 @@ function setMethodHandler(context: RouteContext): Handler {
 }
 
 function deleteMethodHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const AuthMethodName = nameOf(request, 'Missing auth method name')
+  return requestHandler(async (request) => {
+    const AuthMethodName = requirePathName(request, 'Missing auth method name')
     const args = ACLAuthMethodDeleteRequest.of({ Datacenter: request.datacenter, AuthMethodName })
     await context.endpoints.call(acl.authMethodDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -105,7 +105,7 @@ function deleteMethodHandler(context: RouteContext): Handler {
 }
 
 function rulesHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.bindingRuleList,
     format: 'acl binding-rules',
@@ -115,12 +115,12 @@ function rulesHandler(context: RouteContext): ReadHandler {
 }
 
 function ruleHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.bindingRuleRead,
     format: 'acl binding-rule',
     args: (request, target) =>
-      ACLBindingRuleGetRequest.of({ ...target, BindingRuleID: nameOf(request, 'Missing binding rule ID') }),
+      ACLBindingRuleGetRequest.of({ ...target, BindingRuleID: requirePathName(request, 'Missing binding rule ID') }),
     present: ({ BindingRule }) => {
       if (BindingRule === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'binding rule' })
       return asJson(() => ACLBindingRule.toJson(BindingRule))
@@ -129,8 +129,8 @@ function ruleHandler(context: RouteContext): ReadHandler {
 }
 
 function setRuleHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const body = await aclBody(request, ACLBindingRule, 'BindingRule')
+  return requestHandler(async (request) => {
+    const body = await readAclBody(request, ACLBindingRule, 'BindingRule')
     const Datacenter = request.datacenter
     const BindingRuleID = requireMatchingId(request, body.ID, 'BindingRule ID', 'binding rule')
     const { CAS, object: BindingRule } = await withCasParameter(
@@ -152,8 +152,8 @@ function setRuleHandler(context: RouteContext): Handler {
 }
 
 function deleteRuleHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const BindingRuleID = nameOf(request, 'Missing binding rule ID')
+  return requestHandler(async (request) => {
+    const BindingRuleID = requirePathName(request, 'Missing binding rule ID')
     const args = ACLBindingRuleDeleteRequest.of({ Datacenter: request.datacenter, BindingRuleID })
     await context.endpoints.call(acl.bindingRuleDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -162,8 +162,8 @@ function deleteRuleHandler(context: RouteContext): Handler {
 
 /** Handles a login. Any token on the request is ignored, because a client that logs in has none yet. */
 function loginHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const Auth = await aclBody(request, ACLLoginParams, 'Login')
+  return requestHandler(async (request) => {
+    const Auth = await readAclBody(request, ACLLoginParams, 'Login')
     const args = ACLLoginRequest.of({ Datacenter: request.datacenter, Auth })
     const { signal, remoteAddress } = request
     const token = await context.endpoints.call(acl.login, args, { signal, remoteAddress })
@@ -176,7 +176,7 @@ function loginHandler(context: RouteContext): Handler {
  * not own.
  */
 function logoutHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const Token = request.bringsToken ? request.token : ''
     const { signal, remoteAddress } = request
     const args = ACLLogoutRequest.of({ Datacenter: request.datacenter, Token })

@@ -47,12 +47,12 @@ import {
 import { acl } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
-import { type ApiRequest, isSet } from '../http/request.ts'
+import { type ApiRequest, hasQueryFlag } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type ReadHandler, type Route } from '../http/route.ts'
-import { aclBody, jsonBody, requireMatchingId } from './acl-bodies.ts'
+import { type Handler, type PlanRequest, type ReadHandler, type Route, requestHandler } from '../http/route.ts'
+import { readAclBody, readJsonBody, requireMatchingId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const META = { metaOnError: true }
 
@@ -100,8 +100,8 @@ export function aclRoutes(context: RouteContext): Route[] {
 const BootstrapBody = struct('BootstrapBody', { BootstrapSecret: string })
 
 function bootstrapHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const { BootstrapSecret } = await aclBody(request, BootstrapBody, 'Request', { optional: true })
+  return requestHandler(async (request) => {
+    const { BootstrapSecret } = await readAclBody(request, BootstrapBody, 'Request', { optional: true })
     const args = ACLInitialTokenBootstrapRequest.of({ Datacenter: request.datacenter, BootstrapSecret })
     try {
       const token = await context.endpoints.call(acl.bootstrapTokens, args, request)
@@ -114,7 +114,7 @@ function bootstrapHandler(context: RouteContext): Handler {
 }
 
 function replicationHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const status = await context.endpoints.call(acl.replicationStatus, args, request)
     return jsonResponse(ACLReplicationStatus.toJson(status), request.pretty)
@@ -122,7 +122,7 @@ function replicationHandler(context: RouteContext): Handler {
 }
 
 function policiesHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.policyList,
     format: 'acl policies',
@@ -134,7 +134,7 @@ function policiesHandler(context: RouteContext): ReadHandler {
 type PolicyName = Partial<Pick<ACLPolicyGetRequest, 'PolicyID' | 'PolicyName'>>
 
 function policyHandler(context: RouteContext, named: (rest: string) => PolicyName): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.policyRead,
     format: 'acl policy',
@@ -161,8 +161,8 @@ function inPrimary({ endpoints }: RouteContext) {
 }
 
 function setPolicyHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const body = await aclBody(request, ACLPolicy, 'Policy')
+  return requestHandler(async (request) => {
+    const body = await readAclBody(request, ACLPolicy, 'Policy')
     const PolicyID = requireMatchingId(request, body.ID, 'Policy ID', 'policy')
     const { CAS, object: Policy } = await withCasParameter(
       request,
@@ -182,7 +182,7 @@ function setPolicyHandler(context: RouteContext): Handler {
 }
 
 function deletePolicyHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = ACLPolicyDeleteRequest.of({ Datacenter: request.datacenter, PolicyID: nameIn(request, 'policy') })
     await context.endpoints.call(acl.policyDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -190,7 +190,7 @@ function deletePolicyHandler(context: RouteContext): Handler {
 }
 
 function rolesHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.roleList,
     format: 'acl roles',
@@ -202,7 +202,7 @@ function rolesHandler(context: RouteContext): ReadHandler {
 type RoleName = Partial<Pick<ACLRoleGetRequest, 'RoleID' | 'RoleName'>>
 
 function roleHandler(context: RouteContext, named: (rest: string) => RoleName): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.roleRead,
     format: 'acl role',
@@ -215,8 +215,8 @@ function roleHandler(context: RouteContext, named: (rest: string) => RoleName): 
 }
 
 function setRoleHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const body = await aclBody(request, ACLRole, 'Role')
+  return requestHandler(async (request) => {
+    const body = await readAclBody(request, ACLRole, 'Role')
     const RoleID = requireMatchingId(request, body.ID, 'Role ID', 'role')
     const { CAS, object: Role } = await withCasParameter(
       request,
@@ -236,7 +236,7 @@ function setRoleHandler(context: RouteContext): Handler {
 }
 
 function deleteRoleHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = ACLRoleDeleteRequest.of({ Datacenter: request.datacenter, RoleID: nameIn(request, 'role') })
     await context.endpoints.call(acl.roleDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -244,7 +244,7 @@ function deleteRoleHandler(context: RouteContext): Handler {
 }
 
 function tokensHandler(context: RouteContext): ReadHandler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.tokenList,
     format: 'acl tokens',
@@ -284,17 +284,17 @@ function readToken(
   { hidesSecret = () => false }: { readonly hidesSecret?: (request: PlanRequest) => boolean } = {},
 ): ReadHandler {
   const { acl: settings } = context.endpoints
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...META,
     operation: acl.tokenRead,
     format: (request) =>
-      `acl token${isSet(request.query, 'expanded') ? ' expanded' : ''}${hidesSecret(request) ? ' hidden' : ''}`,
+      `acl token${hasQueryFlag(request.query, 'expanded') ? ' expanded' : ''}${hidesSecret(request) ? ' hidden' : ''}`,
     args: (request, target) =>
-      ACLTokenGetRequest.of({ ...target, ...which(request), Expanded: isSet(request.query, 'expanded') }),
+      ACLTokenGetRequest.of({ ...target, ...which(request), Expanded: hasQueryFlag(request.query, 'expanded') }),
     present: (reply, request) => {
       if (reply.Token === null) throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
       const Token = hidesSecret(request) ? { ...reply.Token, SecretID: HIDDEN_SECRET } : reply.Token
-      if (!isSet(request.query, 'expanded')) return asJson(() => ACLToken.toJson(Token))
+      if (!hasQueryFlag(request.query, 'expanded')) return asJson(() => ACLToken.toJson(Token))
       const decided = {
         AgentACLDefaultPolicy: settings.defaultPolicy,
         AgentACLDownPolicy: settings.downPolicy,
@@ -306,16 +306,18 @@ function readToken(
 }
 
 function createTokenHandler(context: RouteContext): Handler {
-  return call(async (request) => setToken(context, request, await aclBody(request, ACLToken, 'Token'), true))
+  return requestHandler(async (request) =>
+    setToken(context, request, await readAclBody(request, ACLToken, 'Token'), true),
+  )
 }
 
 const CLONE_SUFFIX = '/clone'
 
 function changeTokenHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     if (request.rest.endsWith(CLONE_SUFFIX))
       return cloneToken(context, request, request.rest.slice(0, -CLONE_SUFFIX.length))
-    const body = await aclBody(request, ACLToken, 'Token')
+    const body = await readAclBody(request, ACLToken, 'Token')
     const AccessorID = requireMatchingId(request, body.AccessorID, 'Token Accessor ID', 'token')
     return setToken(context, request, { ...body, AccessorID }, false)
   })
@@ -342,14 +344,14 @@ async function setToken(
 }
 
 async function cloneToken(context: RouteContext, request: ApiRequest, AccessorID: string): Promise<ApiResponse> {
-  const { Description } = await aclBody(request, ACLToken, 'Token', { optional: true })
+  const { Description } = await readAclBody(request, ACLToken, 'Token', { optional: true })
   const token = ACLToken.of({ AccessorID, Description })
   const args = ACLTokenSetRequest.of({ Datacenter: request.datacenter, ACLToken: token, Create: true })
   return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenClone, args, request)), request.pretty)
 }
 
 function deleteTokenHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = ACLTokenDeleteRequest.of({ Datacenter: request.datacenter, TokenID: nameIn(request, 'token') })
     await context.endpoints.call(acl.tokenDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -364,14 +366,14 @@ async function requireRead({ endpoints }: RouteContext, request: ApiRequest): Pr
 }
 
 function templatesHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await requireRead(context, request)
     return jsonResponse(templatedPolicies(), request.pretty)
   })
 }
 
 function templateHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await requireRead(context, request)
     if (!Object.hasOwn(templatedPolicies(), request.rest)) {
       throw apiError('BAD_PARAMETER', { text: `Invalid templated policy Name: ${request.rest}` })
@@ -382,9 +384,9 @@ function templateHandler(context: RouteContext): Handler {
 
 /** Renders a templated policy with the given variables. */
 function previewHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await requireRead(context, request)
-    const { Name } = await jsonBody(request, ACLTemplatedPolicyVariables, 'Failed to decode request body')
+    const { Name } = await readJsonBody(request, ACLTemplatedPolicyVariables, 'Failed to decode request body')
     if (!Object.hasOwn(templatedPolicies(), request.rest)) {
       throw apiError('BAD_PARAMETER', { text: `templated policy ${JSON.stringify(request.rest)} does not exist` })
     }
@@ -397,8 +399,8 @@ const authorizationRequests = list(ACLAuthorizationRequest)
 const authorizationResponses = list(ACLAuthorizationResponse)
 
 function authorizeHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const Requests = await jsonBody(request, authorizationRequests, 'Failed to decode request body')
+  return requestHandler(async (request) => {
+    const Requests = await readJsonBody(request, authorizationRequests, 'Failed to decode request body')
     const args = RemoteACLAuthorizationRequest.of({ Datacenter: request.datacenter, Requests })
     return jsonResponse(
       authorizationResponses.toJson(await context.endpoints.call(acl.authorize, args, request)),
@@ -409,8 +411,8 @@ function authorizeHandler(context: RouteContext): Handler {
 
 /** Previews what a policy, role or token would allow, before it is written. */
 function changePreviewHandler(context: RouteContext): Handler {
-  return call(async (request) => {
-    const { Rules, Holder, Requests } = await jsonBody(request, ACLPreviewRequest, 'Failed to decode request body')
+  return requestHandler(async (request) => {
+    const { Rules, Holder, Requests } = await readJsonBody(request, ACLPreviewRequest, 'Failed to decode request body')
     const args = ACLPreviewRequest.of({ Datacenter: request.datacenter, Rules, Holder, Requests })
     return jsonResponse(ACLPreview.toJson(await context.endpoints.call(acl.preview, args, request)), request.pretty)
   })

@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLToken } from '#codec'
 import { seedAcls } from '#endpoints'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { federation as datacenters } from '../../endpoints/testing/datacenters-fixture.ts'
 import { lagging } from '../../store/testing/lagging-fixture.ts'
 import {
@@ -110,7 +110,7 @@ test('no stream starts if the client disconnects while its token is resolved in 
 
 test('a lagging agent changes nothing for a just-deleted token', async (context) => {
   const acl = { enabled: true, defaultPolicy: 'deny' } as const
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const first = await datacenters(['dc1'], { acl, engine })
   const { state } = first.of('dc1')
   await state.write((tx) => {

@@ -5,17 +5,17 @@
 import type { ServerResponse } from 'node:http'
 import { type AclPermissions, type CallOptions, recoveryPermissions, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import { FILTERED_HEADER } from '../http/read-plan.ts'
+import { ACL_FILTERED_HEADER } from '../http/read-plan.ts'
 import type { ApiRequest } from '../http/request.ts'
 import type { HeaderList } from '../http/response.ts'
-import { type CallHandler, call, type Handler, type StreamHandler } from '../http/route.ts'
+import { type CallHandler, type Handler, requestHandler, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** An ACL check for a request. @throws HanseError PERMISSION_DENIED */
 export type AclCheck = (permissions: AclPermissions, request: ApiRequest) => void
 
 /** Resolves a request's permissions, accepting this agent's recovery token. @throws HanseError ACL_NOT_FOUND */
-export function requestPermissions(
+export function resolveRequestPermissions(
   { endpoints }: RouteContext,
   request: ApiRequest,
 ): AclPermissions | Promise<AclPermissions> {
@@ -53,7 +53,7 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
-      need(await requestPermissions(context, request), request)
+      need(await resolveRequestPermissions(context, request), request)
       // Do not start the stream if the client disconnected while the token was being resolved. The 'close' event has
       // already fired, so the stream would never be cleaned up.
       if (response.closed) return
@@ -63,7 +63,7 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
     return { kind: 'stream', run }
   }
   const run: CallHandler['run'] = async (request) => {
-    need(await requestPermissions(context, request), request)
+    need(await resolveRequestPermissions(context, request), request)
     return handler.run(request)
   }
   return { kind: 'call', run }
@@ -74,8 +74,8 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
  * changes to the agent or its gossip pools, because such changes run no store transaction that would detect a recently
  * revoked token.
  */
-export function withLatestAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
-  const done = call(async (request) => {
+export function withConsistentAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+  const done = requestHandler(async (request) => {
     const { acl } = context.endpoints
     const isRecovery = recoveryPermissions(acl, request.token) !== undefined
     if (acl.enabled && !isRecovery) need(await context.endpoints.latestPermissionsOf(request.token), request)
@@ -89,7 +89,7 @@ function closeOnRevocation(context: RouteContext, need: AclCheck, request: ApiRe
   let unwatch = () => {}
   const recheck = async () => {
     try {
-      need(await requestPermissions(context, request), request)
+      need(await resolveRequestPermissions(context, request), request)
       if (!response.closed) watch()
     } catch {
       response.destroy()
@@ -103,10 +103,10 @@ function closeOnRevocation(context: RouteContext, need: AclCheck, request: ApiRe
 }
 
 /** Like `withAclCheck()`, for blocking queries: the permission is checked again after the wait. */
-export function withAclCheckAroundWait(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
-  const answered = call(async (request) => {
+export function withBlockingQueryAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+  const answered = requestHandler(async (request) => {
     const response = await handler.run(request)
-    need(await requestPermissions(context, request), request)
+    need(await resolveRequestPermissions(context, request), request)
     return response
   })
   return withAclCheck(context, need, answered)
@@ -161,6 +161,6 @@ export function agentAclChecks(agent: AgentPort): AgentAclChecks {
 }
 
 /** Returns the header that marks results as filtered by ACLs. Anonymous requests do not get it. */
-export function filteredHeaders(permissions: AclPermissions, all: number, shown: number): HeaderList {
-  return permissions.authenticated && shown < all ? FILTERED_HEADER : []
+export function aclFilteredHeaders(permissions: AclPermissions, all: number, shown: number): HeaderList {
+  return permissions.authenticated && shown < all ? ACL_FILTERED_HEADER : []
 }

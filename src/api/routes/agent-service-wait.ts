@@ -7,7 +7,7 @@
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { readOptions } from '../http/read-options.ts'
+import { parseReadOptions } from '../http/read-options.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { agentServiceJson, contentHashOf } from './agent-json.ts'
@@ -19,7 +19,7 @@ export async function waitForServiceHashChange(
   agent: AgentPort,
   request: ApiRequest,
 ): Promise<ApiResponse> {
-  const { MaxQueryTime } = readOptions(request.query)
+  const { MaxQueryTime } = parseReadOptions(request.query)
   const given = request.query.get('hash') ?? ''
   const first = current(agent, request)
   if (given === '' || first.hash !== given) return first.answer

@@ -8,7 +8,7 @@ import {
   type FilterFields,
   HealthCheck,
   type NodeService,
-  snakeToDefinition,
+  normalizeDefinitionKeys,
   string,
   struct,
 } from '#codec'
@@ -18,17 +18,17 @@ import { validateCheckDefinition, validateServiceDefinition } from '../definitio
 import { apiError } from '../errors.ts'
 import { sanitizeHeaderValue } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
-import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
+import { type ApiRequest, decodeBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { rejectInvalidProxies, rejectNewProblems } from '../registration-problems.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { rejectInvalidProxies, validateServiceChange } from '../registration-problems.ts'
 import {
   type AclCheck,
+  aclFilteredHeaders,
   agentAclChecks,
-  filteredHeaders,
-  requestPermissions,
+  resolveRequestPermissions,
   withAclCheck,
-  withAclCheckAroundWait,
+  withBlockingQueryAclCheck,
 } from './agent-acl.ts'
 import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { waitForServiceHashChange } from './agent-service-wait.ts'
@@ -42,10 +42,10 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
     {
       pattern: '/v1/agent/service/',
       methods: {
-        GET: withAclCheckAroundWait(
+        GET: withBlockingQueryAclCheck(
           context,
           needs.serviceRead,
-          call((request) => waitForServiceHashChange(context, agent, request)),
+          requestHandler((request) => waitForServiceHashChange(context, agent, request)),
         ),
       },
     },
@@ -92,7 +92,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
 
 /** Returns a handler for a write with an empty response. */
 function put(run: (rest: string, request: ApiRequest) => Promise<void>): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await run(request.rest, request)
     return EMPTY_RESPONSE
   })
@@ -111,8 +111,8 @@ function byId<T>(
 }
 
 function servicesHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
-    const permissions = await requestPermissions(context, request)
+  return requestHandler(async (request) => {
+    const permissions = await resolveRequestPermissions(context, request)
     const all = agent.local.services()
     const seen = all.filter(({ Service }) => permissions.allows.serviceRead(Service))
     const records = seen.map((service) => ({ ...service, Datacenter: agent.datacenter }))
@@ -121,14 +121,14 @@ function servicesHandler(context: RouteContext, agent: AgentPort): Handler {
     return jsonResponse(
       Object.fromEntries(shown),
       request.pretty,
-      filteredHeaders(permissions, all.length, seen.length),
+      aclFilteredHeaders(permissions, all.length, seen.length),
     )
   })
 }
 
 function checksHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
-    const permissions = await requestPermissions(context, request)
+  return requestHandler(async (request) => {
+    const permissions = await resolveRequestPermissions(context, request)
     const { allows } = permissions
     const all = agent.local.checks()
     const seen = all.filter(({ ServiceName }) =>
@@ -136,7 +136,7 @@ function checksHandler(context: RouteContext, agent: AgentPort): Handler {
     )
     const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFields)
     const shown = Object.fromEntries(found.map(([id, check]) => [id, HealthCheck.toJson(check)]))
-    return jsonResponse(shown, request.pretty, filteredHeaders(permissions, all.length, seen.length))
+    return jsonResponse(shown, request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))
   })
 }
 
@@ -156,11 +156,11 @@ const registrationAuthorizer =
 function registerServiceHandler(context: RouteContext, agent: AgentPort): Handler {
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
-    const definition = decodeBody(AgentServiceDefinition, body, SERVICE_BODY, snakeToDefinition)
+    const definition = decodeBody(AgentServiceDefinition, body, SERVICE_BODY, normalizeDefinitionKeys)
     validateServiceDefinition(definition, { scripts: agent.remoteScriptChecks })
-    rejectNewProblems(definition, agent.local.service(definition.ID || definition.Name))
-    const permissions = await requestPermissions(context, request)
-    const replaceExistingChecks = isSet(request.query, 'replace-existing-checks')
+    validateServiceChange(definition, agent.local.service(definition.ID || definition.Name))
+    const permissions = await resolveRequestPermissions(context, request)
+    const replaceExistingChecks = hasQueryFlag(request.query, 'replace-existing-checks')
     const authorize: AuthorizeRegistration = (registration) => {
       authorizeRegistration(permissions, registration)
       rejectInvalidProxies(registration, agent.datacenter)
@@ -172,9 +172,9 @@ function registerServiceHandler(context: RouteContext, agent: AgentPort): Handle
 function registerCheckHandler(context: RouteContext, agent: AgentPort): Handler {
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
-    const definition = decodeBody(AgentCheckDefinition, body, CHECK_BODY, snakeToDefinition)
+    const definition = decodeBody(AgentCheckDefinition, body, CHECK_BODY, normalizeDefinitionKeys)
     validateCheckDefinition(definition, { scripts: agent.remoteScriptChecks })
-    const permissions = await requestPermissions(context, request)
+    const permissions = await resolveRequestPermissions(context, request)
     await agent.local.registerCheck(definition, registrationAuthorizer(permissions))
   })
 }
@@ -193,7 +193,7 @@ function updateHandler(context: RouteContext, agent: AgentPort, need: AclCheck):
     const status = STATUSES.find((known) => known === Status)
     if (status === undefined) throw apiError('BAD_PARAMETER', { text: `Invalid check status: '${Status}'` })
     // Authorize again, because the health check may have moved to another service while the body was being read.
-    need(await requestPermissions(context, request), request)
+    need(await resolveRequestPermissions(context, request), request)
     await agent.local.updateTtl(id, status, Output)
   })
 }
@@ -265,7 +265,7 @@ function healthResponse(request: ApiRequest, status: number, reason: string, jso
 }
 
 function healthByIdHandler(agent: AgentPort): Handler {
-  return call((request) => {
+  return requestHandler((request) => {
     const service = agent.local.service(request.rest)
     if (service === undefined) {
       const json = { AggregatedStatus: 'critical', Service: null, Checks: null }
@@ -278,7 +278,7 @@ function healthByIdHandler(agent: AgentPort): Handler {
 }
 
 function healthByNameHandler(agent: AgentPort): Handler {
-  return call((request) => {
+  return requestHandler((request) => {
     const services = agent.local.services().filter(({ Service }) => Service === request.rest)
     if (services.length === 0) {
       return healthResponse(request, SERVICE_NOT_FOUND, `ServiceName ${request.rest} Not Found`, [])

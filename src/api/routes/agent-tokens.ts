@@ -6,9 +6,9 @@ import { string, struct } from '#codec'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
 import { EMPTY_RESPONSE } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
-import { aclBody } from './acl-bodies.ts'
-import { agentAclChecks, withLatestAclCheck } from './agent-acl.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { readAclBody } from './acl-bodies.ts'
+import { agentAclChecks, withConsistentAclCheck } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
@@ -31,13 +31,13 @@ export function agentTokenRoutes(
   agent: AgentPort,
   set: (kind: string, token: string) => boolean,
 ): Route[] {
-  const handler = call(async (request) => {
+  const handler = requestHandler(async (request) => {
     if (!context.endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
-    const { Token } = await aclBody(request, TokenBody, 'Request')
+    const { Token } = await readAclBody(request, TokenBody, 'Request')
     const kind = OLD_NAMES.get(request.rest) ?? request.rest
     if (!set(kind, Token)) throw apiError('AGENT_TOKEN_UNKNOWN', { kind: request.rest })
     return EMPTY_RESPONSE
   })
-  const methods = { PUT: withLatestAclCheck(context, agentAclChecks(agent).agentWrite, handler) }
+  const methods = { PUT: withConsistentAclCheck(context, agentAclChecks(agent).agentWrite, handler) }
   return [{ pattern: '/v1/agent/token/', methods, rejectsParams: 'nothing' }]
 }

@@ -6,7 +6,7 @@ import { parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
 import type { AgentMember, AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { type ApiRequest, isSet } from '../http/request.ts'
+import { type ApiRequest, hasQueryFlag } from '../http/request.ts'
 import {
   API_HEADERS,
   type ApiResponse,
@@ -15,14 +15,14 @@ import {
   jsonResponse,
   NO_BODY,
 } from '../http/response.ts'
-import { type CallHandler, call, type Handler, type Route, type StreamHandler } from '../http/route.ts'
+import { type CallHandler, type Handler, type Route, requestHandler, type StreamHandler } from '../http/route.ts'
 import {
   type AclCheck,
+  aclFilteredHeaders,
   agentAclChecks,
-  filteredHeaders,
-  requestPermissions,
+  resolveRequestPermissions,
   withAclCheck,
-  withLatestAclCheck,
+  withConsistentAclCheck,
 } from './agent-acl.ts'
 import { memberFields } from './agent-json.ts'
 import { agentServiceRoutes } from './agent-services.ts'
@@ -88,7 +88,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/join/',
       methods: {
-        PUT: withLatestAclCheck(
+        PUT: withConsistentAclCheck(
           context,
           needs.agentWrite,
           put((request) => agent.join(request.rest, { wan: isWan(request) })),
@@ -98,7 +98,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/leave',
       methods: {
-        PUT: withLatestAclCheck(
+        PUT: withConsistentAclCheck(
           context,
           needs.agentWrite,
           put(() => agent.leave()),
@@ -108,7 +108,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/force-leave/',
       methods: {
-        PUT: withLatestAclCheck(
+        PUT: withConsistentAclCheck(
           context,
           needs.operatorWrite,
           put((request) => forceLeave(agent, request)),
@@ -118,7 +118,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/reload',
       methods: {
-        PUT: withLatestAclCheck(
+        PUT: withConsistentAclCheck(
           context,
           needs.agentWrite,
           put(() => agent.reload()),
@@ -130,11 +130,11 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
 }
 
 function get(value: () => unknown): Handler {
-  return call(async (request) => jsonResponse(await value(), request.pretty))
+  return requestHandler(async (request) => jsonResponse(await value(), request.pretty))
 }
 
 function put(run: (request: ApiRequest) => Promise<void>): CallHandler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await run(request)
     return EMPTY_RESPONSE
   })
@@ -145,32 +145,35 @@ function isWan(request: ApiRequest): boolean {
 }
 
 function forceLeave(agent: AgentPort, request: ApiRequest): Promise<void> {
-  return agent.forceLeave(request.rest, { prune: isSet(request.query, 'prune'), wan: isSet(request.query, 'wan') })
+  return agent.forceLeave(request.rest, {
+    prune: hasQueryFlag(request.query, 'prune'),
+    wan: hasQueryFlag(request.query, 'wan'),
+  })
 }
 
 const ALL_SEGMENTS = '_all'
 
 function membersHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const segment = request.query.get('segment') ?? ''
     if (segment !== '' && segment !== ALL_SEGMENTS) throw apiError('SEGMENTS_UNSUPPORTED', {})
     const wanted = compileFilter(request.query.get('filter') ?? '', memberFields)
-    const permissions = await requestPermissions(context, request)
+    const permissions = await resolveRequestPermissions(context, request)
     const all = agent.members({ wan: isWan(request) })
     // In the WAN pool a member's name ends in its datacenter.
     const nodeOf = (member: AgentMember) => (isWan(request) ? member.Name.replace(/\.[^.]*$/, '') : member.Name)
     const seen = all.filter((member) => permissions.allows.nodeRead(nodeOf(member)))
-    return jsonResponse(seen.filter(wanted), request.pretty, filteredHeaders(permissions, all.length, seen.length))
+    return jsonResponse(seen.filter(wanted), request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))
   })
 }
 
 function metricsHandler(context: RouteContext, agent: AgentPort, snapshot: () => unknown): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     if (!isForPrometheus(request)) return jsonResponse(snapshot(), request.pretty)
     if (agent.prometheusRetentionMs <= 0) return PROMETHEUS_OFF
     // Filter the traffic metrics by the token's permissions. Their labels contain service names, and `agent:read` alone
     // does not grant access to service names.
-    const { allows } = await requestPermissions(context, request)
+    const { allows } = await resolveRequestPermissions(context, request)
     return prometheusResponse(prometheusText(agent.metrics) + agent.trafficMetrics(allows))
   })
 }
@@ -238,7 +241,7 @@ function monitorHandler(agent: AgentPort): StreamHandler {
       open(response, 'text/plain; charset=utf-8')
       const stop = agent.monitor({
         level,
-        json: isSet(query, 'logjson'),
+        json: hasQueryFlag(query, 'logjson'),
         write: (line) => {
           if (response.writableLength < MAX_STREAM_BACKLOG_BYTES) response.write(`${line}\n`)
         },

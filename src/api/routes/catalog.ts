@@ -22,11 +22,11 @@ import {
   string,
 } from '#codec'
 import { catalog, internal } from '#endpoints'
-import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
+import { parseNearParam, parseNodeMetaParams } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
+import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
 import {
   nodeWithWanAddress,
   serviceNodeWithWanAddress,
@@ -37,7 +37,13 @@ import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
-import { nameOf, type ReadTarget, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
+import {
+  type CommonReadArgs,
+  createReadHandler,
+  type RouteContext,
+  requirePathName,
+  requireServiceName,
+} from './read-route.ts'
 
 const CATALOG = { metaOnError: true, showsConsistency: true }
 const tagLists = map(list(string))
@@ -63,17 +69,17 @@ export function catalogRoutes(context: RouteContext): Route[] {
   ]
 }
 
-export function serviceArgs(context: RouteContext, request: PlanRequest, target: ReadTarget) {
+export function parseServiceQueryArgs(context: RouteContext, request: PlanRequest, target: CommonReadArgs) {
   const { query } = request
   const tags = query.getAll('tag')
   return ServiceSpecificRequest.of({
     ...target,
-    ServiceName: serviceNameOf(request),
+    ServiceName: requireServiceName(request),
     ServiceTags: tags.length === 0 ? null : tags,
     TagFilter: tags.length > 0,
-    NodeMetaFilters: nodeMetaOf(query),
+    NodeMetaFilters: parseNodeMetaParams(query),
     PeerName: query.get('peer') ?? '',
-    Source: sourceOf(query, target.Datacenter, context.agentNode),
+    Source: parseNearParam(query, target.Datacenter, context.agentNode),
     MergeCentralConfig: query.has('merge-central-config'),
   })
 }
@@ -81,7 +87,7 @@ export function serviceArgs(context: RouteContext, request: PlanRequest, target:
 const BODY = { type: 'structs.RegisterRequest', path: 'RegisterRequest' }
 
 function registerHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const body = decodeBody(RegisterRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.register, args, request)
@@ -90,7 +96,7 @@ function registerHandler(context: RouteContext): Handler {
 }
 
 function deregisterHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const names = { type: 'structs.DeregisterRequest', path: 'DeregisterRequest' }
     const body = decodeBody(DeregisterRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
@@ -101,7 +107,7 @@ function deregisterHandler(context: RouteContext): Handler {
 
 /** Assigns manual virtual IPs to a service. */
 function virtualIpHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const names = { type: 'structs.AssignServiceManualVIPsRequest', path: 'AssignServiceManualVIPsRequest' }
     const body = decodeBody(AssignServiceManualVIPsRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
@@ -111,7 +117,7 @@ function virtualIpHandler(context: RouteContext): Handler {
 }
 
 function datacentersHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DatacentersRequest.of()
     const names = await context.endpoints.call(catalog.listDatacenters, args, request)
     return jsonResponse(names ?? [], request.pretty)
@@ -119,16 +125,16 @@ function datacentersHandler(context: RouteContext): Handler {
 }
 
 function nodesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.listNodes,
     format: 'catalog nodes',
     args: ({ query }, target) =>
       DCSpecificRequest.of({
         ...target,
-        NodeMetaFilters: nodeMetaOf(query),
+        NodeMetaFilters: parseNodeMetaParams(query),
         PeerName: query.get('peer') ?? '',
-        Source: sourceOf(query, target.Datacenter, context.agentNode),
+        Source: parseNearParam(query, target.Datacenter, context.agentNode),
       }),
     present: ({ Nodes }, { datacenter }) =>
       asJsonList(
@@ -139,12 +145,16 @@ function nodesHandler(context: RouteContext): Handler {
 }
 
 function servicesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.listServices,
     format: 'catalog services',
     args: ({ query }, target) =>
-      DCSpecificRequest.of({ ...target, NodeMetaFilters: nodeMetaOf(query), PeerName: query.get('peer') ?? '' }),
+      DCSpecificRequest.of({
+        ...target,
+        NodeMetaFilters: parseNodeMetaParams(query),
+        PeerName: query.get('peer') ?? '',
+      }),
     present: (reply) =>
       asJson(() =>
         tagLists.toJson(
@@ -155,11 +165,11 @@ function servicesHandler(context: RouteContext): Handler {
 }
 
 function serviceHandler(context: RouteContext, connect: boolean): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.serviceNodes,
     format: 'catalog service',
-    args: (request, target) => ({ ...serviceArgs(context, request, target), Connect: connect }),
+    args: (request, target) => ({ ...parseServiceQueryArgs(context, request, target), Connect: connect }),
     present: ({ ServiceNodes }, { datacenter }) =>
       asJsonList(
         () => ServiceNodes,
@@ -169,10 +179,10 @@ function serviceHandler(context: RouteContext, connect: boolean): Handler {
   })
 }
 
-function nodeArgs(request: PlanRequest, target: ReadTarget) {
+function nodeArgs(request: PlanRequest, target: CommonReadArgs) {
   return NodeSpecificRequest.of({
     ...target,
-    Node: nameOf(request, 'Missing node name'),
+    Node: requirePathName(request, 'Missing node name'),
     PeerName: request.query.get('peer') ?? '',
     MergeCentralConfig: request.query.has('merge-central-config'),
   })
@@ -183,17 +193,17 @@ function jsonConvertersFor(context: RouteContext, datacenter: string) {
   const translates = translatesWanAddresses(context, datacenter)
   return {
     node: (node: Node | null) => (translates ? node && nodeWithWanAddress(node) : node),
-    service: (service: NodeService) => withTags(translates ? serviceWithWanAddress(service) : service),
+    service: (service: NodeService) => withNonNullTags(translates ? serviceWithWanAddress(service) : service),
   }
 }
 
 /** Replaces null tags with []. */
-export function withTags(service: NodeService): NodeService {
+export function withNonNullTags(service: NodeService): NodeService {
   return service.Tags === null ? { ...service, Tags: [] } : service
 }
 
 function nodeHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.nodeServices,
     format: 'catalog node',
@@ -209,7 +219,7 @@ function nodeHandler(context: RouteContext): Handler {
 }
 
 function nodeServicesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.nodeServiceList,
     format: 'catalog node-services',
@@ -224,12 +234,12 @@ function nodeServicesHandler(context: RouteContext): Handler {
 }
 
 function gatewayServicesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.gatewayServices,
     format: 'catalog gateway-services',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing gateway name') }),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing gateway name') }),
     present: (reply) => asJsonList(() => reply.Services, GatewayService.toJson),
   })
 }

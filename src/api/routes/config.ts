@@ -16,8 +16,8 @@ import { apiError } from '../errors.ts'
 import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
 import { jsonResponse, TEXT_TYPE } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 export function configRoutes(context: RouteContext): Route[] {
   return [
@@ -37,7 +37,7 @@ function kindAndName({ rest }: { readonly rest: string }): { readonly kind: stri
 }
 
 function putHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const conditional = request.query.has('cas')
     const ModifyIndex = Number(uintParameter(request.query, 'cas'))
     const entry = decodeEntryJson((await request.body(MAX_JSON_BODY_BYTES)).toString())
@@ -65,7 +65,7 @@ function getHandler(context: RouteContext): Handler {
 }
 
 function oneEntry(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: configEntry.get,
     format: 'config entry',
     args: (request, target) => {
@@ -89,7 +89,7 @@ function missing(text: string): ReadResponseContent {
 }
 
 function entriesOfKind(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: configEntry.list,
     format: 'config entries',
     args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: kindAndName(request).kind }),
@@ -98,7 +98,7 @@ function entriesOfKind(context: RouteContext) {
 }
 
 function allEntries(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: configEntry.listAll,
     format: 'config entries',
     args: (_, target) =>
@@ -108,7 +108,7 @@ function allEntries(context: RouteContext) {
 }
 
 function deleteHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { kind, name } = kindAndName(request)
     if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
     const conditional = request.query.has('cas')

@@ -14,17 +14,17 @@ import { evaluateIntentions } from '#mesh'
 import { apiError } from '../errors.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
-import { requestPermissions } from './agent-acl.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { resolveRequestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.ConnectAuthorizeRequest', path: 'ConnectAuthorizeRequest' }
 
 export function connectAuthorizeRoutes(context: RouteContext): Route[] {
   const { endpoints } = context
-  const authorize = call(async (request) => {
+  const authorize = requestHandler(async (request) => {
     const { Target, ClientCertURI } = decodeBody(ConnectAuthorizeRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
-    requireServiceWrite(await requestPermissions(context, request), Target)
+    requireServiceWrite(await resolveRequestPermissions(context, request), Target)
     const caller = parseClientIdentity(ClientCertURI)
     const shown = (Authorized: boolean, Reason: string) => jsonResponse({ Authorized, Reason }, request.pretty)
     if (caller.kind !== 'service') return shown(false, 'The caller is not a service')

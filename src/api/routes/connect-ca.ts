@@ -15,14 +15,14 @@ import {
 } from '#codec'
 import { connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import { readOptions } from '../http/read-options.ts'
+import { parseReadOptions } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
-import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { decodeBody, hasQueryFlag, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
-import { type AclCheck, requestPermissions, withAclCheckAroundWait } from './agent-acl.ts'
+import { type CallHandler, type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type AclCheck, resolveRequestPermissions, withBlockingQueryAclCheck } from './agent-acl.ts'
 import { proxyTrafficRoute } from './proxy-traffic.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {
   const configuration = { GET: configurationHandler(context), PUT: configureHandler(context) }
@@ -31,7 +31,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     { pattern: '/v1/agent/connect/ca/roots', methods: { GET: rootsHandler(context) } },
     {
       pattern: '/v1/agent/connect/ca/leaf/',
-      methods: { GET: withAclCheckAroundWait(context, leafAclCheck, leafHandler(context, agent)) },
+      methods: { GET: withBlockingQueryAclCheck(context, leafAclCheck, leafHandler(context, agent)) },
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {
@@ -49,7 +49,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
  * from this list.
  */
 function dumpHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: internal.serviceDump,
     format: ({ query }) => `service dump ${query.get('kind') ?? ''}`,
     args: ({ query }, target) =>
@@ -60,9 +60,9 @@ function dumpHandler(context: RouteContext): Handler {
 
 /** Serves the CA roots. The response is JSON, with or without `?pem`. */
 function rootsHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: connectCa.roots,
-    format: ({ query }) => (isSet(query, 'pem') ? 'ca roots pem' : 'ca roots'),
+    format: ({ query }) => (hasQueryFlag(query, 'pem') ? 'ca roots pem' : 'ca roots'),
     args: (_, target) => DCSpecificRequest.of(target),
     present: (reply) =>
       asJson(() => ({ ...(IndexedCARoots.toJson(reply) as object), Roots: (reply.Roots ?? []).map(CARoot.toJson) })),
@@ -70,7 +70,7 @@ function rootsHandler(context: RouteContext): Handler {
 }
 
 function configurationHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const configuration = await context.endpoints.call(connectCa.configurationGet, args, request)
     return jsonResponse(CAConfiguration.toJson(configuration), request.pretty)
@@ -78,7 +78,7 @@ function configurationHandler(context: RouteContext): Handler {
 }
 
 function configureHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const names = { type: 'structs.CAConfiguration', path: 'CAConfiguration' }
     const Config = decodeBody(CAConfiguration, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = CARequest.of({ Datacenter: request.datacenter, Config })
@@ -98,15 +98,15 @@ const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(pe
  * config before it is registered.
  */
 function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async ({ query, rest, token, signal, pretty }) => {
-    const { MaxQueryTime } = readOptions(query)
+  return requestHandler(async ({ query, rest, token, signal, pretty }) => {
+    const { MaxQueryTime } = parseReadOptions(query)
     const isGateway = query.get('kind') === 'mesh-gateway'
     const { json, hash } = await agent.proxyConfig(
       isGateway ? { meshGateway: rest } : { id: rest, node: query.get('node') || undefined },
       {
         isKnown: ({ hash }) => hash === query.get('hash'),
         isFirst: !query.get('hash'),
-        checksIssuers: isSet(query, 'checks-issuers'),
+        checksIssuers: hasQueryFlag(query, 'checks-issuers'),
         token,
         signal,
         waitMs: context.endpoints.cappedWaitMs(MaxQueryTime),
@@ -118,7 +118,7 @@ function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
 
 /** Handles a sidecar's notice that it is stopping. */
 function proxyStoppingHandler(agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await agent.reportProxyStopping(request.rest, request.token)
     return EMPTY_RESPONSE
   })
@@ -126,10 +126,10 @@ function proxyStoppingHandler(agent: AgentPort): Handler {
 
 /** Serves a leaf certificate as a blocking query, which returns when the certificate is renewed. */
 function leafHandler(context: RouteContext, agent: AgentPort): CallHandler {
-  return call(async (request) => {
-    const { MinQueryIndex, MaxQueryTime } = readOptions(request.query)
+  return requestHandler(async (request) => {
+    const { MinQueryIndex, MaxQueryTime } = parseReadOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
-    const { accessor } = await requestPermissions(context, request)
+    const { accessor } = await resolveRequestPermissions(context, request)
     const { certificate, index } = await agent.leaf(request.rest, {
       minIndex: MinQueryIndex,
       waitMs,

@@ -13,8 +13,8 @@ import { coordinate } from '#endpoints'
 import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const UNKNOWN_NODE: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 
@@ -28,7 +28,7 @@ export function coordinateRoutes(context: RouteContext): Route[] {
 }
 
 function datacentersHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const maps = await context.endpoints.call(coordinate.listDatacenters, {}, request)
     return jsonResponse((maps ?? []).map(DatacenterMap.toJson), request.pretty)
   })
@@ -40,7 +40,7 @@ function inSegment(request: PlanRequest) {
 }
 
 function nodesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: coordinate.listNodes,
     format: (request) => `coordinate nodes ${JSON.stringify(request.query.get('segment'))}`,
     args: ({ query }, target) =>
@@ -51,10 +51,11 @@ function nodesHandler(context: RouteContext): Handler {
 }
 
 function nodeHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: coordinate.node,
     format: (request) => `coordinate node ${JSON.stringify(request.query.get('segment'))}`,
-    args: (request, target) => NodeSpecificRequest.of({ ...target, Node: nameOf(request, 'Missing node name') }),
+    args: (request, target) =>
+      NodeSpecificRequest.of({ ...target, Node: requirePathName(request, 'Missing node name') }),
     present: (reply, request) => {
       const found = (reply.Coordinates ?? []).filter(inSegment(request))
       return found.length === 0 ? UNKNOWN_NODE : asJson(() => found.map(NodeCoordinate.toJson))
@@ -63,7 +64,7 @@ function nodeHandler(context: RouteContext): Handler {
 }
 
 function updateHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const names = { type: 'structs.CoordinateUpdateRequest', path: 'CoordinateUpdateRequest' }
     const body = decodeBody(CoordinateUpdateRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }

@@ -5,12 +5,12 @@ import { HanseError, parseDuration } from '#base'
 import { CompiledDiscoveryChain, DiscoveryChainRequest, parseGoJson, pointer } from '#codec'
 import { discoveryChain } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { readOptions } from '../http/read-options.ts'
+import { parseReadOptions } from '../http/read-options.ts'
 import { asJson, metaHeaders } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const Chain = pointer(CompiledDiscoveryChain)
 const NO_NAME = 'Missing chain name'
@@ -27,7 +27,7 @@ export function discoveryChainRoutes(context: RouteContext): Route[] {
 }
 
 function getHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: discoveryChain.get,
     showsConsistency: true,
     metaOnError: true,
@@ -35,7 +35,7 @@ function getHandler(context: RouteContext): Handler {
     args: (request, target) =>
       DiscoveryChainRequest.of({
         ...target,
-        Name: nameOf(request, NO_NAME),
+        Name: requirePathName(request, NO_NAME),
         EvaluateInDatacenter: request.query.get('compile-dc') ?? '',
       }),
     present: (reply) => asJson(() => ({ Chain: Chain.toJson(reply.Chain) })),
@@ -47,11 +47,11 @@ function getHandler(context: RouteContext): Handler {
  * not cached.
  */
 function postHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { query, pretty } = request
-    const Name = nameOf(request, NO_NAME)
+    const Name = requirePathName(request, NO_NAME)
     const args = DiscoveryChainRequest.of({
-      ...readOptions(query),
+      ...parseReadOptions(query),
       Datacenter: request.datacenter,
       Name,
       EvaluateInDatacenter: query.get('compile-dc') ?? '',

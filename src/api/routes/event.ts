@@ -17,10 +17,10 @@ import {
 import { type AclPermissions, internal } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { readOptions } from '../http/read-options.ts'
+import { parseReadOptions } from '../http/read-options.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { filteredHeaders, requestPermissions } from './agent-acl.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { aclFilteredHeaders, resolveRequestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**
@@ -39,7 +39,7 @@ export function eventRoutes(context: RouteContext, agent: AgentPort): Route[] {
 }
 
 function fireHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const Name = request.rest
     if (Name === '') throw apiError('BAD_PARAMETER', { text: 'Missing name' })
     const filters = checkedFilters(request.query)
@@ -74,15 +74,15 @@ function checkedFilters(query: URLSearchParams) {
 
 /** Lists events. `?name=` filters by name, and `?index=` blocks until the newest matching event changes. */
 function listHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
-    const { MaxQueryTime } = readOptions(request.query)
+  return requestHandler(async (request) => {
+    const { MaxQueryTime } = parseReadOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const name = request.query.get('name') ?? ''
     // Events that ACLs hide from the token do not change the index and do not wake a blocking query.
     const seenBy = ({ allows }: AclPermissions) => agent.events.list().filter((event) => allows.eventRead(event.Name))
     const listed = (permissions: AclPermissions) =>
       seenBy(permissions).filter((event) => name === '' || event.Name === name)
-    const before = await requestPermissions(context, request)
+    const before = await resolveRequestPermissions(context, request)
     const known = request.query.get('index') ?? ''
     if (known !== '' && BigInt(known) !== 0n) {
       const same = () => BigInt(indexOf(listed(before))) === BigInt(known)
@@ -90,9 +90,9 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
       if (same()) await context.endpoints.waiterSlots.withSlot(clientKeyOf(request.remoteAddress), request.signal, wait)
     }
     // Resolve the token again, because it may have lost permissions while the query was blocked.
-    const permissions = await requestPermissions(context, request)
+    const permissions = await resolveRequestPermissions(context, request)
     const events = listed(permissions)
-    const filtered = filteredHeaders(permissions, agent.events.list().length, seenBy(permissions).length)
+    const filtered = aclFilteredHeaders(permissions, agent.events.list().length, seenBy(permissions).length)
     return jsonResponse(events.map(UserEvent.toJson), request.pretty, ['X-Consul-Index', indexOf(events), ...filtered])
   })
 }

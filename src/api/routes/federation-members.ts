@@ -8,14 +8,14 @@ import { apiError } from '../errors.ts'
 import { asJson } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 /** Maximum size of the request body, which contains only a datacenter name. */
 const MAX_BODY_BYTES = 1024
 
 export function federationMemberRoutes(context: RouteContext): Route[] {
-  const list = readRoute(context, {
+  const list = createReadHandler(context, {
     operation: listMembers,
     format: 'federation-members',
     args: (_, target) => DCSpecificRequest.of(target),
@@ -38,7 +38,7 @@ export function federationMemberRoutes(context: RouteContext): Route[] {
  * @param byDefault - the datacenter to remove if the request body does not specify one
  */
 function removeHandler({ endpoints }: RouteContext, name: string, byDefault: string): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const body = await request.body(MAX_BODY_BYTES)
     const names = { type: 'structs.RemoveMemberBody', path: '' }
     const Member = (body.length === 0 ? '' : decodeBody(RemoveMemberBody, body, names).Datacenter) || byDefault

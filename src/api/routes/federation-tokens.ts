@@ -3,33 +3,43 @@
  * this datacenter's replication token, list the ACL objects that may be compromised, and apply the operator's decision
  * about those objects.
  */
-import { DCSpecificRequest, ExposedObjects, ExposureDecision, ExposureRequest, ReplicationTokenBody } from '#codec'
-import { decideExposedOperation, listExposedOperation, replicationTokenOperation } from '#federation'
+import {
+  CompromisedCredentials,
+  CredentialCleanupBody,
+  CredentialCleanupRequest,
+  DCSpecificRequest,
+  ReplicationTokenBody,
+} from '#codec'
+import {
+  listExposedCredentialsOperation,
+  replicationTokenOperation,
+  reviewExposedCredentialsOperation,
+} from '#federation'
 import { decodeBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_DECISION_BYTES = 1024
 
 export function federationTokenRoutes({ endpoints }: RouteContext): Route[] {
-  const replicationToken = call(async (request) => {
+  const replicationToken = requestHandler(async (request) => {
     const token = await endpoints.call(replicationTokenOperation, DCSpecificRequest.of(), request)
     return jsonResponse(ReplicationTokenBody.toJson(token), request.pretty)
   })
-  const list = call(async (request) => {
+  const list = requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     return jsonResponse(
-      ExposedObjects.toJson(await endpoints.call(listExposedOperation, args, request)),
+      CompromisedCredentials.toJson(await endpoints.call(listExposedCredentialsOperation, args, request)),
       request.pretty,
     )
   })
-  const decide = call(async (request) => {
+  const decide = requestHandler(async (request) => {
     const names = { type: 'structs.ExposureDecision', path: '' }
-    const decision = decodeBody(ExposureDecision, await request.body(MAX_DECISION_BYTES), names)
-    const args = ExposureRequest.of({ ...decision, Datacenter: request.datacenter })
+    const decision = decodeBody(CredentialCleanupBody, await request.body(MAX_DECISION_BYTES), names)
+    const args = CredentialCleanupRequest.of({ ...decision, Datacenter: request.datacenter })
     return jsonResponse(
-      ExposedObjects.toJson(await endpoints.call(decideExposedOperation, args, request)),
+      CompromisedCredentials.toJson(await endpoints.call(reviewExposedCredentialsOperation, args, request)),
       request.pretty,
     )
   })

@@ -20,10 +20,10 @@ import { apiError } from '../errors.ts'
 import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
 import { callOptionsAcceptingRecoveryToken } from './agent-acl.ts'
 import { federationTokenRoutes } from './federation-tokens.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 /**
@@ -57,7 +57,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
     {
       pattern: '/v1/internal/federation-status',
       methods: {
-        GET: call(async (request) =>
+        GET: requestHandler(async (request) =>
           jsonResponse(
             await agent.federationStatus(request.datacenter, callOptionsAcceptingRecoveryToken(context, request)),
             request.pretty,
@@ -73,7 +73,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
 
 /** Receives a mesh gateway's traffic report. */
 function trafficHandler(agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const names = { type: 'structs.GatewayTrafficRequest', path: '' }
     const report = decodeBody(GatewayTrafficRequest, await request.body(MAX_TRAFFIC_BYTES), names)
     await agent.gatewayTraffic(report, request)
@@ -87,7 +87,7 @@ function trafficHandler(agent: AgentPort): Handler {
  * server. A recovery token set over HTTP is rejected, because setting one requires only `agent:write`.
  */
 function followHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const ClusterID = request.query.get('cluster') ?? ''
     const Keep = request.query.has('keep')
     const body = await request.body(MAX_FOLLOW_BYTES)
@@ -106,7 +106,7 @@ function followHandler(context: RouteContext): Handler {
 }
 
 function leaderHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const leader = await context.endpoints.call(status.leader, args, request)
     return jsonResponse(leader, request.pretty)
@@ -115,7 +115,7 @@ function leaderHandler(context: RouteContext): Handler {
 
 /** Readiness probe: succeeds if this server knows a leader. Probes check only the status code. */
 function readyHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const leader = await context.endpoints.call(status.leader, DCSpecificRequest.of(), request)
     if (leader === '') throw apiError('NOT_READY', {})
     return jsonResponse({ Leader: leader }, request.pretty)
@@ -123,7 +123,7 @@ function readyHandler(context: RouteContext): Handler {
 }
 
 function peersHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const peers = await context.endpoints.call(status.peers, args, request)
     return jsonResponse(peers ?? [], request.pretty)
@@ -131,7 +131,7 @@ function peersHandler(context: RouteContext): Handler {
 }
 
 function statesHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.list,
     format: 'federation-states',
@@ -141,7 +141,7 @@ function statesHandler(context: RouteContext): Handler {
 }
 
 function gatewaysHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.listMeshGateways,
     format: 'federation-states mesh-gateways',
@@ -154,7 +154,7 @@ function gatewaysHandler(context: RouteContext): Handler {
  * Reads one federation state. As in Consul, the body includes the query metadata that other responses send in headers.
  */
 function stateHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.get,
     format: 'federation-state',
@@ -162,7 +162,7 @@ function stateHandler(context: RouteContext): Handler {
     args: (request, target) =>
       FederationStateQuery.of({
         ...target,
-        Datacenter: nameOf(request, 'Missing datacenter name'),
+        Datacenter: requirePathName(request, 'Missing datacenter name'),
         TargetDatacenter: target.Datacenter,
       }),
     present: (reply) => {

@@ -6,13 +6,13 @@ import { catalog } from '#endpoints'
 import { asJson } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.GatewayApiRequest', path: 'GatewayApiRequest' }
 
 export function gatewayApiRoute(context: RouteContext): Route {
-  const GET = readRoute(context, {
+  const GET = createReadHandler(context, {
     operation: catalog.listGatewayApi,
     format: 'gateway api',
     args: (_, target) => DCSpecificRequest.of(target),
@@ -22,7 +22,7 @@ export function gatewayApiRoute(context: RouteContext): Route {
         Routes: (Routes ?? []).map((route) => KubernetesRoute.toJson(route)),
       })),
   })
-  const PUT = call(async (request) => {
+  const PUT = requestHandler(async (request) => {
     const body = decodeBody(GatewayApiRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyGatewayApi, args, request)

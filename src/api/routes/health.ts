@@ -10,13 +10,13 @@ import {
 } from '#codec'
 import { health } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
+import { parseNearParam, parseNodeMetaParams } from '../http/read-options.ts'
 import { asJsonList } from '../http/read-plan.ts'
 import { parseBool } from '../http/request.ts'
 import type { Handler, PlanRequest, Route } from '../http/route.ts'
 import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
-import { serviceArgs, withTags } from './catalog.ts'
-import { nameOf, type RouteContext, readRoute, serviceNameOf } from './read-route.ts'
+import { parseServiceQueryArgs, withNonNullTags } from './catalog.ts'
+import { createReadHandler, type RouteContext, requirePathName, requireServiceName } from './read-route.ts'
 
 const HEALTH = { showsConsistency: true }
 
@@ -44,14 +44,14 @@ function checkList(checks: readonly ReturnType<typeof HealthCheck.of>[] | null) 
 }
 
 function nodeHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...HEALTH,
     operation: health.nodeChecks,
     format: 'health node',
     args: (request, target) =>
       NodeSpecificRequest.of({
         ...target,
-        Node: nameOf(request, 'Missing node name'),
+        Node: requirePathName(request, 'Missing node name'),
         PeerName: request.query.get('peer') ?? '',
       }),
     present: (reply) => checkList(reply.HealthChecks),
@@ -59,34 +59,34 @@ function nodeHandler(context: RouteContext): Handler {
 }
 
 function checksHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...HEALTH,
     operation: health.serviceChecks,
     format: 'health checks',
     args: (request, target) =>
       ServiceSpecificRequest.of({
         ...target,
-        ServiceName: serviceNameOf(request),
-        NodeMetaFilters: nodeMetaOf(request.query),
+        ServiceName: requireServiceName(request),
+        NodeMetaFilters: parseNodeMetaParams(request.query),
         PeerName: request.query.get('peer') ?? '',
-        Source: sourceOf(request.query, target.Datacenter, context.agentNode),
+        Source: parseNearParam(request.query, target.Datacenter, context.agentNode),
       }),
     present: (reply) => checkList(reply.HealthChecks),
   })
 }
 
 function stateHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...HEALTH,
     operation: health.checksInState,
     format: 'health state',
     args: (request, target) =>
       ChecksInStateRequest.of({
         ...target,
-        State: nameOf(request, 'Missing check state'),
-        NodeMetaFilters: nodeMetaOf(request.query),
+        State: requirePathName(request, 'Missing check state'),
+        NodeMetaFilters: parseNodeMetaParams(request.query),
         PeerName: request.query.get('peer') ?? '',
-        Source: sourceOf(request.query, target.Datacenter, context.agentNode),
+        Source: parseNearParam(request.query, target.Datacenter, context.agentNode),
       }),
     present: (reply) => checkList(reply.HealthChecks),
   })
@@ -106,7 +106,7 @@ function onlyPassing(request: PlanRequest): boolean {
  * those lists still null.
  */
 export function withEmptyListsForNull(instance: CheckServiceNode): CheckServiceNode {
-  return { ...instance, Service: instance.Service && withTags(instance.Service), Checks: instance.Checks ?? [] }
+  return { ...instance, Service: instance.Service && withNonNullTags(instance.Service), Checks: instance.Checks ?? [] }
 }
 
 /**
@@ -114,13 +114,13 @@ export function withEmptyListsForNull(instance: CheckServiceNode): CheckServiceN
  * because the servers of other datacenters may not support the filter.
  */
 function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingress?: boolean }): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...HEALTH,
     operation: health.serviceNodes,
     format: (request) => (onlyPassing(request) ? 'health passing' : 'health service'),
     args: (request, target) => {
       if (request.query.get('sg')) throw apiError('SAMENESS_UNSUPPORTED', {})
-      return { ...serviceArgs(context, request, target), ...kind }
+      return { ...parseServiceQueryArgs(context, request, target), ...kind }
     },
     present: (reply, request) => {
       const passing = onlyPassing(request)

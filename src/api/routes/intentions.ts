@@ -15,9 +15,9 @@ import { apiError } from '../errors.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
 import { withCasParameter } from './cas-parameter.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const BODY = { type: 'structs.Intention', path: 'Intention' }
 const Shown = list(pointer(Intention))
@@ -83,7 +83,7 @@ async function write(context: RouteContext, request: ApiRequest, Op: string, giv
 }
 
 function listHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: intentions.list,
     format: 'intentions',
     args: (_, target) => IntentionListRequest.of(target),
@@ -96,7 +96,7 @@ function listHandler(context: RouteContext): Handler {
 }
 
 function postHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const id = await apply(context, request, 'create', await bodyOf(request))
     return jsonResponse({ ID: id }, request.pretty)
   })
@@ -110,7 +110,7 @@ function presentOne({ Intentions }: IndexedIntentions) {
 }
 
 function getExact(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...SINGLE_INTENTION_ROUTE,
     args: ({ query }, target) => IntentionQueryRequest.of({ ...target, Exact: exactOf(pairOf({ query })) }),
   })
@@ -122,7 +122,7 @@ function exactOf(pair: ReturnType<typeof pairOf>) {
 }
 
 function putExact(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
     // Reject the request if the body and the query parameter specify different source datacenters. Using either value
@@ -136,37 +136,37 @@ function putExact(context: RouteContext): Handler {
 }
 
 function deleteExact(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await apply(context, request, 'delete', Intention.of(pairOf(request)))
     return jsonResponse(true, request.pretty)
   })
 }
 
-const idOf = (request: { readonly rest: string }): string => nameOf(request, 'Missing intention ID')
+const idOf = (request: { readonly rest: string }): string => requirePathName(request, 'Missing intention ID')
 
 function getById(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...SINGLE_INTENTION_ROUTE,
     args: (request, target) => IntentionQueryRequest.of({ ...target, IntentionID: idOf(request) }),
   })
 }
 
 function putById(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const id = await write(context, request, 'update', { ...(await bodyOf(request)), ID: idOf(request) })
     return jsonResponse({ ID: id }, request.pretty)
   })
 }
 
 function deleteById(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     await apply(context, request, 'delete', Intention.of({ ID: idOf(request) }))
     return jsonResponse(true, request.pretty)
   })
 }
 
 function matchHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: intentions.match,
     showsConsistency: true,
     format: ({ query }) => `intentions matched ${JSON.stringify(query.getAll('name'))}`,
@@ -186,7 +186,7 @@ function matchHandler(context: RouteContext): Handler {
 }
 
 function checkHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { datacenter, query, pretty } = request
     const spaces = { SourceNS: '', DestinationNS: '', SourcePartition: '', DestinationPartition: '' }
     const Check = { ...spaces, ...pairOf(request), SourceType: query.get('source-type') || 'consul' }

@@ -3,8 +3,8 @@
  * federation secret.
  */
 import {
-  GrantBody,
-  GrantRequest,
+  GrantConfigWriteBody,
+  GrantConfigWriteRequest,
   InviteBody,
   InviteReply,
   InviteRequest,
@@ -17,7 +17,7 @@ import {
 } from '#codec'
 import { type ApiRequest, decodeBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Maximum request body size. It fits an invitation, or a grant with the longest allowed list of name prefixes. */
@@ -37,20 +37,20 @@ export function invitationRoutes({ endpoints }: RouteContext): Route[] {
   const respond = async <R>(reply: Kind<R>, name: string, args: object, request: ApiRequest) =>
     jsonResponse(reply.toJson((await run(name, args, request)) as R), request.pretty)
 
-  const invite = call(async (request) => {
+  const invite = requestHandler(async (request) => {
     const { Datacenter: Member, ...rest } = await bodyOf(InviteBody, 'InviteBody', request)
     return await respond(InviteReply, 'Federation.Invite', InviteRequest.of({ Member, ...rest }), request)
   })
-  const join = call(async (request) => {
+  const join = requestHandler(async (request) => {
     const { Invitation: SecretInvitation } = await bodyOf(JoinBody, 'JoinBody', request)
     return await respond(JoinReply, 'Federation.Join', JoinRequest.of({ SecretInvitation }), request)
   })
-  const grant = call(async (request) => {
-    const { Datacenter: Member, ...rest } = await bodyOf(GrantBody, 'GrantBody', request)
-    await run('Federation.Grant', GrantRequest.of({ Member, ...rest }), request)
+  const grant = requestHandler(async (request) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(GrantConfigWriteBody, 'GrantBody', request)
+    await run('Federation.Grant', GrantConfigWriteRequest.of({ Member, ...rest }), request)
     return EMPTY_RESPONSE
   })
-  const serverCa = call((request) =>
+  const serverCa = requestHandler((request) =>
     respond(ServerCAExport, 'Federation.ExportServerCA', ServerCARequest.of(), request),
   )
   return [

@@ -7,11 +7,11 @@
  */
 import { KeyringRequest, KeyringResponse, string, struct } from '#codec'
 import { internal } from '#endpoints'
-import { errorList } from '../error-list.ts'
+import { formatErrorList } from '../error-list.ts'
 import { apiError } from '../errors.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_RELAY_FACTOR = 5
@@ -60,7 +60,7 @@ async function runOperation(context: RouteContext, request: ApiRequest, Operatio
 }
 
 function listHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const responses = await runOperation(context, request, 'list', '')
     if (responses.length > 0 && responses.every((response) => response.Error !== '')) throw keyringError(responses)
     const shown = responses.map((response) =>
@@ -71,7 +71,7 @@ function listHandler(context: RouteContext): Handler {
 }
 
 function changeHandler(context: RouteContext, operation: string): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { Key } = decodeBody(KeyBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const responses = await runOperation(context, request, operation, Key)
     if (responses.some((response) => response.Error !== '')) throw keyringError(responses)
@@ -87,5 +87,5 @@ function keyringError(responses: readonly KeyringResponse[]): Error {
     lines.push(`${WAN ? 'WAN' : `${Datacenter} (LAN)`} error: ${error}`)
     for (const [node, message] of Object.entries(Messages ?? {})) lines.push(`${node}: ${message}`)
   }
-  return apiError('KEYRING_REFUSED', { text: errorList(lines) })
+  return apiError('KEYRING_REFUSED', { text: formatErrorList(lines) })
 }

@@ -2,28 +2,28 @@
  * /v1/internal/kubernetes-secrets: records and reports whether the Kubernetes controller has updated its Secrets after
  * a credential rotation.
  */
-import { SecretsCheck, SecretsCheckRequest, SecretsStatus, SecretsStatusRequest } from '#codec'
+import { SecretsStatus, SecretsStatusRequest, StaleSecretsReport, StaleSecretsReportRequest } from '#codec'
 import { secretsCheckOperation, secretsStatusOperation } from '#federation'
 import { decodeBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_CHECK_BYTES = 16 * 1024
 const BODY = { type: 'structs.SecretsCheck', path: '' }
 
 export function kubernetesSecretsRoute({ endpoints }: RouteContext): Route {
-  const GET = call(async (request) => {
+  const GET = requestHandler(async (request) => {
     const status = await endpoints.call(secretsStatusOperation, SecretsStatusRequest.of(), request)
     return jsonResponse(SecretsStatus.toJson(status), request.pretty)
   })
-  const PUT = call(async (request) => {
-    const check = decodeBody(SecretsCheck, await request.body(MAX_CHECK_BYTES), BODY)
-    await endpoints.call(secretsCheckOperation, SecretsCheckRequest.of(check), request)
+  const PUT = requestHandler(async (request) => {
+    const check = decodeBody(StaleSecretsReport, await request.body(MAX_CHECK_BYTES), BODY)
+    await endpoints.call(secretsCheckOperation, StaleSecretsReportRequest.of(check), request)
     return jsonResponse(true, request.pretty)
   })
-  const DELETE = call(async (request) => {
-    await endpoints.call(secretsCheckOperation, SecretsCheckRequest.of({ Forget: true }), request)
+  const DELETE = requestHandler(async (request) => {
+    await endpoints.call(secretsCheckOperation, StaleSecretsReportRequest.of({ Forget: true }), request)
     return jsonResponse(true, request.pretty)
   })
   return { pattern: '/v1/internal/kubernetes-secrets', methods: { GET, PUT, DELETE }, rejectsParams: 'nothing' }

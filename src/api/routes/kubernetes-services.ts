@@ -6,19 +6,19 @@ import { catalog } from '#endpoints'
 import { asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.KubernetesServicesRequest', path: 'KubernetesServicesRequest' }
 
 export function kubernetesServicesRoute(context: RouteContext): Route {
-  const GET = readRoute(context, {
+  const GET = createReadHandler(context, {
     operation: catalog.listKubernetesServices,
     format: 'kubernetes services',
     args: (_, target) => DCSpecificRequest.of(target),
     present: (reply) => asJsonList(() => reply.Services, KubernetesService.toJson),
   })
-  const PUT = call(async (request) => {
+  const PUT = requestHandler(async (request) => {
     const body = decodeBody(KubernetesServicesRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyKubernetesServices, args, request)

@@ -5,10 +5,10 @@ import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { asJson, asJsonList, type ReadHeaderOptions, type ReadResponseContent } from '../http/read-plan.ts'
-import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
+import { type ApiRequest, hasQueryFlag, uintParameter } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const RAW_HEADERS = [
   'Content-Type',
@@ -39,20 +39,21 @@ function getHandler(context: RouteContext): Handler {
   const one = getOne(context)
   const recurse = getTree(context)
   const keys = getKeys(context)
-  const choose = ({ query }: PlanRequest) => (isSet(query, 'keys') ? keys : isSet(query, 'recurse') ? recurse : one)
+  const choose = ({ query }: PlanRequest) =>
+    hasQueryFlag(query, 'keys') ? keys : hasQueryFlag(query, 'recurse') ? recurse : one
   return { kind: 'read', plan: (request) => choose(request).plan(request) }
 }
 
 function getOne(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...KV,
     operation: kvs.get,
-    format: (request) => (isSet(request.query, 'raw') ? 'kv raw' : 'kv'),
+    format: (request) => (hasQueryFlag(request.query, 'raw') ? 'kv raw' : 'kv'),
     args: (request, target) => KeyRequest.of({ ...target, Key: keyOf(request) }),
     present: (reply, request) => {
       const [entry] = reply.Entries ?? []
       if (entry === undefined) return NOT_FOUND
-      if (isSet(request.query, 'raw')) {
+      if (hasQueryFlag(request.query, 'raw')) {
         return { kind: 'bytes', headers: RAW_HEADERS, body: entry.Value ?? Buffer.alloc(0) }
       }
       return asJson(() => [DirEntry.toJson(shown(entry))])
@@ -66,7 +67,7 @@ function shown(entry: DirEntry): DirEntry {
 }
 
 function getTree(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...KV,
     operation: kvs.list,
     format: 'kv recurse',
@@ -82,7 +83,7 @@ function getTree(context: RouteContext) {
 }
 
 function getKeys(context: RouteContext) {
-  return readRoute(context, {
+  return createReadHandler(context, {
     ...KV,
     operation: kvs.listKeys,
     format: 'kv keys',
@@ -109,7 +110,7 @@ function rejectConflictingFlags(query: URLSearchParams, names: readonly string[]
 
 function putHandler(context: RouteContext): Handler {
   const { maxValueBytes } = context.endpoints
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { query } = request
     const { operation, Flags, ModifyIndex, Session } = query.size === 0 ? PLAIN_PUT : putParameters(query)
     const Key = keyOf(request)
@@ -153,10 +154,10 @@ function casOf(query: URLSearchParams): number {
 }
 
 function deleteHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { query } = request
     rejectConflictingFlags(query, ['cas', 'recurse'])
-    const recurse = isSet(query, 'recurse')
+    const recurse = hasQueryFlag(query, 'recurse')
     const operation = recurse ? 'delete-tree' : query.has('cas') ? 'delete-cas' : 'delete'
     const Key = recurse ? request.rest : keyOf(request)
     const entry = DirEntry.of({ Key, ModifyIndex: casOf(query) })

@@ -7,8 +7,8 @@ import { catalog } from '#endpoints'
 import { asJson } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
-import { type RouteContext, readRoute } from './read-route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.ServiceExportsRequest', path: 'ServiceExportsRequest' }
 /**
@@ -18,13 +18,13 @@ const BODY = { type: 'structs.ServiceExportsRequest', path: 'ServiceExportsReque
 const MAX_BODY_BYTES = 2 * 1024 * 1024
 
 export function multiClusterServicesRoute(context: RouteContext): Route {
-  const GET = readRoute(context, {
+  const GET = createReadHandler(context, {
     operation: catalog.listMultiClusterServices,
     format: 'multi-cluster services',
     args: (_, target) => DCSpecificRequest.of(target),
     present: (reply) => asJson(() => MultiClusterServices.toJson(reply)),
   })
-  const PUT = call(async (request) => {
+  const PUT = requestHandler(async (request) => {
     const body = decodeBody(ServiceExportsRequest, await request.body(MAX_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyServiceExports, args, request)

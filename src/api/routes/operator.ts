@@ -19,11 +19,11 @@ import {
 } from '#codec'
 import { catalog, operator } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { readOptions } from '../http/read-options.ts'
-import { metaFields, metaHeaders } from '../http/read-plan.ts'
+import { parseReadOptions } from '../http/read-options.ts'
+import { metaHeaders, queryMetaFields } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const SERF_STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
@@ -74,7 +74,7 @@ export function operatorRoutes(context: RouteContext): Route[] {
 const requestArgs = (request: ApiRequest) => DCSpecificRequest.of({ Datacenter: request.datacenter })
 
 function raftHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const reply = await endpoints.call(operator.raftGetConfiguration, requestArgs(request), request)
     return jsonResponse(RaftConfigurationResponse.toJson(reply), request.pretty)
   })
@@ -82,7 +82,7 @@ function raftHandler({ endpoints }: RouteContext): Handler {
 
 /** Returns the usage of one datacenter, or of all with `global`. One unreachable datacenter fails the whole request. */
 function usageHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const datacenters = request.query.has('global')
       ? await endpoints.call(catalog.listDatacenters, DatacentersRequest.of(), request)
       : [request.datacenter]
@@ -94,13 +94,13 @@ function usageHandler({ endpoints }: RouteContext): Handler {
     const all = replies.flatMap((reply) => Object.entries(reply.Usage ?? {}))
     const Usage = Object.fromEntries(all.map(([datacenter, each]) => [datacenter, ServiceUsage.toJson(each)]))
     const facts = CountedUsage.of(replies[0])
-    const asked = readOptions(request.query)
-    return jsonResponse({ Usage, ...metaFields(facts, asked) }, request.pretty, metaHeaders(facts, asked))
+    const asked = parseReadOptions(request.query)
+    return jsonResponse({ Usage, ...queryMetaFields(facts, asked) }, request.pretty, metaHeaders(facts, asked))
   })
 }
 
 function removeHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const ID = request.query.get('id') ?? ''
     const Address = request.query.get('address') ?? ''
     if (ID === '' && Address === '') {
@@ -118,7 +118,7 @@ function removeHandler({ endpoints }: RouteContext): Handler {
 }
 
 function transferHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const ID = request.query.get('id') ?? ''
     const args = LeadershipTransferRequest.of({ Datacenter: request.datacenter, ID })
     await endpoints.call(operator.transferLeader, args, request)
@@ -127,14 +127,14 @@ function transferHandler({ endpoints }: RouteContext): Handler {
 }
 
 function configurationHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const reply = await endpoints.call(operator.autopilotGetConfiguration, requestArgs(request), request)
     return jsonResponse(AutopilotConfig.toJson(reply), request.pretty)
   })
 }
 
 function configureHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const cas = request.query.get('cas')
     if (cas !== null && !/^\d{1,16}$/.test(cas)) {
       const problem = `strconv.ParseUint: parsing ${JSON.stringify(cas)}: invalid syntax`
@@ -152,7 +152,7 @@ function configureHandler({ endpoints }: RouteContext): Handler {
 }
 
 function healthHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { Healthy, FailureTolerance, Servers } = await endpoints.call(
       operator.serverHealth,
       requestArgs(request),
@@ -169,7 +169,7 @@ function healthHandler({ endpoints }: RouteContext): Handler {
 }
 
 function stateHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const reply = await endpoints.call(operator.autopilotState, requestArgs(request), request)
     return jsonResponse(stateJson(reply), request.pretty)
   })

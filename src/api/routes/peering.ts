@@ -8,31 +8,31 @@ import { DCSpecificRequest } from '#codec'
 import { internal } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { asJson } from '../http/read-plan.ts'
-import { call, type Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 /** Exported services by peer name. */
 type Exported = Readonly<Record<string, readonly { readonly Name: string }[] | null>>
 
 export function peeringRoutes(context: RouteContext): Route[] {
-  const exported = readRoute(context, {
+  const exported = createReadHandler(context, {
     operation: internal.exportedPeeredServices,
     format: 'exported services',
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Services }) => asJson(() => byService(Services ?? {})),
   })
   /** Peerings always refer to the local datacenter, regardless of `dc`. */
-  const peerings = readRoute(context, {
+  const peerings = createReadHandler(context, {
     operation: internal.exportedPeeredServices,
     format: 'peerings',
     args: (_, target) => DCSpecificRequest.of({ ...target, Datacenter: context.endpoints.datacenter }),
     present: () => asJson(() => []),
   })
-  const one = call((request) => {
-    const name = nameOf(request, 'Must specify a name to fetch.')
+  const one = requestHandler((request) => {
+    const name = requirePathName(request, 'Must specify a name to fetch.')
     throw apiError('PEERING_UNKNOWN', { name })
   })
-  const establish = call(() => {
+  const establish = requestHandler(() => {
     throw apiError('PEERING_UNSUPPORTED', {})
   })
   return [

@@ -4,7 +4,7 @@
 import { PromoteBody, PromoteReply, PromoteRequest } from '#codec'
 import { decodeBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Maximum size of the request body, which contains a datacenter's name and two flags. */
@@ -12,7 +12,7 @@ const MAX_BODY_BYTES = 1024
 const OPERATION = 'Federation.Promote'
 
 export function promotionRoutes({ endpoints }: RouteContext): Route[] {
-  const PUT = call(async (request) => {
+  const PUT = requestHandler(async (request) => {
     const bytes = await request.body(MAX_BODY_BYTES)
     const body = decodeBody(PromoteBody, bytes, { type: 'structs.PromoteBody', path: '' })
     // Look up the operation by name. It is defined in federation/, which registers it at runtime.

@@ -7,13 +7,13 @@ import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
 import { decodeBody } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 
 /** Maximum size of a traffic report. Each busy upstream adds about 2 kB to a report. */
 const MAX_REPORT_BYTES = 1024 * 1024
 
 export function proxyTrafficRoute(agent: AgentPort): Route {
-  const PUT = call(async (request) => {
+  const PUT = requestHandler(async (request) => {
     // Authorize first, so that only a sidecar can make the server read and parse a report.
     const record = await agent.trafficRecorder(request.rest, request.token)
     if (!record) return bodylessResponse(204)

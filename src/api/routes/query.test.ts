@@ -9,7 +9,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { DnsServer } from '../dns/server.ts'
 import type { HttpServer } from '../http/server.ts'
-import { httpApi } from '../http-api.ts'
+import { createHttpApi } from '../http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 let all: TwoDatacenters
@@ -20,7 +20,7 @@ let [port, dnsPort] = [0, 0]
 before(async () => {
   all = await twoDatacenters()
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
-  server = httpApi({ ...base, endpoints: all.dc1.endpoints, agent: emptyAgent() })
+  server = createHttpApi({ ...base, endpoints: all.dc1.endpoints, agent: emptyAgent() })
   port = (await server.listen({ host: '127.0.0.1', port: 0 })).port
   dns = new DnsServer({ ...base, endpoints: all.dc1.endpoints, agentNode: 's1' })
   dnsPort = (await dns.listen({ host: '127.0.0.1', port: 0 })).port

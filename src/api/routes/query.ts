@@ -13,13 +13,13 @@ import {
 } from '#codec'
 import { preparedQuery } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { readOptions, sourceOf } from '../http/read-options.ts'
-import { ERROR_META_HEADERS, metaFields, metaHeaders } from '../http/read-plan.ts'
+import { parseNearParam, parseReadOptions } from '../http/read-options.ts'
+import { ERROR_META_HEADERS, metaHeaders, queryMetaFields } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/response.ts'
-import { type CallHandler, call, type Route } from '../http/route.ts'
+import { type CallHandler, type Route, requestHandler } from '../http/route.ts'
 import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
-import { nameOf, type RouteContext } from './read-route.ts'
+import { type RouteContext, requirePathName } from './read-route.ts'
 
 export function queryRoutes(context: RouteContext): Route[] {
   return [
@@ -27,15 +27,15 @@ export function queryRoutes(context: RouteContext): Route[] {
       pattern: '/v1/query',
       methods: {
         GET: readCall((request) => list(context, request)),
-        POST: call((request) => create(context, request)),
+        POST: requestHandler((request) => create(context, request)),
       },
     },
     {
       pattern: '/v1/query/',
       methods: {
         GET: readCall((request) => readOne(context, request)),
-        PUT: call((request) => update(context, request)),
-        DELETE: call((request) => remove(context, request)),
+        PUT: requestHandler((request) => update(context, request)),
+        DELETE: requestHandler((request) => remove(context, request)),
       },
     },
   ]
@@ -43,13 +43,13 @@ export function queryRoutes(context: RouteContext): Route[] {
 
 /** Wraps a read so that its error responses also carry query metadata headers. */
 function readCall(run: (request: ApiRequest) => Promise<ApiResponse>): CallHandler {
-  return call((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META_HEADERS)))
+  return requestHandler((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META_HEADERS)))
 }
 
-const idOf = (request: ApiRequest): string => nameOf(request, 'Missing query ID')
+const idOf = (request: ApiRequest): string => requirePathName(request, 'Missing query ID')
 
 /** Parses the target datacenter and the query options. @throws HanseError BAD_PARAMETER */
-const target = (request: ApiRequest) => ({ ...readOptions(request.query), Datacenter: request.datacenter })
+const target = (request: ApiRequest) => ({ ...parseReadOptions(request.query), Datacenter: request.datacenter })
 
 async function queryIn(request: ApiRequest): Promise<PreparedQuery> {
   const body = await request.body(MAX_JSON_BODY_BYTES)
@@ -115,7 +115,10 @@ function executeArgs(
     QueryIDOrName,
     Limit: Number(limit),
     Connect: parseBool(request.query.get('connect') ?? '') ?? false,
-    Source: { ...sourceOf(request.query, request.datacenter || datacenter, agentNode), Ip: clientAddressOf(request) },
+    Source: {
+      ...parseNearParam(request.query, request.datacenter || datacenter, agentNode),
+      Ip: clientAddressOf(request),
+    },
     Agent: QuerySource.of({ Datacenter: datacenter, Node: agentNode }),
   })
 }
@@ -139,7 +142,7 @@ async function execute(
   const instances = translatesWanAddresses(context, reply.Datacenter) ? nodes.map(instanceWithWanAddress) : nodes
   const Nodes = instances.map((instance) => CheckServiceNode.toJson(instance))
   const found = { ...Object(PreparedQueryExecuteResponse.toJson({ ...reply, Nodes: null })), Nodes }
-  return jsonResponse({ ...found, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse({ ...found, ...queryMetaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
 }
 
 async function explain(
@@ -149,5 +152,5 @@ async function explain(
 ): Promise<ApiResponse> {
   const reply = await endpoints.call(preparedQuery.explain, args, request)
   const Query = PreparedQuery.toJson(reply.Query)
-  return jsonResponse({ Query, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse({ Query, ...queryMetaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
 }

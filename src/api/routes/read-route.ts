@@ -6,13 +6,18 @@ import type { QueryMeta, QueryOptions } from '#codec'
 import type { ReadOperation } from '#endpoints'
 import { isNamespaceName, qualifiedName } from '#mesh'
 import { apiError } from '../errors.ts'
-import { type ReadOptions, readOptions } from '../http/read-options.ts'
-import { type PlanContext, type ReadHeaderOptions, type ReadResponseContent, readPlan } from '../http/read-plan.ts'
+import { parseReadOptions, type ReadOptions } from '../http/read-options.ts'
+import {
+  createReadPlan,
+  type PlanContext,
+  type ReadHeaderOptions,
+  type ReadResponseContent,
+} from '../http/read-plan.ts'
 import type { PlanRequest, ReadHandler } from '../http/route.ts'
-import type { TranslationContext } from '../wan-addresses.ts'
+import type { WanTranslationContext } from '../wan-addresses.ts'
 
 /** The dependencies available to route handlers. */
-export interface RouteContext extends PlanContext, Pick<TranslationContext, 'translateWanAddresses'> {
+export interface RouteContext extends PlanContext, Pick<WanTranslationContext, 'translateWanAddresses'> {
   /** The node that `?near=_agent` refers to. */
   readonly agentNode: string
   readonly clock: Clock
@@ -20,12 +25,12 @@ export interface RouteContext extends PlanContext, Pick<TranslationContext, 'tra
 }
 
 /** The arguments common to every read: the target datacenter, the token and the query options. */
-export type ReadTarget = ReadOptions & { readonly Datacenter: string; readonly Token: string }
+export type CommonReadArgs = ReadOptions & { readonly Datacenter: string; readonly Token: string }
 
 export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
   /** Builds the operation's arguments from the request. @throws HanseError for invalid parameters */
-  readonly args: (request: PlanRequest, target: ReadTarget) => A & QueryOptions & { readonly Datacenter: string }
+  readonly args: (request: PlanRequest, target: CommonReadArgs) => A & QueryOptions & { readonly Datacenter: string }
   readonly present: (reply: R & QueryMeta, request: PlanRequest) => ReadResponseContent
   /**
    * The cache key of the rendered response. It distinguishes routes and parameters that render the same reply
@@ -34,16 +39,16 @@ export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly format: string | ((request: PlanRequest) => string)
 }
 
-export function readRoute<A, R>(context: RouteContext, options: ReadRouteOptions<A, R>): ReadHandler {
+export function createReadHandler<A, R>(context: RouteContext, options: ReadRouteOptions<A, R>): ReadHandler {
   return {
     kind: 'read',
     plan: (request) => {
       const target = {
-        ...readOptions(request.query),
+        ...parseReadOptions(request.query),
         Datacenter: request.datacenter || context.endpoints.datacenter,
         Token: request.token,
       }
-      return readPlan<A, R>({
+      return createReadPlan<A, R>({
         ...options,
         context,
         args: options.args(request, target),
@@ -56,15 +61,15 @@ export function readRoute<A, R>(context: RouteContext, options: ReadRouteOptions
 }
 
 /** Returns the name after the route's prefix. @throws HanseError BAD_PARAMETER if it is empty */
-export function nameOf(request: { readonly rest: string }, missing: string): string {
+export function requirePathName(request: { readonly rest: string }, missing: string): string {
   if (request.rest === '') throw apiError('BAD_PARAMETER', { text: missing })
   return request.rest
 }
 
 /** Returns the service name after the route's prefix, qualified with `?ns=`. @throws HanseError BAD_PARAMETER */
-export function serviceNameOf(request: PlanRequest): string {
+export function requireServiceName(request: PlanRequest): string {
   const namespace = request.query.get('ns') ?? ''
   if (namespace !== '' && !isNamespaceName(namespace))
     throw apiError('BAD_PARAMETER', { text: 'Invalid value for ?ns: it must be the name of one namespace' })
-  return qualifiedName(namespace.toLowerCase(), nameOf(request, 'Missing service name'))
+  return qualifiedName(namespace.toLowerCase(), requirePathName(request, 'Missing service name'))
 }

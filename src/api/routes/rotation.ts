@@ -5,7 +5,7 @@ import { RotateBody, RotateRequest, RotationStatus, RotationStatusRequest } from
 import { apiError } from '../errors.ts'
 import { type ApiRequest, decodeBody, parseBool } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Maximum size of the request body, which contains a rotation target, a digest and a token. */
@@ -20,11 +20,11 @@ export function rotationRoutes({ endpoints }: RouteContext): Route[] {
     return jsonResponse(RotationStatus.toJson(status), request.pretty)
   }
   const methods = {
-    GET: call(async (request) => {
+    GET: requestHandler(async (request) => {
       const choice = { Target: request.query.get('target') ?? '', Compromised: isCompromised(request) }
       return await respond('Federation.Rotation', RotationStatusRequest.of(choice), request)
     }),
-    PUT: call(async (request) => {
+    PUT: requestHandler(async (request) => {
       const body = decodeBody(RotateBody, await request.body(MAX_BODY_BYTES), { type: 'structs.RotateBody', path: '' })
       return await respond('Federation.Rotate', RotateRequest.of(body), request)
     }),

@@ -7,8 +7,8 @@ import { DEFAULT_LOCK_DELAY_NS } from '#state'
 import { asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse, textResponse } from '../http/response.ts'
-import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
-import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
+import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { type CommonReadArgs, createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 /** The check that a session depends on by default. */
 const SERF_HEALTH = 'serfHealth'
@@ -24,21 +24,21 @@ export function sessionRoutes(context: RouteContext): Route[] {
   ]
 }
 
-const idOf = (request: { readonly rest: string }): string => nameOf(request, 'Missing session')
+const idOf = (request: { readonly rest: string }): string => requirePathName(request, 'Missing session')
 
 function createHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = SessionRequest.of({
       Datacenter: request.datacenter,
       Op: 'create',
-      Session: completed(context, await request.body(MAX_JSON_BODY_BYTES)),
+      Session: decodeSessionWithDefaults(context, await request.body(MAX_JSON_BODY_BYTES)),
     })
     return jsonResponse({ ID: await context.endpoints.call(session.apply, args, request) }, request.pretty)
   })
 }
 
 /** Decodes a session from the body and fills in the agent's defaults. */
-function completed(context: RouteContext, body: Buffer): Session {
+function decodeSessionWithDefaults(context: RouteContext, body: Buffer): Session {
   const defaults = Session.of({
     Node: context.agentNode,
     LockDelay: DEFAULT_LOCK_DELAY_NS,
@@ -73,7 +73,7 @@ const target = (request: ApiRequest) => ({ Datacenter: request.datacenter, ...bo
 const both = (id: string) => ({ SessionID: id, Session: id })
 
 function destroyHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = { Datacenter: request.datacenter, Op: 'destroy', Session: Session.of({ ID: idOf(request) }) }
     await context.endpoints.call(session.apply, SessionRequest.of(args), request)
     return jsonResponse(true, request.pretty)
@@ -81,7 +81,7 @@ function destroyHandler(context: RouteContext): Handler {
 }
 
 function renewHandler(context: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const id = idOf(request)
     const args = SessionSpecificRequest.of(target(request))
     const { Sessions } = await context.endpoints.call(session.renew, args, request)
@@ -93,17 +93,23 @@ function renewHandler(context: RouteContext): Handler {
 const presented = ({ Sessions }: IndexedSessions): ReadResponseContent => asJsonList(() => Sessions, Session.toJson)
 
 function infoHandler(context: RouteContext): Handler {
-  const args = (request: PlanRequest, how: ReadTarget) => SessionSpecificRequest.of({ ...how, ...both(idOf(request)) })
-  return readRoute(context, { operation: session.get, format: 'session info', args, present: presented })
+  const args = (request: PlanRequest, how: CommonReadArgs) =>
+    SessionSpecificRequest.of({ ...how, ...both(idOf(request)) })
+  return createReadHandler(context, { operation: session.get, format: 'session info', args, present: presented })
 }
 
 function nodeHandler(context: RouteContext): Handler {
-  const args = (request: PlanRequest, how: ReadTarget) =>
-    NodeSpecificRequest.of({ ...how, Node: nameOf(request, 'Missing node name') })
-  return readRoute(context, { operation: session.nodeSessions, format: 'session node', args, present: presented })
+  const args = (request: PlanRequest, how: CommonReadArgs) =>
+    NodeSpecificRequest.of({ ...how, Node: requirePathName(request, 'Missing node name') })
+  return createReadHandler(context, {
+    operation: session.nodeSessions,
+    format: 'session node',
+    args,
+    present: presented,
+  })
 }
 
 function listHandler(context: RouteContext): Handler {
-  const args = (_: PlanRequest, how: ReadTarget) => SessionSpecificRequest.of(how)
-  return readRoute(context, { operation: session.list, format: 'session list', args, present: presented })
+  const args = (_: PlanRequest, how: CommonReadArgs) => SessionSpecificRequest.of(how)
+  return createReadHandler(context, { operation: session.list, format: 'session list', args, present: presented })
 }

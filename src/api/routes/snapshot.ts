@@ -3,7 +3,7 @@
  */
 import { pipeline } from 'node:stream'
 import { bodylessResponse, DEFAULT_POLICY_HEADER } from '../http/response.ts'
-import { call, type Route, type StreamHandler } from '../http/route.ts'
+import { type Route, requestHandler, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext): Route[] {
@@ -32,7 +32,7 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
       pipeline(archive, response, () => {})
     },
   }
-  const restore = call(async (request) => {
+  const restore = requestHandler(async (request) => {
     await snapshots.restore(request, request.stream())
     return bodylessResponse(200)
   })

@@ -19,7 +19,7 @@ import {
 import { health, internal } from '#endpoints'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import type { Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
 
 const SIDECAR_KIND = 'connect-proxy'
 /**
@@ -34,7 +34,7 @@ interface CheckCounts {
   ChecksCritical: number
 }
 
-interface Called {
+interface UpstreamRef {
   readonly Name: string
   readonly Datacenter: string
 }
@@ -57,30 +57,30 @@ interface ServiceSummary extends CheckCounts {
    * The upstreams that the service's sidecars are registered with. An empty datacenter means the sidecar's own
    * datacenter.
    */
-  readonly Calls: readonly Called[]
+  readonly Calls: readonly UpstreamRef[]
 }
 
 export function summaryRoutes(context: RouteContext): Route[] {
-  const services = readRoute(context, {
+  const services = createReadHandler(context, {
     operation: internal.serviceDump,
     format: ({ query }) => `service summaries ${JSON.stringify(query.getAll('about'))}`,
     args: (_, target) => ServiceDumpRequest.of(target),
     present: (reply, { query }) => asJson(() => about(query.getAll('about'), summarizeServices(reply.Nodes ?? []))),
   })
-  const nodes = readRoute(context, {
+  const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
     format: 'node summaries',
     args: (_, target) => DCSpecificRequest.of(target),
     present: (reply) => asJsonList(() => reply.Dump, summarizeNode),
   })
-  const instances = readRoute(context, {
+  const instances = createReadHandler(context, {
     operation: health.serviceNodes,
     format: 'instance summaries',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing service name') }),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing service name') }),
     present: (reply) => asJsonList(() => reply.Nodes, summarizeInstance),
   })
-  const failing = readRoute(context, {
+  const failing = createReadHandler(context, {
     operation: health.checksInState,
     format: 'failing summaries',
     args: (_, target) => ChecksInStateRequest.of({ ...target, State: 'critical' }),
@@ -142,7 +142,7 @@ function summarizeInstance({ Node, Service, Checks }: CheckServiceNode): object 
 }
 
 /** Returns the distinct upstream services of the sidecars. */
-function callsOf(sidecars: readonly ConnectProxyConfig[]): readonly Called[] {
+function callsOf(sidecars: readonly ConnectProxyConfig[]): readonly UpstreamRef[] {
   const calls = sidecars
     .flatMap(({ Upstreams }) => Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType !== 'prepared_query')

@@ -10,7 +10,7 @@ import { traffic } from '#endpoints'
 import { apiError } from '../errors.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const DEFAULT_WINDOW = '1m'
@@ -18,11 +18,11 @@ const NS_PER_MS = 1e6
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
 export function trafficRoutes({ endpoints }: RouteContext): Route[] {
-  const summary = call(async (request) => {
+  const summary = requestHandler(async (request) => {
     const reply = await endpoints.call(traffic.summary, queryOf(request), request)
     return jsonResponse(TrafficSummary.toJson(reply), request.pretty)
   })
-  const series = call(async (request) => {
+  const series = requestHandler(async (request) => {
     if (!request.query.get('service')) throw apiError('BAD_PARAMETER', { text: 'Missing parameter "service"' })
     const reply = await endpoints.call(traffic.series, queryOf(request), request)
     return jsonResponse(TrafficSeries.toJson(reply), request.pretty)

@@ -5,13 +5,13 @@
 import { FEDERATION_STATUS, type FederationStatus } from '#client'
 import { ProxiesRequest, ProxyStatus, UnresponsiveServer } from '#codec'
 import type { CallOptions } from '#endpoints'
-import { diagnoseCall, explainChain, gatherCall, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
+import { diagnoseCall, explainChain, gatherCallFacts, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { nameOf, type RouteContext } from './read-route.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type RouteContext, requirePathName } from './read-route.ts'
 
 export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Route[] {
   return [
@@ -23,7 +23,7 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Rou
 
 /** Lists the connected proxies. `?service=` limits them to one service. */
 function proxiesHandler(agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = ProxiesRequest.of({ Datacenter: request.datacenter, Service: request.query.get('service') ?? '' })
     const { Proxies, Servers, Silent } = await agent.connectedProxies(args, request)
     const response = {
@@ -40,7 +40,7 @@ function proxiesHandler(agent: AgentPort): Handler {
  * `header` describe an HTTP request.
  */
 function callHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const { query } = request
     const subject = {
       source: required(query, 'source'),
@@ -53,17 +53,17 @@ function callHandler(context: RouteContext, agent: AgentPort): Handler {
         headers: headersIn(query.getAll('header')),
       },
     }
-    const facts = await gatherCall(subject, await readerFor(context, agent, request), context.clock)
+    const facts = await gatherCallFacts(subject, await readerFor(context, agent, request), context.clock)
     return jsonResponse(diagnoseCall(facts), request.pretty)
   })
 }
 
 /** Explains a service's discovery chain as it applies to `?source=`. */
 function chainHandler(context: RouteContext, agent: AgentPort): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const subject = {
       source: request.query.get('source') ?? '',
-      destination: nameOf(request, 'Missing service name'),
+      destination: requirePathName(request, 'Missing service name'),
       datacenter: request.datacenter || context.endpoints.datacenter,
       target: '',
     }

@@ -17,9 +17,9 @@ import {
 } from '#codec'
 import { endpointError, txn } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { readOptions } from '../http/read-options.ts'
+import { parseReadOptions } from '../http/read-options.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { call, type Route } from '../http/route.ts'
+import { type Route, requestHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Default of `limits.txn_max_req_len`. */
@@ -28,7 +28,7 @@ const CONFLICT = 409
 const NS_PER_MS = 1e6
 
 export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
-  const put = call(async (request) => {
+  const put = requestHandler(async (request) => {
     const body = await request.body(maxBytes, (size) => apiError('TXN_BODY_TOO_LARGE', { size, limit: maxBytes }))
     const Ops = operationsOf(body.toString())
     const { datacenter: Datacenter, query, pretty } = request
@@ -36,7 +36,7 @@ export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
       const reply = await context.endpoints.call(txn.apply, TxnRequest.of({ Datacenter, Ops }), request)
       return txnResponse(reply.Errors, TxnResponse.toJson(reply), pretty)
     }
-    const { AllowStale, RequireConsistent, MaxStaleDuration } = readOptions(query)
+    const { AllowStale, RequireConsistent, MaxStaleDuration } = parseReadOptions(query)
     const args = TxnReadRequest.of({ Datacenter, Ops, AllowStale, RequireConsistent, MaxStaleDuration })
     const reply = await context.endpoints.call(txn.read, args, request)
     const facts = [

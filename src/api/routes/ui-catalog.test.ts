@@ -10,7 +10,7 @@ import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequ
 import { internal } from '#endpoints'
 import { entryFromValue, normalizeAndHashEntry } from '#mesh'
 import type { HttpServer } from '../http/server.ts'
-import { httpApi } from '../http-api.ts'
+import { createHttpApi } from '../http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
@@ -49,7 +49,7 @@ before(async () => {
   all = await twoDatacenters()
   for (const { endpoints } of [all.dc1, all.dc2]) {
     const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
-    const server = httpApi({ ...base, endpoints, agent: emptyAgent() })
+    const server = createHttpApi({ ...base, endpoints, agent: emptyAgent() })
     servers.push(server)
     ports.push((await server.listen({ host: '127.0.0.1', port: 0 })).port)
   }

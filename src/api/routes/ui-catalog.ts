@@ -18,44 +18,45 @@ import {
 import { internal, logicalServiceName } from '#endpoints'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { jsonResponse } from '../http/response.ts'
-import { call, type Handler, type Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
-import { SIDECAR_SERVICE_KIND, summarize } from './ui-summary.ts'
+import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
 
 /**
  * Returns the catalog routes for Consul's web interface.
  * @param domain - the DNS domain, used to build names such as `web.ingress.dc1.consul`
  */
 export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] {
-  const services = readRoute(context, {
+  const services = createReadHandler(context, {
     operation: internal.serviceDump,
     format: 'ui services',
     args: (_, target) => ServiceDumpRequest.of(target),
     present: (reply) => asJsonList(() => servicesOf(reply), summaryOf),
   })
-  const nodes = readRoute(context, {
+  const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
     format: 'ui nodes',
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Dump }) => asJsonList(() => Dump, nodeJson),
   })
-  const node = readRoute(context, {
+  const node = createReadHandler(context, {
     operation: internal.nodeInfo,
     format: 'ui node',
-    args: (request, target) => NodeSpecificRequest.of({ ...target, Node: nameOf(request, 'Missing node name') }),
+    args: (request, target) =>
+      NodeSpecificRequest.of({ ...target, Node: requirePathName(request, 'Missing node name') }),
     present({ Dump }) {
       const [found] = Dump ?? []
       return found === undefined ? { kind: 'bare', status: 404, meta: false } : asJson(() => nodeJson(found))
     },
   })
-  const behindGateway = readRoute(context, {
+  const behindGateway = createReadHandler(context, {
     operation: internal.gatewayServiceDump,
     format: 'ui gateway-services-nodes',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing gateway name') }),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing gateway name') }),
     present: ({ Dump }) => asJson(() => summarizeGatewayServices(Dump ?? [], domain)),
   })
-  const exported = readRoute(context, {
+  const exported = createReadHandler(context, {
     operation: internal.exportedServicesForPeer,
     format: 'ui exported-services',
     metaOnError: true,
@@ -82,7 +83,7 @@ function nodeJson(info: NodeInfo): object {
 }
 
 function overviewHandler({ endpoints }: RouteContext): Handler {
-  return call(async (request) => {
+  return requestHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     return jsonResponse(
       CatalogSummary.toJson(await endpoints.call(internal.catalogOverview, args, request)),
@@ -118,7 +119,7 @@ function servicesOf({ Nodes, Gateways }: IndexedNodesWithGateways): readonly Gat
 
 function summaryOf({ name, instances, sidecars, isLinked }: GatheredService): object {
   return {
-    ...summarize(name, { instances, sidecars }),
+    ...summarizeService(name, { instances, sidecars }),
     ConnectedWithProxy: sidecars !== undefined,
     ConnectedWithGateway: isLinked,
   }
@@ -135,7 +136,7 @@ function summarizeGatewayServices(dump: NonNullable<IndexedServiceDump['Dump']>,
     const ingress = found.flatMap(({ GatewayService: link }) =>
       link?.GatewayKind === 'ingress-gateway' ? addressesOf(link, `${name}.ingress.${datacenter}.${domain}`) : [],
     )
-    return summarize(name, { instances: [...instances.values()], ingress: [...new Set(ingress)] })
+    return summarizeService(name, { instances: [...instances.values()], ingress: [...new Set(ingress)] })
   })
 }
 

@@ -6,7 +6,7 @@ import type { CheckServiceNode } from '#codec'
 /** The service kind of sidecar proxies. */
 export const SIDECAR_SERVICE_KIND = 'connect-proxy'
 
-export interface SummaryInputs {
+export interface ServiceSummaryInputs {
   readonly instances: readonly CheckServiceNode[]
   /** The sidecars of these instances, whose checks are also counted. */
   readonly sidecars?: readonly CheckServiceNode[]
@@ -15,7 +15,10 @@ export interface SummaryInputs {
 }
 
 /** Builds a service summary, with the fields in Consul's order. */
-export function summarize(Name: string, { instances, sidecars = [], ingress = [] }: SummaryInputs): object {
+export function summarizeService(
+  Name: string,
+  { instances, sidecars = [], ingress = [] }: ServiceSummaryInputs,
+): object {
   const all = [...instances, ...sidecars]
   // A node check appears with each instance on the node but is counted once.
   const checks = new Map(all.flatMap(({ Checks }) => Checks ?? []).map((one) => [`${one.Node} ${one.CheckID}`, one]))

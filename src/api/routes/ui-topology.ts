@@ -13,8 +13,8 @@ import { internal, logicalServiceName } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { asJson } from '../http/read-plan.ts'
 import type { Handler, Route } from '../http/route.ts'
-import { nameOf, type RouteContext, readRoute } from './read-route.ts'
-import { SIDECAR_SERVICE_KIND, summarize } from './ui-summary.ts'
+import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
 
 /** The service kinds that have a topology. The empty kind is a typical service. */
 const KINDS = ['', 'ingress-gateway']
@@ -27,11 +27,11 @@ export function uiTopologyRoutes(context: RouteContext): Route[] {
 }
 
 function topologyHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: internal.serviceTopology,
     format: 'ui service-topology',
     args(request, target) {
-      const ServiceName = nameOf(request, 'Missing service name')
+      const ServiceName = requirePathName(request, 'Missing service name')
       const ServiceKind = request.query.get('kind')
       if (ServiceKind === null) throw apiError('BAD_PARAMETER', { text: 'Missing service kind' })
       if (!KINDS.includes(ServiceKind)) {
@@ -58,7 +58,7 @@ function neighbours(
 ): readonly object[] {
   const byName = Map.groupBy(instances ?? [], ({ Service }) => logicalServiceName(Service))
   return [...byName].map(([name, of]) => ({
-    ...summarize(name, {
+    ...summarizeService(name, {
       instances: of.filter(({ Service }) => Service?.Kind !== SIDECAR_SERVICE_KIND),
       sidecars: of.filter(({ Service }) => Service?.Kind === SIDECAR_SERVICE_KIND),
     }),
@@ -68,11 +68,11 @@ function neighbours(
 }
 
 function gatewayIntentionsHandler(context: RouteContext): Handler {
-  return readRoute(context, {
+  return createReadHandler(context, {
     operation: internal.gatewayIntentions,
     format: 'ui gateway-intentions',
     args(request, target) {
-      const Entries = [{ Name: nameOf(request, 'Missing gateway name'), Namespace: '', Partition: '' }]
+      const Entries = [{ Name: requirePathName(request, 'Missing gateway name'), Namespace: '', Partition: '' }]
       const Match = { Type: 'destination', Entries, WithSamenessGroups: false }
       return IntentionQueryRequest.of({ ...target, Match })
     },

@@ -8,10 +8,10 @@ import { NodeService, ProxiesReply } from '#codec'
 import { type AclPort, Endpoints, NO_ACLS, type QueryTimeouts, type Router } from '#endpoints'
 import { netError } from '#net'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import type { AgentMember, AgentPort } from '../agent-port.ts'
 import type { HttpServer } from '../http/server.ts'
-import { type HttpApiOptions, httpApi } from '../http-api.ts'
+import { createHttpApi, type HttpApiOptions } from '../http-api.ts'
 
 export interface Datacenter {
   readonly name: string
@@ -53,7 +53,7 @@ export async function twoDatacenters(
   const failing = new Map<string, 'unreachable' | 'hang'>()
   const closers: (() => Promise<void>)[] = []
   const start = async (name: string): Promise<Datacenter> => {
-    const engine = await openMemory()
+    const engine = await openMemoryStore()
     const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
     const state = await State.open({ ...base, engine, datacenter: name })
     const router = routerOf(name, members, failing)
@@ -229,7 +229,7 @@ export interface ServedApi {
  */
 export async function serveApi(endpoints: Endpoints, options: Partial<HttpApiOptions> = {}): Promise<ServedApi> {
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints, agent: emptyAgent(), ...options })
+  const server = createHttpApi({ ...base, endpoints, agent: emptyAgent(), ...options })
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   return { port, server, close: () => server.close() }
 }

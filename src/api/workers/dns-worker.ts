@@ -4,7 +4,7 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
-import { type CacheHandle, type Generations, MAX_WORKER_STALENESS_MS } from '#cache'
+import { type CacheGenerations, type CacheHandle, MAX_WORKER_STALENESS_MS } from '#cache'
 import { MAX_QUERY_BYTES } from '../dns/message.ts'
 import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
 
@@ -43,7 +43,7 @@ interface CachedAnswer {
 }
 
 export class DnsWorker {
-  readonly #generations: Generations
+  readonly #generations: CacheGenerations
   readonly #clock: Clock
   readonly #post: (message: FromWorker) => void
   readonly #answers = new Map<string, CachedAnswer>()
@@ -52,7 +52,7 @@ export class DnsWorker {
   readonly #pending = new Map<number, PendingQuery>()
   #lastId = 0
 
-  constructor(generations: Generations, clock: Clock, post: (message: FromWorker) => void) {
+  constructor(generations: CacheGenerations, clock: Clock, post: (message: FromWorker) => void) {
     this.#generations = generations
     this.#clock = clock
     this.#post = post

@@ -9,7 +9,13 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
 import { type Clock, minorGcTrigger } from '#base'
-import { type CacheHandle, type Generations, MAX_WORKER_STALENESS_MS, Pins, requestCacheKey } from '#cache'
+import {
+  CachedBodyPins,
+  type CacheGenerations,
+  type CacheHandle,
+  MAX_WORKER_STALENESS_MS,
+  requestCacheKey,
+} from '#cache'
 import { PendingConnections } from '#net'
 import { reloadTlsContext } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
@@ -46,8 +52,8 @@ const bytesOf = (request: string, { head }: CachedResponse): number =>
 export class HttpWorker {
   readonly #options: WorkerThreadOptions
   readonly #clock: Clock
-  readonly #generations: Generations
-  readonly #pins: Pins
+  readonly #generations: CacheGenerations
+  readonly #pins: CachedBodyPins
   readonly #link: MainThreadConnector
   readonly #raw: RawResponseWriter
   readonly #responses = new Map<string, CachedResponse>()
@@ -58,10 +64,10 @@ export class HttpWorker {
   readonly #secure: TlsServer[] = []
   readonly #onForwarded = minorGcTrigger(COLLECT_AFTER_BYTES)
 
-  constructor(options: WorkerThreadOptions, generations: Generations, link: MainThreadConnector, clock: Clock) {
+  constructor(options: WorkerThreadOptions, generations: CacheGenerations, link: MainThreadConnector, clock: Clock) {
     this.#options = options
     this.#generations = generations
-    this.#pins = new Pins(options.pins)
+    this.#pins = new CachedBodyPins(options.pins)
     this.#link = link
     this.#clock = clock
     this.#raw = new RawResponseWriter(clock)

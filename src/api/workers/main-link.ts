@@ -16,7 +16,7 @@ const RETRY_MS = 100
 /** Maximum client connections waiting for a retry. */
 const MAX_WAITING = 16_384
 /** How long to keep retrying. A main thread that is merely busy does not count as failing. */
-export const LINK_RETRY_TIMEOUT_MS = 5_000
+export const MAIN_THREAD_CONNECT_TIMEOUT_MS = 5_000
 const READ_BYTES = 64 * 1024
 const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
 const UNAVAILABLE_RESPONSE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${UNAVAILABLE_TEXT.length}\r\n\r\n${UNAVAILABLE_TEXT}`
@@ -24,12 +24,12 @@ const UNAVAILABLE_RESPONSE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: 
 const LINGER_MS = 1_000
 
 /** Called with an acknowledged connection. @returns the receiver of the main thread's output, as latin1 text */
-export type OnLinked = (main: Socket) => (text: string) => void
+export type OnMainThreadConnected = (main: Socket) => (text: string) => void
 
 interface Attempt {
   readonly client: Socket
   readonly introduction: string
-  readonly onLinked: OnLinked
+  readonly onLinked: OnMainThreadConnected
   failingSinceMs?: number | undefined
 }
 
@@ -54,7 +54,7 @@ export class MainThreadConnector {
   /**
    * Calls `onLinked` once the main thread has accepted the connection. If all retries fail, the client gets status 503.
    */
-  open(client: Socket, introduction: string, onLinked: OnLinked): void {
+  open(client: Socket, introduction: string, onLinked: OnMainThreadConnected): void {
     this.#try({ client, introduction, onLinked })
   }
 
@@ -96,7 +96,7 @@ export class MainThreadConnector {
       this.#reportedMs = nowMs
       this.#post({ kind: 'unreachable', code, secret })
     }
-    if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= LINK_RETRY_TIMEOUT_MS) {
+    if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= MAIN_THREAD_CONNECT_TIMEOUT_MS) {
       this.#post({ kind: 'rejected', code })
       // Drain the client's input first. Closing with unread input would reset the connection and could discard the
       // response.

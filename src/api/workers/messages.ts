@@ -54,7 +54,7 @@ export interface SharedResponse {
 }
 
 /** A DNS answer that workers may serve for any query that differs only in its ID. */
-export interface SharedDatagram {
+export interface SharedDnsAnswer {
   readonly cacheHandle: CacheHandle
   /** Whether the answer is one of several differently shuffled variants, to be served round-robin. */
   readonly isBalanced: boolean
@@ -76,7 +76,7 @@ export type ToWorker =
       readonly id: number
       /** The DNS response; undefined if the query gets no response. */
       readonly answer: Uint8Array | undefined
-      readonly shared: SharedDatagram | undefined
+      readonly shared: SharedDnsAnswer | undefined
     }
   /** The HTTPS certificates have changed. */
   | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }

@@ -22,7 +22,7 @@ export interface PrivateSocket {
  *
  * @throws SOCKET_FAILED; system errors about the temporary directory
  */
-export async function listenPrivately(server: Server, parent: string): Promise<PrivateSocket> {
+export async function listenOnPrivateSocket(server: Server, parent: string): Promise<PrivateSocket> {
   try {
     const directory = join(parent, 'readers')
     // Reuse the directory left by a server that was killed.

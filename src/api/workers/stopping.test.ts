@@ -15,7 +15,7 @@ import { ManualClock, silentLogger } from '#base'
 import { ADMISSION_THRESHOLD } from '#cache'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import { LINK_RETRY_TIMEOUT_MS, MainThreadConnector } from './main-link.ts'
+import { MAIN_THREAD_CONNECT_TIMEOUT_MS, MainThreadConnector } from './main-link.ts'
 import type { FromWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
@@ -177,7 +177,7 @@ test('a connection waits while the process is out of file descriptors', async (c
 
 test('a connection that cannot be forwarded in time gets status 503, and is reported', async (context) => {
   const { client, clock, posted } = await linkToFullServer(context, () => true)
-  await clock.advance(LINK_RETRY_TIMEOUT_MS)
+  await clock.advance(MAIN_THREAD_CONNECT_TIMEOUT_MS)
   assert.match(await textOf(client), /^HTTP\/1.1 503 /)
   assert.ok(posted.includes('rejected'))
 })

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { type Logger, messageOf } from '#base'
-import { Pins } from '#cache'
+import { CachedBodyPins } from '#cache'
 import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
 
 /**
@@ -18,7 +18,7 @@ export type ForwardedDatagram = FromWorker & { readonly kind: 'datagram' }
 export type WorkerEvent = FromWorker & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
 
 export class WorkerHandle {
-  readonly pins = new Pins()
+  readonly pins = new CachedBodyPins()
   /** The main thread's sockets for the connections that this worker forwards. */
   readonly connections = new Set<Socket>()
   #isDraining = false

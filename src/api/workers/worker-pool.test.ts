@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD, Generations } from '#cache'
+import { ADMISSION_THRESHOLD, CacheGenerations } from '#cache'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put, sendFragmentedRequests } from '../http/testing/raw-client-fixture.ts'
 import { DnsWorker } from './dns-worker.ts'
@@ -154,7 +154,7 @@ test('a worker thread that cannot listen reports the error and closes the ports 
       socket: { path: '', secret: '' },
       bodies: new SharedArrayBuffer(0),
       id: 0,
-      generations: new Generations().buffer,
+      generations: new CacheGenerations().buffer,
       unreadTimeoutMs: 1,
       handshakeTimeoutMs: 1,
       http: [at(0), at(port)],
@@ -170,7 +170,7 @@ test('a worker thread that cannot listen reports the error and closes the ports 
 
 test('DNS questions are dropped, not queued without limit, while the main thread is busy', () => {
   const posted: FromWorker[] = []
-  const reader = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message))
+  const reader = new DnsWorker(new CacheGenerations(), systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')
   const ask = () =>
     socket.emit('message', Buffer.alloc(17), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 17 })
@@ -184,7 +184,9 @@ test('DNS questions are dropped, not queued without limit, while the main thread
 
 test('an oversized datagram is forwarded truncated to one byte over the limit', () => {
   const posted: FromWorker[] = []
-  const socket = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message)).socket('127.0.0.1')
+  const socket = new DnsWorker(new CacheGenerations(), systemClock, (message) => posted.push(message)).socket(
+    '127.0.0.1',
+  )
   socket.emit('message', Buffer.alloc(60_000), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 60_000 })
   assert.deepEqual(
     posted.map((message) => message.kind === 'datagram' && message.message.length),
@@ -195,7 +197,7 @@ test('an oversized datagram is forwarded truncated to one byte over the limit', 
 
 test('a worker thread evicts its oldest DNS answers at the size limit', () => {
   const posted: FromWorker[] = []
-  const generations = new Generations()
+  const generations = new CacheGenerations()
   generations.setAge(0, systemClock)
   const reader = new DnsWorker(generations, systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')

@@ -4,13 +4,13 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
-import { Generations, SharedCache } from '#cache'
+import { CacheGenerations, SharedCache } from '#cache'
 import type { LeaderContact } from '#endpoints'
-import { limitedLogger } from '#net'
+import { rateLimitedLogger } from '#net'
 import type { DnsServer } from '../dns/server.ts'
 import type { HttpServer, ShareableResponse } from '../http/server.ts'
 import type { MainSocket, SharedResponse, ToWorker } from './messages.ts'
-import { listenPrivately, type PrivateSocket } from './private-socket.ts'
+import { listenOnPrivateSocket, type PrivateSocket } from './private-socket.ts'
 import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './worker-handle.ts'
 
 /** How often the main thread publishes the age of its data to the workers and collects their cache hit counts. */
@@ -61,7 +61,7 @@ type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
 /** Starts and stops worker threads, and publishes the responses that they serve. */
 export class WorkerPool {
   readonly #options: WorkerPoolOptions
-  readonly #generations = new Generations()
+  readonly #generations = new CacheGenerations()
   /**
    * The shared response cache. It exists only while there are worker threads, so that its shared memory is freed when
    * the last thread exits.
@@ -84,7 +84,7 @@ export class WorkerPool {
 
   constructor(options: WorkerPoolOptions) {
     const { http, log, clock } = options
-    this.#options = { ...options, log: limitedLogger(log, clock) }
+    this.#options = { ...options, log: rateLimitedLogger(log, clock) }
     http.onTlsRenewed(() => this.#broadcast({ kind: 'tls', http: http.sharedPorts }))
   }
 
@@ -207,7 +207,7 @@ export class WorkerPool {
     const secret = Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('hex')
     const server = createServer({ allowHalfOpen: true }, (socket) => this.#acceptForwarded(socket, secret))
     try {
-      const file = await listenPrivately(server, directory)
+      const file = await listenOnPrivateSocket(server, directory)
       this.#socket = { ...file, secret, server }
       server.on('error', (error) =>
         log.warn('failed to accept a connection from a worker thread', { error: messageOf(error) }),

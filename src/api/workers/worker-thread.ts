@@ -5,8 +5,8 @@ import { type EventEmitter, once } from 'node:events'
 import type { Server } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import { messageOf, ownHeap, surviveUncaughtErrors, systemClock } from '#base'
-import { Generations } from '#cache'
+import { currentThreadHeap, messageOf, surviveUncaughtErrors, systemClock } from '#base'
+import { CacheGenerations } from '#cache'
 import { DnsWorker } from './dns-worker.ts'
 import { HttpWorker } from './http-worker.ts'
 import { MainThreadConnector } from './main-link.ts'
@@ -30,7 +30,7 @@ async function run(
   options: WorkerThreadOptions,
   post: (message: FromWorker) => void,
 ): Promise<(message: ToWorker) => void> {
-  const generations = new Generations(options.generations)
+  const generations = new CacheGenerations(options.generations)
   const link = new MainThreadConnector(options.socket, systemClock, post)
   const http = new HttpWorker(options, generations, link, systemClock)
   const dns = new DnsWorker(generations, systemClock, post)
@@ -52,7 +52,7 @@ async function run(
   // A TCP server emits 'close' after its last connection has closed.
   const closed = [...open].map((port) => new Promise((resolve) => port.once('close', resolve)))
   // Startup leaves 3 MiB of garbage, which a thread with such a small heap would never collect.
-  ownHeap()?.collect()
+  currentThreadHeap()?.collect()
   const share = (part: number) => {
     http.limit(HTTP_CACHE_BYTES * part)
     dns.limit(DNS_CACHE_BYTES * part)

@@ -4,15 +4,15 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { createCertificateRequest, FederationMember, FederationTrust } from '#codec'
-import type { MemberFacts } from '../authority.ts'
+import type { MemberTrustView } from '../authority.ts'
 import { issuersOf } from '../issuers.ts'
 import { trustDomainOf } from '../names.ts'
 import type { RotationRequest } from '../primary-staging.ts'
 import { Authorities, makeKey } from './fixture.ts'
 
 export class BoundAuthorities extends Authorities {
-  trusting: ReturnType<MemberFacts['trustOf']> = 'some'
-  using: ReturnType<MemberFacts['useOf']> = 'no'
+  trusting: ReturnType<MemberTrustView['trustOf']> = 'some'
+  using: ReturnType<MemberTrustView['useOf']> = 'no'
   hasEarlierRelease = false
 
   /** @param others - further members, which have no CA in the fixture */

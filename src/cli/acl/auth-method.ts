@@ -1,7 +1,7 @@
 /**
  * `hanse acl auth-method …`: creates, updates, reads, lists and deletes auth methods.
  */
-import { authMethodNamed, listOf, type Query, segment } from '#client'
+import { authMethodResource, encodePathSegment, nonNullList, type Query } from '#client'
 import { ACLAuthMethod, ACLAuthMethodListStub } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -11,7 +11,7 @@ import { readText } from '../input.ts'
 import { FRESH_READ, retryOnCasConflict } from '../read-modify-write.ts'
 import { authMethodLines, authMethodListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
 
-const stubs = listOf(ACLAuthMethodListStub)
+const stubs = nonNullList(ACLAuthMethodListStub)
 const NAME: FlagSpecs = { name: { kind: 'string', value: 'name', help: 'Name of the auth method (required)' } }
 const FIELD_FLAGS: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
@@ -42,10 +42,16 @@ function nameOf(flags: Flags): string {
   return name
 }
 
-const pathOf = (name: string) => `/v1/acl/auth-method/${segment(name)}`
+const pathOf = (name: string) => `/v1/acl/auth-method/${encodePathSegment(name)}`
 
-function write(agent: AgentApi, doing: string, path: string, body: object, query: Query = {}): Promise<ACLAuthMethod> {
-  return agent.write(doing, 'PUT', { path, kind: ACLAuthMethod }, body, query)
+function write(
+  agent: AgentApi,
+  errorPrefix: string,
+  path: string,
+  body: object,
+  query: Query = {},
+): Promise<ACLAuthMethod> {
+  return agent.write(errorPrefix, 'PUT', { path, kind: ACLAuthMethod }, body, query)
 }
 
 const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
@@ -55,14 +61,14 @@ const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
 
 /** Builds an `Edit` from the flags. @throws ARGUMENTS if -config is not valid JSON */
-async function editOf(context: CommandContext): Promise<Edit> {
+async function editFromFlags(context: CommandContext): Promise<Edit> {
   const { flags } = context
   const text = (flag: string, field: string) => {
     const value = flags.string(flag)
     return value === undefined ? {} : { [field]: value }
   }
   const config = flags.string('config')
-  const parsedConfig = config === undefined ? undefined : parsed(await readText(config, context))
+  const parsedConfig = config === undefined ? undefined : parseConfigJson(await readText(config, context))
   const kubernetes = {
     ...text('kubernetes-host', 'Host'),
     ...(await fromFile(context, 'kubernetes-ca-cert', 'CACert')),
@@ -89,7 +95,7 @@ async function fromFile(context: CommandContext, flag: string, field: string): P
   return value === undefined ? {} : { [field]: await readText(value, context) }
 }
 
-function parsed(text: string): unknown {
+function parseConfigJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
@@ -110,7 +116,7 @@ export const create: Command = {
     const { flags } = context
     const Type = flags.string('type')
     if (Type === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-type' flag" })
-    const body = (await editOf(context))({ Name: nameOf(flags), Type })
+    const body = (await editFromFlags(context))({ Name: nameOf(flags), Type })
     return withAgent(context, async (agent) =>
       printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body)),
     )
@@ -130,14 +136,14 @@ export const update: Command = {
   async run(context) {
     const { flags } = context
     const name = nameOf(flags)
-    const edit = await editOf(context)
+    const edit = await editFromFlags(context)
     return withAgent(context, async (agent) => {
       const written = await retryOnCasConflict(async () => {
-        const before = await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name), FRESH_READ)
+        const before = await agent.get(`Error reading auth method "${name}"`, authMethodResource(name), FRESH_READ)
         const { CreateIndex: _created, ModifyIndex: _modified, ...rest } = Object(ACLAuthMethod.toJson(before))
         const kept = flags.bool('no-merge') ? { Name: name, Type: before.Type } : rest
-        const doing = `Error updating auth method "${name}"`
-        return write(agent, doing, pathOf(name), edit(kept), { cas: before.ModifyIndex })
+        const errorPrefix = `Error updating auth method "${name}"`
+        return write(agent, errorPrefix, pathOf(name), edit(kept), { cas: before.ModifyIndex })
       })
       return printMethod(context, written)
     })
@@ -150,7 +156,7 @@ export const read: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const name = nameOf(context.flags)
-      return printMethod(context, await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name)))
+      return printMethod(context, await agent.get(`Error reading auth method "${name}"`, authMethodResource(name)))
     }),
 }
 

@@ -1,7 +1,7 @@
 /**
  * `hanse acl binding-rule …`: creates, updates, reads, lists and deletes binding rules.
  */
-import { BINDING_RULES, type Query, segment } from '#client'
+import { BINDING_RULES, encodePathSegment, type Query } from '#client'
 import { ACLBindingRule } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -41,10 +41,10 @@ async function idOf(agent: AgentApi, flags: Flags): Promise<string> {
   return expandIdPrefix(agent, 'binding rule', id)
 }
 
-const pathOf = (id: string) => `/v1/acl/binding-rule/${segment(id)}`
+const pathOf = (id: string) => `/v1/acl/binding-rule/${encodePathSegment(id)}`
 const ruleOf = (id: string) => ({ path: pathOf(id), kind: ACLBindingRule })
 
-function written(flags: Flags, before: ACLBindingRule): ACLBindingRule {
+function applyFlags(flags: Flags, before: ACLBindingRule): ACLBindingRule {
   const vars = new Map(flags.pairs('bind-vars').map(([name, value]) => [name.toLowerCase(), value]))
   const name = vars.get('name')
   return {
@@ -59,13 +59,13 @@ function written(flags: Flags, before: ACLBindingRule): ACLBindingRule {
 
 function write(
   agent: AgentApi,
-  doing: string,
+  errorPrefix: string,
   path: string,
   rule: ACLBindingRule,
   query: Query = {},
 ): Promise<ACLBindingRule> {
   const { CreateIndex: _created, ModifyIndex: _modified, ...body } = Object(ACLBindingRule.toJson(rule))
-  return agent.write(doing, 'PUT', { path, kind: ACLBindingRule }, body, query)
+  return agent.write(errorPrefix, 'PUT', { path, kind: ACLBindingRule }, body, query)
 }
 
 const printRule = (context: CommandContext, rule: ACLBindingRule) =>
@@ -83,7 +83,7 @@ export const create: Command = {
     const { flags } = context
     const AuthMethod = flags.string('method')
     if (AuthMethod === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-method' flag" })
-    const rule = written(flags, ACLBindingRule.of({ AuthMethod, BindType: 'service' }))
+    const rule = applyFlags(flags, ACLBindingRule.of({ AuthMethod, BindType: 'service' }))
     return withAgent(context, async (agent) =>
       printRule(context, await write(agent, 'Failed to create new binding rule', '/v1/acl/binding-rule', rule)),
     )
@@ -108,7 +108,7 @@ export const update: Command = {
         const before = await agent.get(`Error reading binding rule "${id}"`, ruleOf(id), FRESH_READ)
         const { ID: known, AuthMethod, ModifyIndex: cas } = before
         const base = flags.bool('no-merge') ? ACLBindingRule.of({ ID: known, AuthMethod }) : before
-        return write(agent, `Error updating binding rule "${id}"`, pathOf(id), written(flags, base), { cas })
+        return write(agent, `Error updating binding rule "${id}"`, pathOf(id), applyFlags(flags, base), { cas })
       })
       return printRule(context, changed)
     }),
@@ -135,8 +135,8 @@ export const listAll: Command = {
     withAgent(context, async (agent) => {
       const method = context.flags.string('method')
       const query = method === undefined ? {} : { authmethod: method }
-      const doing = 'Failed to retrieve the binding rule list'
-      const found = await agent.get(doing, BINDING_RULES, query)
+      const errorPrefix = 'Failed to retrieve the binding rule list'
+      const found = await agent.get(errorPrefix, BINDING_RULES, query)
       return printFormatted(context, BINDING_RULES.kind.toJson(found), () => bindingRuleListLines(found, context.flags))
     }),
 }

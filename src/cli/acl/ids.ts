@@ -1,7 +1,7 @@
 /**
  * Resolves ACL object IDs given on the command line: a unique ID prefix, or `anonymous` for the anonymous token.
  */
-import { type ApiResource, listOf } from '#client'
+import { type ApiResource, nonNullList } from '#client'
 import { string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
@@ -12,9 +12,9 @@ const ANONYMOUS_ACCESSOR = '00000000-0000-0000-0000-000000000002'
 
 type Item = { readonly ID: string } | { readonly AccessorID: string }
 
-const byId = listOf(struct('ACLObject', { ID: string }))
+const byId = nonNullList(struct('ACLObject', { ID: string }))
 const LISTS = {
-  token: { path: '/v1/acl/tokens', kind: listOf(struct('ACLToken', { AccessorID: string })) },
+  token: { path: '/v1/acl/tokens', kind: nonNullList(struct('ACLToken', { AccessorID: string })) },
   policy: { path: '/v1/acl/policies', kind: byId },
   role: { path: '/v1/acl/roles', kind: byId },
   'binding rule': { path: '/v1/acl/binding-rules', kind: byId },

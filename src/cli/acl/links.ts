@@ -28,7 +28,7 @@ export const ROLE_LINK_FLAGS: FlagSpecs = {
 export type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
 /** Parses the link flags of a token or role. @throws FLAG_VALUE */
-export function linksOf(flags: Flags, prefix = ''): Links {
+export function parseLinkFlags(flags: Flags, prefix = ''): Links {
   const template = flags.string(`${prefix}templated-policy`)
   return {
     Policies: byIdOrName(flags, `${prefix}policy`),
@@ -53,7 +53,7 @@ export function linksOf(flags: Flags, prefix = ''): Links {
             {
               TemplateID: '',
               TemplateName: template,
-              TemplateVariables: templateVariablesOf(flags, prefix),
+              TemplateVariables: parseTemplateVariables(flags, prefix),
               Datacenters: null,
             },
           ],
@@ -79,7 +79,7 @@ export function requireAnyLink(what: string, links: readonly (readonly unknown[]
 }
 
 /** Parses `-var name:value`. The only variable that templates support is `name`. @throws FLAG_VALUE */
-export function templateVariablesOf(flags: Flags, prefix = ''): { Name: string } | null {
+export function parseTemplateVariables(flags: Flags, prefix = ''): { Name: string } | null {
   // -append-templated-policy takes its template variable from -append-var, or from -var if -append-var is not given.
   const flag = flags.list(`${prefix}var`).length > 0 ? `${prefix}var` : 'var'
   const values = flags.list(flag).map((text) => {
@@ -93,7 +93,7 @@ export function templateVariablesOf(flags: Flags, prefix = ''): { Name: string }
   return Name === undefined ? null : { Name }
 }
 
-export function rolesOf(flags: Flags, prefix = ''): ACLToken['Roles'] {
+export function parseRoleFlags(flags: Flags, prefix = ''): ACLToken['Roles'] {
   return byIdOrName(flags, `${prefix}role`)
 }
 
@@ -117,13 +117,13 @@ export function mergeLinks(before: Links, more: Links): Links {
  * Returns a copy of `before` with its lists (policies, service identities, …) overridden by the lists in
  * `replacements`. An empty list in `replacements` overrides nothing.
  */
-export function replaceLinks(before: Links, by: Links): Links {
+export function replaceLinks(before: Links, replacements: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>
     list === null || list.length === 0 ? old : list
   return {
-    Policies: some(by.Policies, before.Policies),
-    ServiceIdentities: some(by.ServiceIdentities, before.ServiceIdentities),
-    NodeIdentities: some(by.NodeIdentities, before.NodeIdentities),
-    TemplatedPolicies: some(by.TemplatedPolicies, before.TemplatedPolicies),
+    Policies: some(replacements.Policies, before.Policies),
+    ServiceIdentities: some(replacements.ServiceIdentities, before.ServiceIdentities),
+    NodeIdentities: some(replacements.NodeIdentities, before.NodeIdentities),
+    TemplatedPolicies: some(replacements.TemplatedPolicies, before.TemplatedPolicies),
   }
 }

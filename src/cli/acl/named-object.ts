@@ -2,7 +2,7 @@
  * Code shared by the policy and role commands: lookup by ID, ID prefix or name, and the `read` and `delete`
  * subcommands.
  */
-import { type ApiResource, type Query, segment } from '#client'
+import { type ApiResource, encodePathSegment, type Query } from '#client'
 import type { Kind } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -12,7 +12,7 @@ import { expandIdPrefix } from './ids.ts'
 import { FORMAT_FLAGS } from './text.ts'
 
 /** Describes a type of ACL object that has both an ID and a name. */
-export interface NamedObjects<T> {
+export interface NamedAclObjectType<T> {
   /** The object type's name, used in messages and as the path segment in the HTTP API. */
   readonly noun: 'policy' | 'role'
   readonly kind: Kind<T>
@@ -33,7 +33,7 @@ export const idOrNameFlags = (noun: string): FlagSpecs => ({
  * @throws ARGUMENTS, REQUEST_FAILED
  */
 export async function findObject<T>(
-  { noun, kind, named }: NamedObjects<T>,
+  { noun, kind, named }: NamedAclObjectType<T>,
   agent: AgentApi,
   { flags }: CommandContext,
   query: Query = {},
@@ -43,13 +43,13 @@ export async function findObject<T>(
   const name = flags.string('name')
   if (id !== undefined) {
     const full = await expandIdPrefix(agent, noun, id)
-    return agent.get(`${doing} "${full}"`, { path: `/v1/acl/${noun}/${segment(full)}`, kind }, query)
+    return agent.get(`${doing} "${full}"`, { path: `/v1/acl/${noun}/${encodePathSegment(full)}`, kind }, query)
   }
   if (name === undefined) throw cliError('ARGUMENTS', { message: 'Must specify either the -id or -name parameters' })
   return agent.get(`${doing} "${name}"`, named(name), query)
 }
 
-export function readCommand<T>(objects: NamedObjects<T>): Command {
+export function readCommand<T>(objects: NamedAclObjectType<T>): Command {
   const { noun, show } = objects
   return {
     name: `acl ${noun} read`,
@@ -58,7 +58,7 @@ export function readCommand<T>(objects: NamedObjects<T>): Command {
   }
 }
 
-export function deleteCommand<T extends { readonly ID: string }>(objects: NamedObjects<T>): Command {
+export function deleteCommand<T extends { readonly ID: string }>(objects: NamedAclObjectType<T>): Command {
   const { noun } = objects
   return {
     name: `acl ${noun} delete`,
@@ -71,7 +71,7 @@ export function deleteCommand<T extends { readonly ID: string }>(objects: NamedO
           given === undefined
             ? (await findObject(objects, agent, context)).ID
             : await expandIdPrefix(agent, noun, given)
-        await agent.send(`Error deleting ${noun} "${id}"`, 'DELETE', `/v1/acl/${noun}/${segment(id)}`)
+        await agent.send(`Error deleting ${noun} "${id}"`, 'DELETE', `/v1/acl/${noun}/${encodePathSegment(id)}`)
         print(`${noun === 'policy' ? 'Policy' : 'Role'} "${id}" deleted successfully`)
         return 0
       }),

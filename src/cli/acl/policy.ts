@@ -1,7 +1,7 @@
 /**
  * `hanse acl policy …`: creates, updates, reads, lists and deletes policies.
  */
-import { listOf, policyNamed, type Query } from '#client'
+import { aclPolicyResource, nonNullList, type Query } from '#client'
 import { ACLPolicy, ACLPolicyListStub } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -9,10 +9,10 @@ import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
 import { primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
-import { deleteCommand, findObject, idOrNameFlags, type NamedObjects, readCommand } from './named-object.ts'
+import { deleteCommand, findObject, idOrNameFlags, type NamedAclObjectType, readCommand } from './named-object.ts'
 import { FORMAT_FLAGS, policyLines, policyListLines, printFormatted } from './text.ts'
 
-const stubs = listOf(ACLPolicyListStub)
+const stubs = nonNullList(ACLPolicyListStub)
 const FIELD_FLAGS: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
   rules: {
@@ -40,7 +40,12 @@ function write(agent: AgentApi, doing: string, path: string, policy: ACLPolicy, 
 const printPolicy = (context: CommandContext, policy: ACLPolicy) =>
   printFormatted(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
 
-const OBJECTS: NamedObjects<ACLPolicy> = { noun: 'policy', kind: ACLPolicy, named: policyNamed, show: printPolicy }
+const OBJECTS: NamedAclObjectType<ACLPolicy> = {
+  noun: 'policy',
+  kind: ACLPolicy,
+  named: aclPolicyResource,
+  show: printPolicy,
+}
 
 export const create: Command = {
   name: 'acl policy create',

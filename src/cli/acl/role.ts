@@ -1,18 +1,18 @@
 /**
  * `hanse acl role …`: creates, updates, reads, lists and deletes roles.
  */
-import { listOf, type Query, roleNamed } from '#client'
+import { aclRoleResource, nonNullList, type Query } from '#client'
 import { ACLRole } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
-import { LINK_FLAGS, linksOf, mergeLinks, requireAnyLink, withFullPolicyIds } from './links.ts'
-import { deleteCommand, findObject, idOrNameFlags, type NamedObjects, readCommand } from './named-object.ts'
+import { LINK_FLAGS, mergeLinks, parseLinkFlags, requireAnyLink, withFullPolicyIds } from './links.ts'
+import { deleteCommand, findObject, idOrNameFlags, type NamedAclObjectType, readCommand } from './named-object.ts'
 import { FORMAT_FLAGS, printFormatted, roleLines, roleListLines } from './text.ts'
 
-const roles = listOf(ACLRole)
+const roles = nonNullList(ACLRole)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
 
 function write(agent: AgentApi, doing: string, path: string, role: ACLRole, query: Query = {}): Promise<ACLRole> {
@@ -24,7 +24,7 @@ function write(agent: AgentApi, doing: string, path: string, role: ACLRole, quer
 const printRole = (context: CommandContext, role: ACLRole) =>
   printFormatted(context, ACLRole.toJson(role), () => roleLines(role, context.flags))
 
-const OBJECTS: NamedObjects<ACLRole> = { noun: 'role', kind: ACLRole, named: roleNamed, show: printRole }
+const OBJECTS: NamedAclObjectType<ACLRole> = { noun: 'role', kind: ACLRole, named: aclRoleResource, show: printRole }
 
 export const create: Command = {
   name: 'acl role create',
@@ -39,7 +39,7 @@ export const create: Command = {
     const { flags } = context
     const Name = flags.string('name')
     if (Name === undefined) throw cliError('ARGUMENTS', { message: "Missing require '-name' flag" })
-    const links = linksOf(flags)
+    const links = parseLinkFlags(flags)
     requireAnyLink('role', Object.values(links), LINK_FLAGS)
     return withAgent(context, async (agent) => {
       const Description = flags.string('description') ?? ''
@@ -68,7 +68,7 @@ export const update: Command = {
         const before = await findObject(OBJECTS, agent, context, where)
         const { ID, ModifyIndex: cas } = before
         const Name = flags.has('id') ? (flags.string('name') ?? before.Name) : before.Name
-        const more = await withFullPolicyIds(agent, linksOf(flags))
+        const more = await withFullPolicyIds(agent, parseLinkFlags(flags))
         const links = flags.bool('no-merge') ? more : mergeLinks(before, more)
         const Description = flags.string('description') ?? (flags.bool('no-merge') ? '' : before.Description)
         const role = ACLRole.of({ ID, ...links, Name, Description })

@@ -1,13 +1,13 @@
 /**
  * `hanse acl templated-policy …`: lists, reads and previews the built-in templated policies.
  */
-import { mapOf } from '#client'
+import { nonNullMap } from '#client'
 import { ACLPolicy, jsonName, string, struct } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { templateVariablesOf } from './links.ts'
+import { parseTemplateVariables } from './links.ts'
 import { FORMAT_FLAGS, policyLines, printFormatted } from './text.ts'
 
 const Template = struct('TemplatedPolicy', {
@@ -16,7 +16,7 @@ const Template = struct('TemplatedPolicy', {
   Template: string,
   Description: string,
 })
-const templates = mapOf(Template)
+const templates = nonNullMap(Template)
 const NAME: FlagSpecs = { name: { kind: 'string', value: 'name', help: 'Name of the template (required)' } }
 
 function nameOf(flags: Flags): string {
@@ -77,7 +77,7 @@ export const preview: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const name = nameOf(context.flags)
-      const body = { Name: templateVariablesOf(context.flags)?.Name ?? '' }
+      const body = { Name: parseTemplateVariables(context.flags)?.Name ?? '' }
       const path = `/v1/acl/templated-policy/preview/${name}`
       const doing = 'Failed to generate the templated policy preview'
       const policy = await agent.write(doing, 'POST', { path, kind: ACLPolicy }, body)

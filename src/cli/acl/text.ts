@@ -152,7 +152,7 @@ type Expanded = Token & {
 }
 
 /** Formats a token together with all of its effective policies. */
-export function expandedLines(token: Expanded, flags: Flags): string[] {
+export function expandedTokenLines(token: Expanded, flags: Flags): string[] {
   const policies = (token.ExpandedPolicies ?? []).flatMap((policy) => [
     'Policy:',
     ...indented(policyLines(policy, flags)),

@@ -1,7 +1,7 @@
 /**
  * `hanse acl token …` and `hanse acl bootstrap`: create, update, clone, read, list and delete tokens.
  */
-import { listOf, OWN_TOKEN, type Query, segment } from '#client'
+import { ACL_TOKEN_SELF, encodePathSegment, nonNullList, type Query } from '#client'
 import { ACLToken, ACLTokenExpanded, ACLTokenListStub } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -13,17 +13,17 @@ import { expandIdPrefix, expandLinkIds } from './ids.ts'
 import {
   LINK_FLAGS,
   type Links,
-  linksOf,
   mergeLinks,
+  parseLinkFlags,
+  parseRoleFlags,
   ROLE_LINK_FLAGS,
   replaceLinks,
   requireAnyLink,
-  rolesOf,
   withFullPolicyIds,
 } from './links.ts'
-import { expandedLines, FORMAT_FLAGS, printFormatted, tokenLines } from './text.ts'
+import { expandedTokenLines, FORMAT_FLAGS, printFormatted, tokenLines } from './text.ts'
 
-const stubs = listOf(ACLTokenListStub)
+const stubs = nonNullList(ACLTokenListStub)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
 const ACCESSOR: FlagSpecs = {
   'accessor-id': {
@@ -44,7 +44,7 @@ async function accessorOf(agent: AgentApi, flags: Flags): Promise<string> {
   return expandIdPrefix(agent, 'token', accessor)
 }
 
-const pathOf = (accessor: string) => `/v1/acl/token/${segment(accessor)}`
+const pathOf = (accessor: string) => `/v1/acl/token/${encodePathSegment(accessor)}`
 
 function write(agent: AgentApi, doing: string, path: string, body?: object, query: Query = {}): Promise<ACLToken> {
   return agent.write(doing, 'PUT', { path, kind: ACLToken }, body, query)
@@ -84,7 +84,7 @@ export const create: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const { flags } = context
-      const [links, roles] = [linksOf(flags), rolesOf(flags)]
+      const [links, roles] = [parseLinkFlags(flags), parseRoleFlags(flags)]
       requireAnyLink('token', [...Object.values(links), roles], LINKS)
       const token = ACLToken.of({
         ...(await withFullPolicyIds(agent, links)),
@@ -125,7 +125,7 @@ const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
 
 /** Computes the policies, roles and identities that a token has after an update. */
 function updatedLinks(before: Links, flags: Flags): Links {
-  const given = linksOf(flags)
+  const given = parseLinkFlags(flags)
   const [added, instead] = [mergeLinks(before, given), replaceLinks(before, given)]
   const links = {
     Policies: (flags.bool('merge-policies') ? added : instead).Policies,
@@ -133,13 +133,13 @@ function updatedLinks(before: Links, flags: Flags): Links {
     NodeIdentities: (flags.bool('merge-node-identities') ? added : instead).NodeIdentities,
     TemplatedPolicies: instead.TemplatedPolicies,
   }
-  return mergeLinks(links, linksOf(flags, 'append-'))
+  return mergeLinks(links, parseLinkFlags(flags, 'append-'))
 }
 
 function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLToken['Roles']> {
-  const given = rolesOf(flags) ?? []
+  const given = parseRoleFlags(flags) ?? []
   const stay = given.length === 0 || flags.bool('merge-roles')
-  return [...(stay ? (before ?? []) : []), ...given, ...(rolesOf(flags, 'append-') ?? [])]
+  return [...(stay ? (before ?? []) : []), ...given, ...(parseRoleFlags(flags, 'append-') ?? [])]
 }
 
 export const update: Command = {
@@ -206,14 +206,14 @@ export const read: Command = {
     }
     return withAgent(context, async (agent) => {
       if (flags.bool('self')) {
-        return printToken(context, await agent.get('Error reading token', OWN_TOKEN))
+        return printToken(context, await agent.get('Error reading token', ACL_TOKEN_SELF))
       }
       const accessor = await accessorOf(agent, flags)
       const doing = `Error reading token "${accessor}"`
       const path = pathOf(accessor)
       if (!flags.bool('expanded')) return printToken(context, await agent.get(doing, { path, kind: ACLToken }))
       const token = await agent.get(doing, { path, kind: ACLTokenExpanded }, { expanded: 'true' })
-      return printFormatted(context, ACLTokenExpanded.toJson(token), () => expandedLines(token, flags))
+      return printFormatted(context, ACLTokenExpanded.toJson(token), () => expandedTokenLines(token, flags))
     })
   },
 }

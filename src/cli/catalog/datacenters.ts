@@ -1,13 +1,13 @@
 /**
  * `hanse catalog datacenters`: the names of all datacenters that the agent knows, one per line.
  */
-import { listOf } from '#client'
+import { nonNullList } from '#client'
 import { string } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
-const DATACENTERS = { path: '/v1/catalog/datacenters', kind: listOf(string) } as const
+const DATACENTERS = { path: '/v1/catalog/datacenters', kind: nonNullList(string) } as const
 
 export const command: Command = {
   name: 'catalog datacenters',

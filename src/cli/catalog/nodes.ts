@@ -2,16 +2,16 @@
  * `hanse catalog nodes`: prints a table of a datacenter's nodes, or of the nodes that run a service.
  */
 
-import { instancesOf, listOf } from '#client'
+import { nonNullList, serviceInstancesResource } from '#client'
 import { Node } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
 
 const ERROR_PREFIX = 'Error listing nodes'
 const SHORT_ID_CHARACTERS = 8
-const NODES = { path: '/v1/catalog/nodes', kind: listOf(Node) } as const
+const NODES = { path: '/v1/catalog/nodes', kind: nonNullList(Node) } as const
 type ShownNode = Pick<Node, 'ID' | 'Node' | 'Address' | 'Datacenter' | 'TaggedAddresses' | 'Meta'>
 
 /** Converts the -node-meta flags to the `key:value` form of the query parameter. */
@@ -23,7 +23,7 @@ async function fetchNodes(agent: AgentApi, flags: Flags): Promise<readonly Shown
   const query = { near: flags.string('near'), 'node-meta': nodeMetaQuery(flags), filter: flags.string('filter') }
   const service = flags.string('service')
   if (service === undefined) return agent.get(ERROR_PREFIX, NODES, query)
-  const instances = await agent.get(ERROR_PREFIX, instancesOf(service), query)
+  const instances = await agent.get(ERROR_PREFIX, serviceInstancesResource(service), query)
   // List a node only once, even if it runs several instances of the service.
   const nodes = new Map(instances.map((each) => [each.Node, { ...each, Meta: each.NodeMeta }] as const))
   return [...nodes.values()]
@@ -31,7 +31,7 @@ async function fetchNodes(agent: AgentApi, flags: Flags): Promise<readonly Shown
 
 function standard(nodes: readonly ShownNode[]): string {
   const rows = nodes.map((node) => [node.Node, node.ID.slice(0, SHORT_ID_CHARACTERS), node.Address, node.Datacenter])
-  return columns([['Node', 'ID', 'Address', 'DC'], ...rows])
+  return formatColumns([['Node', 'ID', 'Address', 'DC'], ...rows])
 }
 
 function pairs(map: Readonly<Record<string, string>> | null): string {
@@ -48,7 +48,7 @@ function detailed(nodes: readonly ShownNode[]): string {
     pairs(node.TaggedAddresses),
     pairs(node.Meta),
   ])
-  return columns([['Node', 'ID', 'Address', 'DC', 'TaggedAddresses', 'Meta'], ...rows])
+  return formatColumns([['Node', 'ID', 'Address', 'DC', 'TaggedAddresses', 'Meta'], ...rows])
 }
 
 export const command: Command = {

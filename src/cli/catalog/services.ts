@@ -2,13 +2,13 @@
  * `hanse catalog services`: lists the services of a datacenter or of one node, optionally with their tags.
  */
 
-import { SERVICES, segment } from '#client'
+import { encodePathSegment, SERVICES } from '#client'
 import { NodeServices, pointer } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
-import { NAMESPACE_FLAG, nameInNamespace, namespaceOf } from '../namespaces.ts'
+import { NAMESPACE_FLAG, parseNamespaceFlag, stripNamespacePrefix } from '../namespaces.ts'
 import { nodeMetaQuery } from './nodes.ts'
 
 const ERROR_PREFIX = 'Error listing services'
@@ -24,7 +24,7 @@ async function ofDatacenter(agent: AgentApi, flags: Flags): Promise<TagsByName> 
 }
 
 async function ofNode(agent: AgentApi, node: string): Promise<TagsByName> {
-  const found = await agent.get(ERROR_PREFIX, { path: `/v1/catalog/node/${segment(node)}`, kind: OneNode })
+  const found = await agent.get(ERROR_PREFIX, { path: `/v1/catalog/node/${encodePathSegment(node)}`, kind: OneNode })
   const services = new Map<string, Set<string>>()
   for (const { Service, Tags } of Object.values(found?.Services ?? {})) {
     services.set(Service, new Set([...(services.get(Service) ?? []), ...(Tags ?? [])]))
@@ -47,13 +47,13 @@ export const command: Command = {
   },
   run(context) {
     const { flags, print, warn } = context
-    const namespace = namespaceOf(flags)
+    const namespace = parseNamespaceFlag(flags)
     return withAgent(context, async (agent) => {
       const node = flags.string('node')
       const all = node === undefined ? await ofDatacenter(agent, flags) : await ofNode(agent, node)
       const services = new Map(
         [...all].flatMap(([qualified, tags]) => {
-          const name = nameInNamespace(namespace, qualified)
+          const name = stripNamespacePrefix(namespace, qualified)
           return name === undefined ? [] : [[name, tags] as const]
         }),
       )
@@ -63,7 +63,7 @@ export const command: Command = {
         return 0
       }
       const rows = names.map((name) => [name, [...(services.get(name) ?? [])].sort().join(',')])
-      print(flags.bool('tags') ? columns(rows, TAGS_GUTTER) : names.join('\n'))
+      print(flags.bool('tags') ? formatColumns(rows, TAGS_GUTTER) : names.join('\n'))
       return 0
     })
   },

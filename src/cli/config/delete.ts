@@ -4,14 +4,22 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { entryStringField, readEntryText } from '../entry-text.ts'
+import { entryStringField, readEntryFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
-import { CAS_FLAGS, casOf, ENTRY_FLAGS, type EntryName, entryNameOf, entryPath, nameOrDefault } from './entry-name.ts'
+import {
+  CAS_FLAGS,
+  casQueryFromFlags,
+  ENTRY_FLAGS,
+  type EntryName,
+  entryNameFromFlags,
+  entryNameOrDefault,
+  entryPath,
+} from './entry-name.ts'
 
 /** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
 async function entryOf(context: CommandContext): Promise<EntryName> {
   const file = context.flags.string('filename')
-  if (file === undefined) return entryNameOf(context.flags)
+  if (file === undefined) return entryNameFromFlags(context.flags)
   if (context.flags.has('kind') || context.flags.has('name')) {
     throw cliError('ARGUMENTS', { message: "filename can't be used with kind or name" })
   }
@@ -20,9 +28,9 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
       message: 'Cannot use -namespace with -filename: put the namespace in the entry’s name in the file',
     })
   }
-  const entry = await readEntryText(file, 'Failed to decode config entry input', context)
+  const entry = await readEntryFile(file, 'Failed to decode config entry input', context)
   const kind = entryStringField(entry, 'Kind')
-  const name = nameOrDefault(kind, entryStringField(entry, 'Name'))
+  const name = entryNameOrDefault(kind, entryStringField(entry, 'Name'))
   if (kind !== '' && name !== '') return { kind, name }
   throw cliError('ARGUMENTS', {
     message: `Cannot delete the config entry in "${file}": the file must specify a kind and a name`,
@@ -43,7 +51,7 @@ export const command: Command = {
   },
   async run(context) {
     const { flags, print, warn } = context
-    const query = casOf(flags)
+    const query = casQueryFromFlags(flags)
     const entry = await entryOf(context)
     const label = `${entry.kind}/${entry.name}`
     return withAgent(context, async (agent) => {

@@ -1,10 +1,10 @@
 /**
  * Flags and helpers shared by the `hanse config` commands to identify a config entry and build its API path.
  */
-import { segment } from '#client'
+import { encodePathSegment } from '#client'
 import type { FlagSpec, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { NAMESPACE_FLAG, namespaceOf, nameWithNamespace } from '../namespaces.ts'
+import { NAMESPACE_FLAG, nameWithNamespace, parseNamespaceFlag } from '../namespaces.ts'
 
 /** Config entry kinds that allow only one entry, mapped to that entry's fixed name. */
 const SINGLETON_NAMES: Readonly<Record<string, string>> = { mesh: 'mesh' }
@@ -36,23 +36,23 @@ export const CAS_FLAGS: FlagSpecs = {
 }
 
 /** Returns the kind and name given by the flags. @throws ARGUMENTS if either is missing */
-export function entryNameOf(flags: Flags): EntryName {
-  const kind = kindOf(flags)
+export function entryNameFromFlags(flags: Flags): EntryName {
+  const kind = requireKindFlag(flags)
   const name = flags.string('name') ?? SINGLETON_NAMES[kind] ?? ''
   if (name === '') throw cliError('ARGUMENTS', { message: 'Must specify the -name parameter' })
-  const namespace = namespaceOf(flags)
+  const namespace = parseNamespaceFlag(flags)
   return { kind, name: namespace === undefined ? name : nameWithNamespace(namespace, name) }
 }
 
 /** Returns the value of the required -kind flag. @throws ARGUMENTS */
-export function kindOf(flags: Flags): string {
+export function requireKindFlag(flags: Flags): string {
   const kind = flags.string('kind') ?? ''
   if (kind === '') throw cliError('ARGUMENTS', { message: 'Must specify the -kind parameter' })
   return kind
 }
 
 /** Returns the check-and-set query parameter. @throws ARGUMENTS if only one of -cas and -modify-index is given */
-export function casOf(flags: Flags): { readonly cas: number | undefined } {
+export function casQueryFromFlags(flags: Flags): { readonly cas: number | undefined } {
   const given = flags.bool('cas')
   const index = flags.number('modify-index')
   if (!given && index !== undefined) {
@@ -66,8 +66,9 @@ export function casOf(flags: Flags): { readonly cas: number | undefined } {
  * Returns `name`. If `name` is empty and the kind allows only one entry (such as `mesh`), returns that entry's fixed
  * name.
  */
-export function nameOrDefault(kind: string, name: string): string {
+export function entryNameOrDefault(kind: string, name: string): string {
   return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }
 
-export const entryPath = ({ kind, name }: EntryName): string => `/v1/config/${segment(kind)}/${segment(name)}`
+export const entryPath = ({ kind, name }: EntryName): string =>
+  `/v1/config/${encodePathSegment(kind)}/${encodePathSegment(name)}`

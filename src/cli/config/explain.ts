@@ -2,12 +2,12 @@
  * `hanse config explain`: shows a service's discovery chain, with the config entry that causes each step.
  */
 import { escapeControlCharacters } from '#base'
-import { type ExplainedChain, explainedChainOf } from '#client'
-import { goJson } from '#codec'
+import { chainExplanationResource, type ExplainedChain } from '#client'
+import { encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { serviceArguments } from '../namespaces.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 
 const JSON_INDENT = '    '
 
@@ -52,12 +52,16 @@ entry that defines the line's setting. A line without a config entry shows a def
     return withAgent(context, async (agent) => {
       const doing = `Error explaining the routing for ${args[0]}`
       const from = flags.string('from')
-      const [service = '', source] = await serviceArguments(agent, doing, from === undefined ? args : [...args, from])
-      const question = explainedChainOf(service)
+      const [service = '', source] = await resolveServiceArguments(
+        agent,
+        doing,
+        from === undefined ? args : [...args, from],
+      )
+      const question = chainExplanationResource(service)
       const found = await agent.get(doing, question, { source })
       print(
         format === 'json'
-          ? goJson(question.kind.toJson(found), { indent: JSON_INDENT })
+          ? encodeGoJson(question.kind.toJson(found), { indent: JSON_INDENT })
           : escapeControlCharacters(treeOf(found.Lines)),
       )
       return 0

@@ -2,15 +2,15 @@
  * `hanse config list`: lists the names of all config entries of a kind.
  */
 
-import { listOf, segment } from '#client'
+import { encodePathSegment, nonNullList } from '#client'
 import { string, struct } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { NAMESPACE_FLAG, nameInNamespace, namespaceOf } from '../namespaces.ts'
-import { KIND_FLAG, kindOf, nameOrDefault } from './entry-name.ts'
+import { NAMESPACE_FLAG, parseNamespaceFlag, stripNamespacePrefix } from '../namespaces.ts'
+import { entryNameOrDefault, KIND_FLAG, requireKindFlag } from './entry-name.ts'
 
-const Entries = listOf(struct('ConfigEntry', { Kind: string, Name: string }))
+const Entries = nonNullList(struct('ConfigEntry', { Kind: string, Name: string }))
 
 export const command: Command = {
   name: 'config list',
@@ -22,14 +22,14 @@ export const command: Command = {
   },
   run(context) {
     const { flags, print } = context
-    const kind = kindOf(flags)
-    const namespace = namespaceOf(flags)
+    const kind = requireKindFlag(flags)
+    const namespace = parseNamespaceFlag(flags)
     return withAgent(context, async (agent) => {
       const doing = `Error listing config entries for kind "${kind}"`
-      const path = `/v1/config/${segment(kind)}`
+      const path = `/v1/config/${encodePathSegment(kind)}`
       const entries = await agent.get(doing, { path, kind: Entries }, { filter: flags.string('filter') })
       for (const { Name } of entries) {
-        const name = nameInNamespace(namespace, nameOrDefault(kind, Name))
+        const name = stripNamespacePrefix(namespace, entryNameOrDefault(kind, Name))
         if (name !== undefined) print(name)
       }
       return 0

@@ -1,19 +1,19 @@
 /**
  * `hanse config read`: shows one config entry as JSON.
  */
-import { any, goJson } from '#codec'
+import { any, encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { ENTRY_FLAGS, entryNameOf, entryPath } from './entry-name.ts'
+import { ENTRY_FLAGS, entryNameFromFlags, entryPath } from './entry-name.ts'
 
 export const command: Command = {
   name: 'config read',
   flags: { ...API_FLAGS, ...ENTRY_FLAGS },
   run(context) {
     const { flags, print } = context
-    const entry = entryNameOf(flags)
+    const entry = entryNameFromFlags(flags)
     return withAgent(context, async (agent) => {
       const doing = `Error reading config entry ${entry.kind}/${entry.name}`
       const found = await agent.find(doing, { path: entryPath(entry), kind: any })
@@ -23,7 +23,7 @@ export const command: Command = {
       // Omit `Hash`, which the store uses to compare entries. The field would get in the way when the output is passed
       // to `config write`.
       const shown = Object.entries(found).filter(([key]) => key !== 'Hash')
-      print(goJson(Object.fromEntries(shown), { indent: '    ' }))
+      print(encodeGoJson(Object.fromEntries(shown), { indent: '    ' }))
       return 0
     })
   },

@@ -4,8 +4,8 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { entryStringField, readEntryText } from '../entry-text.ts'
-import { CAS_FLAGS, casOf, nameOrDefault } from './entry-name.ts'
+import { entryStringField, readEntryFile } from '../entry-text.ts'
+import { CAS_FLAGS, casQueryFromFlags, entryNameOrDefault } from './entry-name.ts'
 
 export const command: Command = {
   name: 'config write',
@@ -16,10 +16,10 @@ written in the primary datacenter and replicated from there.`,
   flags: { ...API_FLAGS, ...CAS_FLAGS },
   async run(context) {
     const { args, flags, print, warn } = context
-    const query = casOf(flags)
-    const entry = await readEntryText(args[0] ?? '', 'Failed to decode config entry input', context)
+    const query = casQueryFromFlags(flags)
+    const entry = await readEntryFile(args[0] ?? '', 'Failed to decode config entry input', context)
     const kind = entryStringField(entry, 'Kind')
-    const label = `${kind}/${nameOrDefault(kind, entryStringField(entry, 'Name'))}`
+    const label = `${kind}/${entryNameOrDefault(kind, entryStringField(entry, 'Name'))}`
     return withAgent(context, async (agent) => {
       const doing = `Error writing config entry ${label}`
       const { body } = await agent.send(doing, 'PUT', '/v1/config', { query, body: entry })

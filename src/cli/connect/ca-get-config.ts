@@ -1,7 +1,7 @@
 /**
  * `hanse connect ca get-config`: prints the mesh CA configuration as JSON.
  */
-import { any, goJson } from '#codec'
+import { any, encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -16,7 +16,7 @@ export const command: Command = {
       const configuration = await agent.find(doing, { path: '/v1/connect/ca/configuration', kind: any })
       if (configuration === undefined)
         throw cliError('REQUEST_FAILED', { doing, reason: 'no CA configuration exists', hint: '' })
-      context.print(goJson(configuration, { indent: '\t' }))
+      context.print(encodeGoJson(configuration, { indent: '\t' }))
       return 0
     })
   },

@@ -5,7 +5,7 @@ import { IndexedCARoots } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { readEntryText } from '../entry-text.ts'
+import { readEntryFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 
 const ROOT_UNCHANGED =
@@ -40,7 +40,7 @@ root. The old root cross-signs the new root, so that connections keep working wh
   async run(context) {
     const file = context.flags.string('config-file')
     if (file === undefined) throw cliError('ARGUMENTS', { message: 'The -config-file flag is required' })
-    const configuration = await readEntryText(file, 'Error reading config file', context)
+    const configuration = await readEntryFile(file, 'Error reading config file', context)
     const forced = context.flags.bool('force-without-cross-signing') ? { ForceWithoutCrossSigning: true } : {}
     return withAgent(context, async (agent) => {
       const body = { ...configuration, ...forced }

@@ -13,8 +13,8 @@ import { cliError } from '../errors.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
 import { checkEnvoyVersion, execEnvoy, findEnvoy } from './envoy-binary.ts'
 import { findProxy, type ProxySelector, ProxyService } from './registered-proxy.ts'
-import { envoyWanBind } from './wan-address.ts'
-import { xdsServer } from './xds-server.ts'
+import { chooseEnvoyWanBindMode } from './wan-address.ts'
+import { resolveXdsServer } from './xds-server.ts'
 
 const DEFAULT_ADMIN_ADDRESS: HostPort = { host: '127.0.0.1', port: 19_000 }
 const MAX_SOCKET_PATH_BYTES = 107
@@ -70,7 +70,7 @@ export interface EnvoySettings {
  * Returns the Envoy bootstrap JSON for a registered proxy. The JSON contains the ACL token from the `http` options.
  *
  * @param context - supplies the `-grpc-*` flags and CONSUL_GRPC_* variables, which select the xDS server
- * @throws the errors of xdsServer()
+ * @throws the errors of resolveXdsServer()
  */
 export async function envoyBootstrap(
   context: Pick<CommandContext, 'flags' | 'env' | 'warn'>,
@@ -85,7 +85,7 @@ export async function envoyBootstrap(
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
     datacenter: proxy.Datacenter,
-    server: await xdsServer(context, agent, http, proxy.Datacenter),
+    server: await resolveXdsServer(context, agent, http, proxy.Datacenter),
     config: Config ?? {},
     accessLogs: AccessLogs,
     environment: context.env,
@@ -209,7 +209,7 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
  * that address.
  */
 async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
-  const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
+  const how = await chooseEnvoyWanBindMode(lan, wan, !flags.bool('bootstrap'))
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
   // Freebind is requested through a separate proxy config key. A Hanse server without freebind support ignores that
   // key, and so never sends a listener that Envoy cannot bind.

@@ -1,5 +1,5 @@
 /** `hanse connect proxy -gateway=mesh`: runs the mesh gateway. */
-import { aborted, formatHostPort, Metrics, systemClock, systemRandom } from '#base'
+import { formatHostPort, Metrics, systemClock, systemRandom, waitForAbort } from '#base'
 import { LoginClient } from '#client'
 import { createGatewayConfigSource, GatewayRegistration, MeshGateway, reportTraffic } from '#proxy'
 import { longRunningClient } from '../api-flags.ts'
@@ -35,7 +35,7 @@ export async function runGateway(context: CommandContext): Promise<number> {
     log,
     metrics: new Metrics(),
   })
-  const stopping = aborted(signal)
+  const stopping = waitForAbort(signal)
   await Promise.race([gateway.start(), stopping])
   const registration = new GatewayRegistration(
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers: flags.bool('expose-servers') },

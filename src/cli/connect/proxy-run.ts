@@ -11,10 +11,10 @@ import {
   surviveUncaughtErrors,
   systemClock,
 } from '#base'
-import { limitedLogger } from '#net'
+import { rateLimitedLogger } from '#net'
 import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { logOutput } from '../log-output.ts'
+import { createLogWriter } from '../log-output.ts'
 
 /** Default for -drain-timeout: how long open connections may continue after the stop signal. */
 export const DEFAULT_DRAIN_TIMEOUT_MS = 10_000
@@ -34,8 +34,8 @@ function logLevel(flags: Flags): LogLevel {
 
 /** Creates a proxy's logger, which writes to standard output. @throws FLAG_VALUE */
 export function proxyLogger({ flags, stdout }: CommandContext, component: string): Logger {
-  const log = new LogSink({ level: logLevel(flags), write: logOutput(stdout) }).logger(component)
-  const failures = limitedLogger(log)
+  const log = new LogSink({ level: logLevel(flags), write: createLogWriter(stdout) }).logger(component)
+  const failures = rateLimitedLogger(log)
   surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: false })
   return log
 }

@@ -1,7 +1,7 @@
 /**
  * Looks up proxy registrations, either on the local agent or on a node in the catalog.
  */
-import { type ApiResource, listOf, mapOf, segment } from '#client'
+import { type ApiResource, encodePathSegment, nonNullList, nonNullMap } from '#client'
 import { ConnectProxyConfig, int, type Kind, map, ServiceAddress, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
@@ -22,7 +22,7 @@ export type ProxyService = ReturnType<typeof ProxyService.of>
 /** Lists an agent's services, decoding only the fields that identify a proxy. */
 export const AGENT_SERVICES = {
   path: '/v1/agent/services',
-  kind: mapOf(
+  kind: nonNullMap(
     struct('AgentService', {
       Kind: string,
       Service: string,
@@ -34,7 +34,7 @@ export const AGENT_SERVICES = {
 type Registered = (typeof AGENT_SERVICES)['kind'] extends Kind<Readonly<Record<string, infer S>>> ? S : never
 
 /** Returns the IDs of a service's sidecars. @throws NO_SIDECAR if it has none */
-export function sidecarsOf(
+export function findSidecarIds(
   service: string,
   registered: Iterable<readonly [id: string, Registered]>,
 ): readonly [string, ...string[]] {
@@ -61,13 +61,13 @@ export async function findProxy(
 ): Promise<ProxyService> {
   if (node !== undefined) return findOnNode(agent, wanted, node)
   const id = 'id' in wanted ? wanted.id : choose(wanted, Object.entries(await agent.get(ERROR_PREFIX, AGENT_SERVICES)))
-  return agent.get(ERROR_PREFIX, { path: `/v1/agent/service/${segment(id)}`, kind: ProxyService })
+  return agent.get(ERROR_PREFIX, { path: `/v1/agent/service/${encodePathSegment(id)}`, kind: ProxyService })
 }
 
 async function findOnNode(agent: AgentApi, wanted: ProxySelector, node: string): Promise<ProxyService> {
   const question: ApiResource<{ Node: { Datacenter: string }; Services: readonly ProxyService[] }> = {
-    path: `/v1/catalog/node-services/${segment(node)}`,
-    kind: struct('NodeServices', { Node: struct('Node', { Datacenter: string }), Services: listOf(ProxyService) }),
+    path: `/v1/catalog/node-services/${encodePathSegment(node)}`,
+    kind: struct('NodeServices', { Node: struct('Node', { Datacenter: string }), Services: nonNullList(ProxyService) }),
   }
   const { Node, Services } = await agent.get(ERROR_PREFIX, question, { 'merge-central-config': true })
   const id =
@@ -93,8 +93,8 @@ export async function exposedCheckPorts(
   const doing = 'Error looking up the service’s health checks'
   const checks =
     node === undefined
-      ? Object.values(await agent.get(doing, { path: '/v1/agent/checks', kind: mapOf(Check) }))
-      : await agent.get(doing, { path: `/v1/health/node/${segment(node)}`, kind: listOf(Check) })
+      ? Object.values(await agent.get(doing, { path: '/v1/agent/checks', kind: nonNullMap(Check) }))
+      : await agent.get(doing, { path: `/v1/health/node/${encodePathSegment(node)}`, kind: nonNullList(Check) })
   const application = DestinationServiceID || DestinationServiceName
   return checks.flatMap(({ ServiceID, ExposedPort }) =>
     ServiceID === application && ExposedPort > 0 ? [ExposedPort] : [],
@@ -107,7 +107,7 @@ function choose(
 ) {
   const [id, ...others] =
     'sidecarFor' in wanted
-      ? sidecarsOf(wanted.sidecarFor, registered)
+      ? findSidecarIds(wanted.sidecarFor, registered)
       : registered
           .filter(([, { Kind: kind, Service }]) => kind === wanted.gateway && Service === (wanted.service ?? Service))
           .map(([each]) => each)

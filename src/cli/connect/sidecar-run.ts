@@ -16,7 +16,7 @@ import { apiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
-import { AGENT_SERVICES, sidecarsOf } from './registered-proxy.ts'
+import { AGENT_SERVICES, findSidecarIds } from './registered-proxy.ts'
 
 const AGENT_RETRY_MS = 1_000
 
@@ -27,7 +27,7 @@ const AGENT_RETRY_MS = 1_000
 async function findSidecar(client: HttpClient, serviceId: string, log: Logger, signal: AbortSignal): Promise<string> {
   for (let reason = ''; ; ) {
     try {
-      const [sidecar] = sidecarsOf(serviceId, Object.entries(await client.get(AGENT_SERVICES)))
+      const [sidecar] = findSidecarIds(serviceId, Object.entries(await client.get(AGENT_SERVICES)))
       return sidecar
     } catch (error) {
       if (cliError.is(error, 'NO_SIDECAR') || signal.aborted) throw error

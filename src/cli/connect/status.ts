@@ -4,10 +4,10 @@
  */
 import { escapeControlCharacters } from '#base'
 import { PROXIES } from '#client'
-import { goJson, type ProxiesReply, type ProxyStatus } from '#codec'
+import { encodeGoJson, type ProxiesReply, type ProxyStatus } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 
 const JSON_INDENT = '    '
@@ -40,7 +40,7 @@ function pretty(found: ProxiesReply): string {
   const table =
     proxies.length === 0
       ? 'No proxies are connected to this datacenter’s servers.'
-      : columns([HEAD, ...proxies.map(rowOf)])
+      : formatColumns([HEAD, ...proxies.map(rowOf)])
   const silent = (found.Silent ?? []).map(
     ({ Node, Reason }) => `Server ${Node} did not report its connected proxies: ${Reason}`,
   )
@@ -64,7 +64,7 @@ Envoy keeps its previous configuration. The table then shows "refused" instead o
       const found = await agent.get('Error listing proxies', PROXIES, { service: flags.string('service') })
       print(
         format === 'json'
-          ? goJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT })
+          ? encodeGoJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT })
           : escapeControlCharacters(pretty(found)),
       )
       const isWhole = (found.Silent ?? []).length === 0

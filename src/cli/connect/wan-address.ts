@@ -46,7 +46,7 @@ export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
  *
  * @param runsAsThisUser - false if the command only prints the bootstrap. Envoy may then run with fewer privileges.
  */
-export async function envoyWanBind(
+export async function chooseEnvoyWanBindMode(
   lan: HostPort,
   wan: HostPort,
   runsAsThisUser: boolean,

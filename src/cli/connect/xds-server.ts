@@ -25,7 +25,7 @@ interface Port {
  * @param http - the HTTP client options, whose token, CA and server name also apply to xDS
  * @throws GRPC_CLOSED, GRPC_WITHOUT_CA, FLAG_VALUE, FILE_UNREADABLE, REQUEST_FAILED
  */
-export async function xdsServer(
+export async function resolveXdsServer(
   context: Pick<CommandContext, 'flags' | 'env' | 'warn'>,
   agent: AgentApi,
   http: HttpClientOptions,

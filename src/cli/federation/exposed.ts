@@ -4,16 +4,16 @@
  */
 import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'
-import { ExposedObjects, goJson } from '#codec'
+import { CompromisedCredentials, encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 
-const EXPOSED: ApiResource<ExposedObjects> = { path: '/v1/federation/exposed', kind: ExposedObjects }
+const EXPOSED: ApiResource<CompromisedCredentials> = { path: '/v1/federation/exposed', kind: CompromisedCredentials }
 
-function exposedText({ Datacenter, Tokens, AuthMethods }: ExposedObjects): string {
+function exposedText({ Datacenter, Tokens, AuthMethods }: CompromisedCredentials): string {
   const rows = [
     ...(Tokens ?? []).map(({ AccessorID, Local, Description }) => [
       Local ? 'local token' : 'global token',
@@ -23,7 +23,7 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: ExposedObjects): strin
     ...(AuthMethods ?? []).map((name) => ['auth method', name, '']),
   ]
   if (rows.length === 0) return `No token or auth method in "${Datacenter}" is exposed.`
-  return columns([
+  return formatColumns([
     ['Kind', 'ID', 'Description'],
     ...rows.map((row) => row.map((cell) => escapeControlCharacters(cell))),
   ])
@@ -61,7 +61,7 @@ list, delete it. To clear an auth method, either delete it or update both the me
         if (!(await confirm(context, 'Continue?'))) return 1
         exposed = await agent.write('Error updating exposed tokens', 'PUT', EXPOSED, decision)
       }
-      print(isJson ? goJson(ExposedObjects.toJson(exposed), { indent: '    ' }) : exposedText(exposed))
+      print(isJson ? encodeGoJson(CompromisedCredentials.toJson(exposed), { indent: '    ' }) : exposedText(exposed))
       return 0
     })
   },

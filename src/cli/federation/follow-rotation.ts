@@ -3,25 +3,29 @@
  * rotation; the CLI only polls its status.
  */
 import { messageOf, sleep, systemClock } from '#base'
-import { type HttpClient, ROTATION } from '#client'
+import { type HttpClient, ROTATION_STATUS } from '#client'
 import { type RotationStatus, ZERO_TIME } from '#codec'
 import type { CommandContext } from '../command.ts'
-import { closingText, stepText, waitText } from './rotation-text.ts'
+import { formatRotationCompletion, formatRotationStep, formatRotationWait } from './rotation-text.ts'
 
 const POLL_MS = 250
 /**
  * Once a rotation step has taken this long, the CLI prints what the step is waiting for and polls less often. Shorter
  * delays are normal and are not printed.
  */
-const NOTICEABLE_WAIT_MS = 1_500
+const SLOW_STEP_MS = 1_500
 /** How long to keep polling a primary that does not respond. Long enough for a restart or a leader election. */
 const MAX_OUTAGE_MS = 120_000
-const CONTINUES = 'The primary continues the rotation. To see its progress, run this command again.'
+const ROTATION_CONTINUES_NOTICE = 'The primary continues the rotation. To see its progress, run this command again.'
 
 type Output = Pick<CommandContext, 'print' | 'warn' | 'signal'>
 
 /** Polls the rotation status and prints each step until the rotation finishes. @returns the exit status */
-export async function followRotation(client: HttpClient, first: RotationStatus, output: Output): Promise<number> {
+export async function printRotationProgress(
+  client: HttpClient,
+  first: RotationStatus,
+  output: Output,
+): Promise<number> {
   const { signal, print, warn } = output
   const progress = new Progress(print)
   let status = first
@@ -29,19 +33,19 @@ export async function followRotation(client: HttpClient, first: RotationStatus, 
   while (status.Rotation !== null) {
     const isSlow = progress.show(status.Rotation)
     if (status.Rotation.FinishedAt !== ZERO_TIME) {
-      print(`\n${closingText(status.Remaining ?? [])}`)
+      print(`\n${formatRotationCompletion(status.Remaining ?? [])}`)
       return 0
     }
     try {
-      await sleep(systemClock, isSlow ? NOTICEABLE_WAIT_MS : POLL_MS, signal)
-      status = await client.get(ROTATION, { signal })
+      await sleep(systemClock, isSlow ? SLOW_STEP_MS : POLL_MS, signal)
+      status = await client.get(ROTATION_STATUS, { signal })
       failingSinceMs = undefined
     } catch (error) {
       if (failingSinceMs === undefined && !signal.aborted)
         warn(`Failed to read the rotation status: ${messageOf(error)}`)
       failingSinceMs ??= systemClock.nowMs()
       if (!signal.aborted && systemClock.nowMs() - failingSinceMs < MAX_OUTAGE_MS) continue
-      warn(CONTINUES)
+      warn(ROTATION_CONTINUES_NOTICE)
       return 1
     }
   }
@@ -66,7 +70,7 @@ class Progress {
 
   /**
    * Prints the progress since the last call.
-   * @returns whether the current step has taken at least NOTICEABLE_WAIT_MS
+   * @returns whether the current step has taken at least SLOW_STEP_MS
    */
   show({ ID, Steps, Done, WaitingFor }: NonNullable<RotationStatus['Rotation']>): boolean {
     const steps = Steps ?? []
@@ -76,12 +80,12 @@ class Progress {
       this.#next = 0
     }
     for (; this.#next <= Done && this.#next < steps.length; this.#next++) {
-      this.#print(stepText(steps, this.#next))
+      this.#print(formatRotationStep(steps, this.#next))
       this.#stepSinceMs = systemClock.nowMs()
       this.#waits = []
     }
-    if (systemClock.nowMs() - this.#stepSinceMs < NOTICEABLE_WAIT_MS) return false
-    const waits = (WaitingFor ?? []).map(waitText)
+    if (systemClock.nowMs() - this.#stepSinceMs < SLOW_STEP_MS) return false
+    const waits = (WaitingFor ?? []).map(formatRotationWait)
     for (const line of waits) if (!this.#waits.includes(line)) this.#print(line)
     this.#waits = waits
     return true

@@ -5,7 +5,7 @@ import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { MEMBER_FLAGS, memberOf } from './invite.ts'
+import { MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
 
 export const command: Command = {
   name: 'federation grant',
@@ -20,7 +20,7 @@ command needs a global token with acl:write and operator:write.`,
   },
   run(context) {
     const { flags, print } = context
-    const Datacenter = memberOf(flags)
+    const Datacenter = requireDatacenterFlag(flags)
     const ConfigWritePrefixes = flags.list('config-write')
     if (flags.bool('none') === ConfigWritePrefixes.length > 0) {
       throw cliError('ARGUMENTS', { message: 'Please provide either -config-write or -none' })

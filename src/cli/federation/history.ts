@@ -2,7 +2,7 @@
  * The traffic table and the recent changes table of `hanse federation status`.
  */
 import type { FederationStatus } from '#client'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 
 /** Row limit of the changes table. -format=json includes all changes. */
 const MAX_CHANGES_SHOWN = 5
@@ -16,11 +16,11 @@ export function trafficTable({ Traffic }: FederationStatus): string {
     `${(SentPerSecond / KILO).toFixed(1)} kB/s`,
     `${(ReceivedPerSecond / KILO).toFixed(1)} kB/s`,
   ])
-  return rows.length === 0 ? '' : columns([['Through Gateways To', 'Connections', 'Sent', 'Received'], ...rows])
+  return rows.length === 0 ? '' : formatColumns([['Through Gateways To', 'Connections', 'Sent', 'Received'], ...rows])
 }
 
 /** Renders the most recent changes, newest first. Empty if there are none. */
 export function changesTable({ Changes }: FederationStatus): string {
   const rows = Changes.slice(0, MAX_CHANGES_SHOWN).map(({ At, Message }) => [At, Message])
-  return rows.length === 0 ? '' : columns([['Changed At', 'What'], ...rows])
+  return rows.length === 0 ? '' : formatColumns([['Changed At', 'What'], ...rows])
 }

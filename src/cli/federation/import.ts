@@ -19,9 +19,9 @@ import {
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { type FileOutcome, type NewFile, writeFileSet } from '../file-set.ts'
-import { unusedKeyWarning } from '../gossip-key.ts'
+import { ignoredGossipKeyWarning } from '../gossip-key.ts'
 import { readText } from '../input.ts'
-import { checkFileName } from '../tls/ca-create.ts'
+import { validateNameFlag } from '../tls/ca-create.ts'
 import { CERTIFICATE_FLAGS, certificateContents, DEFAULT_CERTIFICATE_DOMAIN } from '../tls/cert-create.ts'
 
 const SECRET_MODE = 0o600
@@ -144,8 +144,8 @@ certificate expires. Delete the secret afterwards.`,
     const [file = ''] = args
     const datacenter = flags.string('dc')?.toLowerCase()
     if (datacenter === undefined) throw cliError('FLAG_VALUE', { flag: 'dc', value: '', wanted: 'a datacenter' })
-    checkFileName('dc', datacenter)
-    checkFileName('domain', flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN)
+    validateNameFlag('dc', datacenter)
+    validateNameFlag('domain', flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN)
     const text = await readText(file === '-' ? file : `@${file}`, context)
     const secret = usableSecret(text, file, datacenter)
     const directory = resolve(flags.string('config-dir') ?? datacenter)
@@ -158,7 +158,7 @@ certificate expires. Delete the secret afterwards.`,
     // whose data is replicated from the primary.
     const isNew = outcomes.at(-1) === 'saved'
     const warnings = [
-      await unusedKeyWarning(dataDir, secret.gossipEncryptionKey),
+      await ignoredGossipKeyWarning(dataDir, secret.gossipEncryptionKey),
       await unusedTokenWarning(config),
       isNew ? await existingDataWarning(dataDir) : undefined,
     ]

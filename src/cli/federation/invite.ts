@@ -19,7 +19,7 @@ export const MEMBER_FLAGS = {
 } as const satisfies FlagSpecs
 
 /** Returns the datacenter name from -dc, in lower case. @throws FLAG_VALUE if the flag is missing */
-export function memberOf(flags: Flags): string {
+export function requireDatacenterFlag(flags: Flags): string {
   const datacenter = flags.string('dc')?.toLowerCase()
   if (!datacenter) throw cliError('FLAG_VALUE', { flag: 'dc', value: '', wanted: 'a datacenter' })
   return datacenter
@@ -42,7 +42,7 @@ expired. With ACLs, the command needs a global token with acl:write and operator
   run(context) {
     const { flags, print, warn } = context
     const body = {
-      Datacenter: memberOf(flags),
+      Datacenter: requireDatacenterFlag(flags),
       TTL: flags.string('ttl') ?? '',
       ...(flags.has('config-write') && { ConfigWritePrefixes: flags.list('config-write') }),
     }

@@ -31,7 +31,7 @@ const presentText = (path: string) => (existsSync(path) ? readTextFile(path) : u
  * Reads the settings file from an earlier run, if any.
  * @throws ARGUMENTS if the file configures a different datacenter, or was generated from the federation secret
  */
-function earlierSettings(path: string, datacenter: string): EarlierSettings {
+function readExistingSettings(path: string, datacenter: string): EarlierSettings {
   const text = presentText(path)
   if (text === undefined) return {}
   const refused = (reason: string) => cliError('ARGUMENTS', { message: `Cannot replace "${path}": ${reason}` })
@@ -52,7 +52,7 @@ function earlierSettings(path: string, datacenter: string): EarlierSettings {
  * Generates the contents of the configuration directory, without writing to disk.
  * @returns the files, and whether the directory already contains this invitation
  */
-export function invitedFiles(
+export function generateInvitedDatacenterFiles(
   invitation: Invitation,
   directory: string,
   flags: Flags,
@@ -66,7 +66,7 @@ export function invitedFiles(
     at('invitation'),
     at('federation.json'),
   ]
-  const earlier = earlierSettings(settingsFile, datacenter)
+  const earlier = readExistingSettings(settingsFile, datacenter)
   const ca = earlier.federation
     ? { certPem: readTextFile(tls.ca), keyPem: readTextFile(caKey) }
     : createCertificateAuthority({ domain })

@@ -14,7 +14,7 @@ import { writeFileSet } from '../file-set.ts'
 import { readText } from '../input.ts'
 import { CERTIFICATE_FLAGS } from '../tls/cert-create.ts'
 import { OUTCOME_LABELS } from './import.ts'
-import { invitedFiles, MANAGEMENT_TOKEN_FILE } from './invited-files.ts'
+import { generateInvitedDatacenterFiles, MANAGEMENT_TOKEN_FILE } from './invited-files.ts'
 
 const JOIN = { path: '/v1/federation/join', kind: JoinReply } as const
 const { domain: _, ...LOCAL_CERTIFICATE_FLAGS } = CERTIFICATE_FLAGS
@@ -62,7 +62,7 @@ it needs a token with acl:write and operator:write.`,
         return 0
       })
     }
-    const { files, isKnown } = invitedFiles(invitation, resolve(directory), flags)
+    const { files, isKnown } = generateInvitedDatacenterFiles(invitation, resolve(directory), flags)
     const { datacenter, expiresAtMs } = invitation
     if (!isKnown && expiresAtMs <= systemClock.wallMs()) {
       throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(expiresAtMs).toISOString() })

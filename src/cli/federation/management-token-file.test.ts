@@ -21,7 +21,7 @@ test('a token that the primary has not accepted is sent again, and an accepted o
   assert.equal(new ManagementTokenFile(file.path).prepare(), secret)
   file.accepted()
   assert.throws(() => file.prepare(), /already exists/)
-  file.finished()
+  file.markFinished()
   assert.deepEqual(readdirSync(directory), ['new.token'])
 })
 

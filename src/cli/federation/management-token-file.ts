@@ -77,7 +77,7 @@ export class ManagementTokenFile {
     writeFileSync(this.#marker, ACCEPTED, { mode: 0o600, flush: true })
   }
 
-  finished(): void {
+  markFinished(): void {
     rmSync(this.#marker, { force: true })
   }
 }

@@ -2,13 +2,13 @@
  * `hanse federation members`: lists the current and former member datacenters, how they joined, and their certificates.
  */
 import type { ApiResource } from '#client'
-import { FederationMembers, goJson, type MemberSummary, ZERO_TIME } from '#codec'
+import { encodeGoJson, FederationMembers, type MemberSummary, ZERO_TIME } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { protectionsText } from './protections.ts'
+import { formatProtections } from './protections.ts'
 
 const ERROR_PREFIX = 'Error listing federation members'
 const MEMBERS: ApiResource<FederationMembers> = { path: '/v1/federation/members', kind: FederationMembers }
@@ -38,7 +38,7 @@ function membersTable({ Members, Primary }: FederationMembers): string {
     ]
   })
   const head = ['Datacenter', 'Status', 'Joined By', 'Joined', 'Server CA', 'Certificate Ends', 'Issuers', 'Report']
-  return columns([head, ...rows])
+  return formatColumns([head, ...rows])
 }
 
 function serverCaTable({ ServerCAs }: FederationMembers): string {
@@ -49,7 +49,7 @@ function serverCaTable({ ServerCAs }: FederationMembers): string {
     Active ? 'issuing' : 'trusted',
     dateOf(NotAfter),
   ])
-  return columns([['Server CA', 'Source', 'Use', 'Ends'], ...rows])
+  return formatColumns([['Server CA', 'Source', 'Use', 'Ends'], ...rows])
 }
 
 function rotationText({ Rotation }: FederationMembers): string {
@@ -92,9 +92,9 @@ Report column.`,
     const format = context.flags.choice('format', ['pretty', 'json'])
     return withAgent(context, async (agent) => {
       const list = await fetchMembers(agent)
-      const blocks = [membersTable(list), serverCaTable(list), rotationText(list), protectionsText(list.Protections)]
+      const blocks = [membersTable(list), serverCaTable(list), rotationText(list), formatProtections(list.Protections)]
       const pretty = blocks.filter((block) => block !== '').join('\n\n')
-      context.print(format === 'json' ? goJson(FederationMembers.toJson(list), { indent: '    ' }) : pretty)
+      context.print(format === 'json' ? encodeGoJson(FederationMembers.toJson(list), { indent: '    ' }) : pretty)
       return 0
     })
   },

@@ -9,7 +9,7 @@ import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 
 /** Timeout of the promote request. It is long because the server waits for other datacenters at several steps. */
-const TIMEOUT_MS = 60_000
+const PROMOTE_TIMEOUT_MS = 60_000
 
 function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply, isLost: boolean): string {
   const lines = [
@@ -59,7 +59,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     const body = { Candidate, PrimaryLost: context.flags.bool('primary-lost'), Force: context.flags.bool('force') }
     if (!(await confirm(context, `Make "${Candidate}" the primary datacenter?`))) return 1
     return withAgent(context, async (agent) => {
-      const options = { body, timeoutMs: TIMEOUT_MS }
+      const options = { body, timeoutMs: PROMOTE_TIMEOUT_MS }
       const response = await agent.send('Error promoting the datacenter', 'PUT', '/v1/federation/promote', options)
       const reply = PromoteReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
       context.print(outcomeText(reply, body.PrimaryLost))

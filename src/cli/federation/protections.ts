@@ -2,12 +2,12 @@
  * Shows which of the federation's security features ("protections") are in effect, and which datacenters block the
  * rest. Used by `hanse federation status` and `hanse federation members`.
  */
-import type { Protection } from '#codec'
+import type { SecurityFeatureStatus } from '#codec'
 
 /** Maximum number of blocking datacenters listed for each protection. A large federation may have hundreds. */
 const MAX_DATACENTERS_SHOWN = 5
 
-export function protectionsText(protections: readonly Protection[] | null): string {
+export function formatProtections(protections: readonly SecurityFeatureStatus[] | null): string {
   if (!protections?.length) return ''
   const lines = protections.flatMap(({ Name, Description, InEffect, PreventedBy, Remedy }) => {
     const preventing = PreventedBy ?? []

@@ -1,7 +1,7 @@
 /**
  * The flags, request and output shared by `hanse federation evict` and `hanse federation leave`.
  */
-import { goJson, RemovedMember } from '#codec'
+import { encodeGoJson, RemovedMember } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
@@ -45,6 +45,6 @@ export async function removeMember(
     { path: `/v1/federation/${verb}`, kind: RemovedMember },
     { Datacenter },
   )
-  context.print(format === 'json' ? goJson(RemovedMember.toJson(removed), { indent: '    ' }) : pretty(removed))
+  context.print(format === 'json' ? encodeGoJson(RemovedMember.toJson(removed), { indent: '    ' }) : pretty(removed))
   return 0
 }

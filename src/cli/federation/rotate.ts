@@ -1,16 +1,16 @@
 /**
  * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and prints its progress.
  */
-import { HttpClient, ROTATION, rotationIdOf } from '#client'
+import { deriveRotationId, HttpClient, ROTATION_STATUS } from '#client'
 import { type RotationPlan, type RotationStatus, ZERO_TIME } from '#codec'
 import { AgentApi } from '../agent-api.ts'
 import { CLIENT_FLAGS, clientOptions } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
-import { followRotation } from './follow-rotation.ts'
+import { printRotationProgress } from './follow-rotation.ts'
 import { ManagementTokenFile } from './management-token-file.ts'
-import { planText } from './rotation-text.ts'
+import { formatRotationPlan } from './rotation-text.ts'
 
 const DEFAULT_TOKEN_FILE = 'new-management.token'
 
@@ -75,20 +75,20 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   const client = connect()
   const agent = new AgentApi(client, signal)
   const query = { target: Target, compromised: Compromised }
-  const { Plan: plan, ...status } = await agent.get('Error planning the rotation', ROTATION, query)
+  const { Plan: plan, ...status } = await agent.get('Error planning the rotation', ROTATION_STATUS, query)
   if (plan === null) throw cliError('ARGUMENTS', { message: `The target must be one of ${command.usage}` })
   if (plan.Action === 'attach' && !flags.bool('dry-run')) {
     print('This rotation is already in progress.')
-    return await followRotation(client, { ...status, Plan: null }, context)
+    return await printRotationProgress(client, { ...status, Plan: null }, context)
   }
-  print(`${planText(plan, file.path)}\n`)
-  const refusal = await refusalOf(plan, file, context)
+  print(`${formatRotationPlan(plan, file.path)}\n`)
+  const refusal = await exitStatusUnlessApproved(plan, file, context)
   if (refusal !== undefined) return refusal
 
   const secret = plan.ReplacesManagementToken ? file.prepare() : undefined
   const body = { Target, Compromised, RecipientsDigest: plan.RecipientsDigest, ManagementSecretID: secret ?? '' }
-  const started = await agent.write('Error starting the rotation', 'PUT', ROTATION, body)
-  if (secret === undefined) return await followRotation(client, started, context)
+  const started = await agent.write('Error starting the rotation', 'PUT', ROTATION_STATUS, body)
+  if (secret === undefined) return await printRotationProgress(client, started, context)
   return await followWithNewToken(connect(secret), started, file, context)
 }
 
@@ -98,7 +98,7 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
  *   declines
  * @throws FILE_EXISTS
  */
-async function refusalOf(
+async function exitStatusUnlessApproved(
   plan: RotationPlan,
   file: ManagementTokenFile,
   context: CommandContext,
@@ -128,8 +128,8 @@ async function resume(context: CommandContext, connect: Connect, file: Managemen
   const client = connect(secret)
   // Ignore errors. If the token is rejected, the primary never created it, so there is nothing to resume. Any other
   // error recurs in the caller's next request and is reported there.
-  const status = await client.get(ROTATION, { signal: context.signal }).catch(() => undefined)
-  if (status?.Rotation?.ID !== rotationIdOf(secret)) return undefined
+  const status = await client.get(ROTATION_STATUS, { signal: context.signal }).catch(() => undefined)
+  if (status?.Rotation?.ID !== deriveRotationId(secret)) return undefined
   const { FinishedAt } = status.Rotation
   if (FinishedAt === ZERO_TIME) {
     context.print('This rotation is already in progress.')
@@ -153,7 +153,7 @@ async function followWithNewToken(
 ): Promise<number> {
   file.accepted()
   context.print(`From now on, use the management token in "${file.path}".`)
-  const exit = await followRotation(client, status, context)
-  if (exit === 0) file.finished()
+  const exit = await printRotationProgress(client, status, context)
+  if (exit === 0) file.markFinished()
   return exit
 }

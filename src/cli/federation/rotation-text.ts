@@ -2,8 +2,8 @@
  * The text that `hanse federation rotate` prints: the plan, the steps and the completion message.
  */
 import { escapeControlCharacters } from '#base'
-import type { RotationPlan, RotationWait } from '#codec'
-import { columns } from '../columns.ts'
+import type { BlockingDatacenter, RotationPlan } from '#codec'
+import { formatColumns } from '../columns.ts'
 
 const STEP_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'tokens:distribute': 'replace the privileged tokens, including the replication tokens',
@@ -34,10 +34,10 @@ const ACTIONS: Readonly<Record<string, string>> = {
  */
 function section(title: string, rows: readonly (readonly string[])[]): readonly string[] {
   const cells = rows.map((row) => ['', ...row.map((cell) => escapeControlCharacters(cell))])
-  return rows.length === 0 ? [] : [`${title}\n${columns(cells)}`]
+  return rows.length === 0 ? [] : [`${title}\n${formatColumns(cells)}`]
 }
 
-export function planText(plan: RotationPlan, tokenFile: string): string {
+export function formatRotationPlan(plan: RotationPlan, tokenFile: string): string {
   const steps = (plan.Steps ?? []).map((step) => [step, STEP_DESCRIPTIONS[step] ?? ''])
   const recipients = (plan.Recipients ?? []).map(({ Datacenter, JoinedBy, Gateways }) => [
     Datacenter,
@@ -60,17 +60,17 @@ export function planText(plan: RotationPlan, tokenFile: string): string {
 }
 
 /** Formats a step as "[2/6] name: description". @param index - zero-based index into `steps` */
-export function stepText(steps: readonly string[], index: number): string {
+export function formatRotationStep(steps: readonly string[], index: number): string {
   const step = steps[index] ?? ''
   const description = STEP_DESCRIPTIONS[step]
   return `[${index + 1}/${steps.length}] ${escapeControlCharacters(step)}${description ? `: ${description}` : ''}`
 }
 
-export function waitText({ Datacenter, Reason }: RotationWait): string {
+export function formatRotationWait({ Datacenter, Reason }: BlockingDatacenter): string {
   return escapeControlCharacters(`      waiting for ${Datacenter}: ${Reason}`)
 }
 
-export function closingText(remaining: readonly string[]): string {
+export function formatRotationCompletion(remaining: readonly string[]): string {
   const rows = remaining.map((text) => [`- ${text}`])
   return ['The rotation is complete.', ...section('What remains to be done:', rows)].join('\n\n')
 }

@@ -3,14 +3,14 @@
  * expiry, and detected problems.
  */
 import { type CertificateStatus, type DatacenterStatus, FEDERATION_STATUS, type FederationStatus } from '#client'
-import { goJson } from '#codec'
+import { encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { changesTable, trafficTable } from './history.ts'
-import { protectionsText } from './protections.ts'
+import { formatProtections } from './protections.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
@@ -52,7 +52,7 @@ function overview({ Datacenters }: FederationStatus): string {
     rpc(each),
     replication(each),
   ])
-  return columns([['Datacenter', 'Role', 'State', 'Since', 'Gateways', 'Gossip', 'RPC', 'Replication'], ...rows])
+  return formatColumns([['Datacenter', 'Role', 'State', 'Since', 'Gateways', 'Gossip', 'RPC', 'Replication'], ...rows])
 }
 
 function gateways({ Datacenters }: FederationStatus): string {
@@ -66,7 +66,7 @@ function gateways({ Datacenters }: FederationStatus): string {
     ]),
   )
   if (rows.length === 0) return 'No mesh gateways are known.'
-  return columns([['Datacenter', 'Gateway', 'Health', 'Known From', 'Last Error'], ...rows])
+  return formatColumns([['Datacenter', 'Gateway', 'Health', 'Known From', 'Last Error'], ...rows])
 }
 
 function replications({ Datacenters }: FederationStatus): string {
@@ -83,7 +83,7 @@ function replications({ Datacenters }: FederationStatus): string {
     ]),
   )
   if (rows.length === 0) return ''
-  return columns([['Replicated From', 'Type', 'State', 'Index', 'Last Success', 'Behind', 'Last Error'], ...rows])
+  return formatColumns([['Replicated From', 'Type', 'State', 'Index', 'Last Success', 'Behind', 'Last Error'], ...rows])
 }
 
 function expiryText({ RemainingSeconds, State }: CertificateStatus): string {
@@ -101,7 +101,7 @@ function certificates({ Certificates }: FederationStatus): string {
     expiryText(each),
     orNothing(each.NotAfter),
   ])
-  const table = columns([['Certificate', 'Name', 'Ends In', 'Ends'], ...rows])
+  const table = formatColumns([['Certificate', 'Name', 'Ends In', 'Ends'], ...rows])
   const hidden = Certificates.length - shown.length
   return hidden === 0 ? table : `${table}\nLeaf certificates that expire later: ${hidden}`
 }
@@ -152,7 +152,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     trafficTable(status),
     certificates(status),
     changesTable(status),
-    protectionsText(status.Protections),
+    formatProtections(status.Protections),
     rpcErrors(status),
     problems(problemsOf(status)),
   ]
@@ -177,7 +177,11 @@ to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if
     const format = flags.choice('format', ['pretty', 'json'])
     return withAgent(context, async (agent) => {
       const status = await agent.get(ERROR_PREFIX, FEDERATION_STATUS)
-      print(format === 'json' ? goJson(FEDERATION_STATUS.kind.toJson(status), { indent: JSON_INDENT }) : pretty(status))
+      print(
+        format === 'json'
+          ? encodeGoJson(FEDERATION_STATUS.kind.toJson(status), { indent: JSON_INDENT })
+          : pretty(status),
+      )
       return isHealthy(status) ? 0 : 1
     })
   },

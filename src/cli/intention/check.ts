@@ -5,7 +5,12 @@ import { IntentionCheckResponse } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { intentionQuery, requireSourceDatacenterSupport, sourceAndDestination, withQualifiedNames } from './names.ts'
+import {
+  intentionQuery,
+  parseSourceAndDestination,
+  requireSourceDatacenterSupport,
+  withQualifiedNames,
+} from './names.ts'
 
 const ERROR_PREFIX = 'Error checking the connection'
 const CHECK = { path: '/v1/connect/intentions/check', kind: IntentionCheckResponse } as const
@@ -24,7 +29,7 @@ export const command: Command = {
     },
   },
   run(context) {
-    sourceAndDestination(context.args)
+    parseSourceAndDestination(context.args)
     return withAgent(context, async (agent) => {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)

@@ -6,16 +6,16 @@ import { Intention } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
-import { readEntryText } from '../entry-text.ts'
+import { readEntryFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
-import { serviceArguments } from '../namespaces.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 import { primaryReadQuery } from '../read-modify-write.ts'
 import {
   EXACT_INTENTION_PATH,
   formatIntention,
+  parseSourceAndDestination,
   requireSourceDatacenterSupport,
-  SOURCE_DATACENTER,
-  sourceAndDestination,
+  SOURCE_DATACENTER_FLAG,
 } from './names.ts'
 
 /** @throws ARGUMENTS if both -allow and -deny are set */
@@ -36,7 +36,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   }
   const SourceDatacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
   if (!flags.bool('file')) {
-    const { source, destination } = sourceAndDestination(args)
+    const { source, destination } = parseSourceAndDestination(args)
     return [Intention.of({ ...shared, SourceName: source, SourceDatacenter, DestinationName: destination })]
   }
   if (SourceDatacenter !== '') {
@@ -48,7 +48,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   const intentions: Intention[] = []
   for (const file of args) {
     const doing = `Error reading intention from "${file}"`
-    const text = await readEntryText(file, doing, context)
+    const text = await readEntryFile(file, doing, context)
     try {
       intentions.push(Intention.fromJson(text, '', { unknownKeys: 'refuse' }))
     } catch (error) {
@@ -63,7 +63,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
 async function qualified(agent: AgentApi, given: Intention): Promise<Intention> {
   const doing = `Error creating intention "${formatIntention(given)}"`
   const names = [given.SourceName, given.DestinationName]
-  const [SourceName = '', DestinationName = ''] = await serviceArguments(agent, doing, names, true)
+  const [SourceName = '', DestinationName = ''] = await resolveServiceArguments(agent, doing, names, true)
   return { ...given, SourceName, DestinationName }
 }
 
@@ -112,7 +112,7 @@ export const command: Command = {
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
-    ...SOURCE_DATACENTER,
+    ...SOURCE_DATACENTER_FLAG,
     allow: { kind: 'bool', help: 'Allow the calls (default)' },
     deny: { kind: 'bool', help: 'Deny the calls' },
     file: { kind: 'bool', help: 'Treat the arguments as JSON or HCL files, each containing one intention' },

@@ -4,7 +4,7 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findIntention, intentionLocation, SOURCE_DATACENTER, withQualifiedNames } from './names.ts'
+import { findIntention, intentionLocation, SOURCE_DATACENTER_FLAG, withQualifiedNames } from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
 
@@ -13,7 +13,7 @@ export const command: Command = {
   usage: 'SOURCE DESTINATION',
   help: 'Deletes an intention, identified by its source and destination or by its ID.',
   args: [1, 2],
-  flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
+  flags: { ...API_FLAGS, ...SOURCE_DATACENTER_FLAG },
   run(context) {
     return withAgent(context, async (agent) => {
       const named = await withQualifiedNames(agent, ERROR_PREFIX, context)

@@ -4,9 +4,9 @@
 import { type Intention, ZERO_TIME } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { decisionOf, findIntention, SOURCE_DATACENTER, withQualifiedNames } from './names.ts'
+import { findIntention, formatIntentionAction, SOURCE_DATACENTER_FLAG, withQualifiedNames } from './names.ts'
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
@@ -26,7 +26,7 @@ function rowsOf(intention: Intention): string[][] {
     ['Source:', SourceName],
     ...(SourceDatacenter === '' ? [] : [['Source Datacenter:', SourceDatacenter]]),
     ['Destination:', DestinationName],
-    ['Action:', decisionOf(intention)],
+    ['Action:', formatIntentionAction(intention)],
     ...(ID === '' ? [] : [['ID:', ID]]),
     ...(Description === '' ? [] : [['Description:', Description]]),
     ...Object.entries(Meta ?? {})
@@ -41,11 +41,11 @@ export const command: Command = {
   usage: 'SOURCE DESTINATION',
   help: 'Shows an intention, identified by its source and destination or by its ID.',
   args: [1, 2],
-  flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
+  flags: { ...API_FLAGS, ...SOURCE_DATACENTER_FLAG },
   run(context) {
     return withAgent(context, async (agent) => {
       context.print(
-        columns(rowsOf(await findIntention(agent, 'Error', await withQualifiedNames(agent, 'Error', context)))),
+        formatColumns(rowsOf(await findIntention(agent, 'Error', await withQualifiedNames(agent, 'Error', context)))),
       )
       return 0
     })

@@ -4,9 +4,9 @@
 import { INTENTIONS } from '#client'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { decisionOf } from './names.ts'
+import { formatIntentionAction } from './names.ts'
 
 const ERROR_PREFIX = 'Failed to retrieve the intentions list'
 
@@ -24,11 +24,11 @@ export const command: Command = {
       const optional = (text: string) => (namesDatacenters ? [text] : [])
       const rows = intentions.map((each) => {
         const { ID, SourceName, SourceDatacenter, DestinationName, Precedence } = each
-        const decision = [decisionOf(each), DestinationName, String(Precedence)]
+        const decision = [formatIntentionAction(each), DestinationName, String(Precedence)]
         return [ID, SourceName, ...decision, ...optional(SourceDatacenter || 'any')]
       })
       const titles = ['ID', 'Source', 'Action', 'Destination', 'Precedence', ...optional('Source Datacenter')]
-      context.print(columns([titles, ...rows]))
+      context.print(formatColumns([titles, ...rows]))
       return 0
     })
   },

@@ -1,16 +1,16 @@
 /**
  * `hanse intention match`: lists the intentions that match a service, in evaluation order.
  */
-import { listOf, mapOf } from '#client'
+import { nonNullList, nonNullMap } from '#client'
 import { Intention } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { serviceArguments } from '../namespaces.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 import { formatIntention } from './names.ts'
 
-const MATCHES = { path: '/v1/connect/intentions/match', kind: mapOf(listOf(Intention)) } as const
+const MATCHES = { path: '/v1/connect/intentions/match', kind: nonNullMap(nonNullList(Intention)) } as const
 
 export const command: Command = {
   name: 'intention match',
@@ -28,7 +28,7 @@ export const command: Command = {
     }
     return withAgent(context, async (agent) => {
       const doing = 'Error matching the connection'
-      const [name = ''] = await serviceArguments(agent, doing, args)
+      const [name = ''] = await resolveServiceArguments(agent, doing, args)
       const matches = await agent.get(doing, MATCHES, { by: flags.bool('source') ? 'source' : 'destination', name })
       for (const intention of matches[name] ?? []) print(formatIntention(intention))
       return 0

@@ -6,21 +6,21 @@ import { Intention, pointer } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { serviceArguments } from '../namespaces.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 
 const MaybeIntention = pointer(Intention)
 export const EXACT_INTENTION_PATH = '/v1/connect/intentions/exact'
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 /** Parses the source and destination arguments. @throws ARGUMENTS with the message of Consul's CLI */
-export function sourceAndDestination(args: readonly string[]): { source: string; destination: string } {
+export function parseSourceAndDestination(args: readonly string[]): { source: string; destination: string } {
   const [source, destination] = args
   if (args.length === 2 && source && destination) return { source, destination }
   throw cliError('ARGUMENTS', { message: 'Error: Must specify two arguments: source and destination' })
 }
 
 /** The flag that restricts an intention to source services in one datacenter. */
-export const SOURCE_DATACENTER = {
+export const SOURCE_DATACENTER_FLAG = {
   'source-datacenter': {
     kind: 'string',
     value: 'name',
@@ -34,34 +34,41 @@ export const SOURCE_DATACENTER = {
  */
 export async function requireSourceDatacenterSupport(
   agent: AgentApi,
-  doing: string,
+  errorPrefix: string,
   datacenter: string,
 ): Promise<void> {
   const filter = `SourceDatacenter == ${JSON.stringify(datacenter.toLowerCase())}`
-  await agent.get(`${doing}: failed to verify that the agent supports source datacenters`, INTENTIONS, { filter })
+  await agent.get(`${errorPrefix}: failed to verify that the agent supports source datacenters`, INTENTIONS, { filter })
 }
 
-type Named = Pick<CommandContext, 'args' | 'flags'>
+type IntentionArguments = Pick<CommandContext, 'args' | 'flags'>
 
 /**
  * Returns the command's arguments with each `<namespace>/<service>` converted to its catalog name, such as `prod_api`.
  * @throws REQUEST_FAILED
  */
-export async function withQualifiedNames(agent: AgentApi, doing: string, { args, flags }: Named): Promise<Named> {
-  return { flags, args: args.length === 2 ? await serviceArguments(agent, doing, args) : args }
+export async function withQualifiedNames(
+  agent: AgentApi,
+  errorPrefix: string,
+  { args, flags }: IntentionArguments,
+): Promise<IntentionArguments> {
+  return { flags, args: args.length === 2 ? await resolveServiceArguments(agent, errorPrefix, args) : args }
 }
 
 /** Returns the query parameters for the source, the destination and the source datacenter. @throws ARGUMENTS */
-export function intentionQuery({ args, flags }: Named): Query {
+export function intentionQuery({ args, flags }: IntentionArguments): Query {
   const datacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
-  return { ...sourceAndDestination(args), ...(datacenter !== '' && { 'source-datacenter': datacenter }) }
+  return { ...parseSourceAndDestination(args), ...(datacenter !== '' && { 'source-datacenter': datacenter }) }
 }
 
 /**
  * Returns the API path and query of the intention identified by an ID, or by a source and destination. @throws
  * ARGUMENTS
  */
-export function intentionLocation({ args, flags }: Named): { readonly path: string; readonly query: Query } {
+export function intentionLocation({ args, flags }: IntentionArguments): {
+  readonly path: string
+  readonly query: Query
+} {
   const [id = ''] = args
   if (args.length === 1 && UUID.test(id)) return { path: `/v1/connect/intentions/${id.toLowerCase()}`, query: {} }
   if (args.length === 1) {
@@ -76,20 +83,25 @@ export function intentionLocation({ args, flags }: Named): { readonly path: stri
  * Reads the intention that the arguments identify.
  * @throws REQUEST_FAILED if the request fails or the intention does not exist
  */
-export async function findIntention(agent: AgentApi, doing: string, named: Named): Promise<Intention> {
+export async function findIntention(
+  agent: AgentApi,
+  errorPrefix: string,
+  named: IntentionArguments,
+): Promise<Intention> {
   const { path, query } = intentionLocation(named)
-  const found = await agent.get(doing, { path, kind: MaybeIntention }, query)
-  if (found === null) throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not an intention', hint: '' })
+  const found = await agent.get(errorPrefix, { path, kind: MaybeIntention }, query)
+  if (found === null)
+    throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason: 'the response is not an intention', hint: '' })
   const asked = query['source-datacenter']
   if (asked === undefined || found.SourceDatacenter === asked) return found
   // Consul and earlier Hanse releases ignore the source datacenter parameter, and return the intention that applies to
   // all source datacenters.
   const reason = 'the agent does not support intentions with a source datacenter'
-  throw cliError('REQUEST_FAILED', { doing, reason, hint: 'upgrade the agent' })
+  throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason, hint: 'upgrade the agent' })
 }
 
 /** Returns "allow" or "deny", or the number of L7 permissions. */
-export function decisionOf({ Action, Permissions }: Pick<Intention, 'Action' | 'Permissions'>): string {
+export function formatIntentionAction({ Action, Permissions }: Pick<Intention, 'Action' | 'Permissions'>): string {
   const count = Permissions?.length ?? 0
   return count === 0 ? Action : `${count} permission${count === 1 ? '' : 's'}`
 }
@@ -100,5 +112,5 @@ export function formatIntention(
 ): string {
   const { SourceName, SourceDatacenter, DestinationName } = intention
   const source = SourceDatacenter === '' ? SourceName : `${SourceName} of ${SourceDatacenter}`
-  return `${source} => ${DestinationName} (${decisionOf(intention)})`
+  return `${source} => ${DestinationName} (${formatIntentionAction(intention)})`
 }

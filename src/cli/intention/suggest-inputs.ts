@@ -2,7 +2,7 @@
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
 import { messageOf } from '#base'
-import { type ApiResource, listOf } from '#client'
+import { type ApiResource, nonNullList } from '#client'
 import {
   KubernetesRoute,
   KubernetesService,
@@ -25,29 +25,29 @@ import { readTraffic } from '../traffic/source.ts'
  */
 export const SuggestInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
-  Intentions: listOf(ServiceIntentions),
-  Routers: listOf(ServiceRouter),
-  Splitters: listOf(ServiceSplitter),
-  Resolvers: listOf(ServiceResolver),
-  Routes: listOf(struct('DatacenterRoutes', { Datacenter: string, Routes: listOf(KubernetesRoute) })),
+  Intentions: nonNullList(ServiceIntentions),
+  Routers: nonNullList(ServiceRouter),
+  Splitters: nonNullList(ServiceSplitter),
+  Resolvers: nonNullList(ServiceResolver),
+  Routes: nonNullList(struct('DatacenterRoutes', { Datacenter: string, Routes: nonNullList(KubernetesRoute) })),
   /** The Kubernetes Services of the local datacenter. */
-  Services: listOf(KubernetesService),
+  Services: nonNullList(KubernetesService),
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
-  Warnings: listOf(string),
+  Warnings: nonNullList(string),
 })
 export type SuggestInputs = ReturnType<typeof SuggestInputs.of>
 
 const GATEWAY_API = {
   path: '/v1/internal/gateway-api',
-  kind: struct('GatewayApi', { Routes: listOf(KubernetesRoute) }),
+  kind: struct('GatewayApi', { Routes: nonNullList(KubernetesRoute) }),
 }
-const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
+const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 
 /** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
-export async function readInputs(agent: AgentApi, window: string): Promise<SuggestInputs> {
+export async function fetchSuggestInputs(agent: AgentApi, window: string): Promise<SuggestInputs> {
   const Warnings: string[] = []
   const entries = async <T>(kind: string, schema: ApiResource<T>['kind']) => {
-    const resource = { path: `/v1/config/${kind}`, kind: listOf(schema) }
+    const resource = { path: `/v1/config/${kind}`, kind: nonNullList(schema) }
     const { value, isFiltered } = await agent.getFiltered(`Error listing ${kind} entries`, resource)
     const effect =
       kind === 'service-intentions'

@@ -2,9 +2,15 @@
  * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
  */
 import type { TrafficSummary } from '#codec'
-import type { IntentionSuggestion, NeededCall, SuggestedSource } from '#mesh'
-import { columns } from '../columns.ts'
-import { coverageGaps, displayName, lateStarts, lateStartText, periodText } from '../traffic/text.ts'
+import type { IntentionSuggestion, ServiceCall, SuggestedSource } from '#mesh'
+import { formatColumns } from '../columns.ts'
+import {
+  describeMissingTraffic,
+  displayServiceName,
+  findLateCollectionStarts,
+  formatLateCollectionStart,
+  formatPeriod,
+} from '../traffic/text.ts'
 
 /** Two observation periods are merged if the gap between them is at most this long (one proxy reporting interval). */
 const MAX_GAP_MS = 5_000
@@ -41,10 +47,12 @@ export function trafficWarnings(
   { jwtChanges, widened }: IntentionSuggestion,
 ): string[] {
   const edges = summaries.flatMap(({ Edges }) => Edges ?? [])
-  const hidden = new Set(edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayName(Destination)))
+  const hidden = new Set(
+    edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayServiceName(Destination)),
+  )
   const [current, ...saved] = summaries
-  const gaps = coverageGaps(current)
-  const savedGaps = saved.flatMap(coverageGaps).filter((gap) => !gaps.includes(gap))
+  const gaps = describeMissingTraffic(current)
+  const savedGaps = saved.flatMap(describeMissingTraffic).filter((gap) => !gaps.includes(gap))
   const warnings = [
     ...(edges.length === 0 ? ['no calls were observed'] : []),
     ...gaps,
@@ -54,19 +62,19 @@ export function trafficWarnings(
       : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),
     ...widened.map(
       ({ caller, destination, datacenter }) =>
-        `only the default of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayName(destination)}: the suggested source also opens that service in the datacenters that deny by default`,
+        `only the default of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayServiceName(destination)}: the suggested source also opens that service in the datacenters that deny by default`,
     ),
     ...jwtChanges.map(
       ({ caller, destination }) =>
-        `check the JWT requirement for calls from ${displayName(caller.name)} to ${displayName(destination)}: the suggested source inherits the requirement of its own config entry, which differs from the requirement that applies now`,
+        `check the JWT requirement for calls from ${displayServiceName(caller.name)} to ${displayServiceName(destination)}: the suggested source inherits the requirement of its own config entry, which differs from the requirement that applies now`,
     ),
   ]
   return [...new Set(warnings)]
 }
 
 /** Explains why an intention source is suggested, and what the source allows beyond the observed calls. */
-export function reasonOf({ source, call }: SuggestedSource): string {
-  const [observed, destination] = [call.observed, call.destination].map(displayName)
+export function describeSuggestionReason({ source, call }: SuggestedSource): string {
+  const [observed, destination] = [call.observed, call.destination].map(displayServiceName)
   const reason = {
     observed: 'observed',
     dialed: `${destination} routes calls to ${observed}, so the caller may have dialed it`,
@@ -78,15 +86,15 @@ export function reasonOf({ source, call }: SuggestedSource): string {
 }
 
 const callerText = (name: string, datacenter: string): string =>
-  datacenter === '' ? displayName(name) : `${displayName(name)} in ${datacenter}`
+  datacenter === '' ? displayServiceName(name) : `${displayServiceName(name)} in ${datacenter}`
 
-const callCells = ({ caller, destination }: NeededCall) => [
+const callCells = ({ caller, destination }: ServiceCall) => [
   callerText(caller.name, caller.datacenter),
-  displayName(destination),
+  displayServiceName(destination),
 ]
 
 function section(title: string, titles: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const lines = [...new Set(columns([titles, ...rows]).split('\n'))]
+  const lines = [...new Set(formatColumns([titles, ...rows]).split('\n'))]
   return rows.length === 0 ? [] : [[title, ...lines.map((line) => `  ${line}`)].join('\n')]
 }
 
@@ -94,28 +102,28 @@ function section(title: string, titles: readonly string[], rows: readonly (reado
  * Lists the TCP services whose open connections will be closed by the switch to default-deny. When any caller loses
  * access to a TCP service, Envoy must close the connections of all callers (xds/revocation/tcp-close.ts).
  */
-function closingNote(summaries: readonly TrafficSummary[]): string[] {
+function tcpDisconnectWarning(summaries: readonly TrafficSummary[]): string[] {
   const names = summaries
     .flatMap(({ Edges }) => Edges ?? [])
     .filter(({ Figures }) => Figures.Requests === 0 && Figures.Connections + Figures.OpenConnections > 0)
-    .map(({ Destination }) => [displayName(Destination)])
+    .map(({ Destination }) => [displayServiceName(Destination)])
   const title =
     'Unless proxy-defaults sets graceful_default_deny, switching to default-deny makes Envoy close the open connections of these TCP services:'
   return section(title, ['Destination'], names.sort())
 }
 
-export function reportText(
+export function formatSuggestionReport(
   suggestion: IntentionSuggestion,
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   warnings: readonly string[],
 ): string {
   const { entries, denied, unused, allowAll } = suggestion
-  const periods = observedPeriods(summaries).map(({ StartMs, EndMs }) => periodText(StartMs, EndMs))
+  const periods = observedPeriods(summaries).map(({ StartMs, EndMs }) => formatPeriod(StartMs, EndMs))
   const changes = entries.flatMap((each) => each.changes)
   const rowOf = (each: SuggestedSource) => [
     callerText(each.source.Name, each.source.Datacenter),
-    displayName(each.call.destination),
-    reasonOf(each),
+    displayServiceName(each.call.destination),
+    describeSuggestionReason(each),
   ]
   const observed = changes.filter(({ call }) => call.reason === 'observed').map(rowOf)
   const inferred = changes.filter(({ call }) => call.reason !== 'observed').map(rowOf)
@@ -132,7 +140,7 @@ export function reportText(
   return [
     [
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,
-      ...lateStarts(summaries).map(lateStartText),
+      ...findLateCollectionStarts(summaries).map(formatLateCollectionStart),
     ].join('\n'),
     ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
     ...section('Suggested intentions:', [...ends, 'Reason'], observed),
@@ -145,11 +153,14 @@ export function reportText(
     ...section(
       'Intentions that no observed call used:',
       ends,
-      unused.map((each) => [callerText(each.SourceName, each.SourceDatacenter), displayName(each.DestinationName)]),
+      unused.map((each) => [
+        callerText(each.SourceName, each.SourceDatacenter),
+        displayServiceName(each.DestinationName),
+      ]),
     ),
     ...(steps.length === 0
       ? []
-      : [...closingNote(summaries), `To deny all other calls afterwards, ${steps.join(', and ')}.`]),
+      : [...tcpDisconnectWarning(summaries), `To deny all other calls afterwards, ${steps.join(', and ')}.`]),
     ...(warnings.length === 0
       ? []
       : [[...warnings, 'switching to default-deny now can break calls'].map((text) => `WARNING: ${text}`).join('\n')]),

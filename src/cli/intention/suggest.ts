@@ -2,14 +2,20 @@
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
 import { escapeControlCharacters } from '#base'
-import { goJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
+import { encodeGoJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { ClusterTools } from '#kubernetes'
-import type { IntentionSuggestion, NeededCall, SuggestedEntry, SuggestedSource } from '#mesh'
+import type { IntentionSuggestion, ServiceCall, SuggestedEntry, SuggestedSource } from '#mesh'
 import type { Command, CommandContext } from '../command.ts'
-import { releaseNamespaceOf, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from '../traffic/source.ts'
-import { lateStarts } from '../traffic/text.ts'
-import { readInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
-import { observedPeriods, reasonOf, reportText, trafficWarnings } from './suggest-report.ts'
+import {
+  parseWindowFlag,
+  releaseNamespaceFromFlags,
+  selectedCluster,
+  TRAFFIC_SOURCE_FLAGS,
+  withLocalAgent,
+} from '../traffic/source.ts'
+import { findLateCollectionStarts } from '../traffic/text.ts'
+import { fetchSuggestInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
+import { describeSuggestionReason, formatSuggestionReport, observedPeriods, trafficWarnings } from './suggest-report.ts'
 
 const JSON_INDENT = '    '
 const STATUS_INCOMPLETE = 2
@@ -60,7 +66,7 @@ async function asResources(
   const { clusterIntentions, resourcesYaml, suggestedResources } = await import('#kubernetes')
   const { resources, warnings } = suggestedResources(entries, {
     datacenter: localDatacenter(inputs),
-    releaseNamespace: releaseNamespaceOf(flags),
+    releaseNamespace: releaseNamespaceFromFlags(flags),
     services: inputs.Services,
     entries: inputs.Intentions,
     known: cluster && (await clusterIntentions(flags.string('release'), cluster)),
@@ -68,14 +74,14 @@ async function asResources(
   return { text: resourcesYaml(resources).trimEnd(), warnings }
 }
 
-const callJson = ({ caller, destination, datacenter }: NeededCall) => ({
+const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({
   ...{ Source: caller.name, SourceDatacenter: caller.datacenter },
   ...{ Destination: destination, DestinationDatacenter: datacenter },
 })
 
 const changeJson = (change: SuggestedSource) => ({
   ...{ Source: change.source.Name, SourceDatacenter: change.source.Datacenter, Destination: change.call.destination },
-  ...{ IsInferred: change.call.reason !== 'observed', Reason: reasonOf(change) },
+  ...{ IsInferred: change.call.reason !== 'observed', Reason: describeSuggestionReason(change) },
 })
 
 export const command: Command = {
@@ -86,7 +92,7 @@ period, the reason for each suggestion, the intentions that no call used, and wa
 observed. The command changes nothing.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
-    ...SOURCE_FLAGS,
+    ...TRAFFIC_SOURCE_FLAGS,
     window: { kind: 'string', value: 'duration', help: 'Period to consider, from 5s to 1h (default: 1h)' },
     include: {
       kind: 'list',
@@ -107,13 +113,13 @@ observed. The command changes nothing.`,
   async run(context) {
     const { flags, print, warn } = context
     const format = flags.choice('format', ['yaml', 'entries', 'json'])
-    const window = windowOf(flags, '1h')
+    const window = parseWindowFlag(flags, '1h')
     const saved = flags.list('include').flatMap(readSavedTraffic)
     const cluster = await selectedCluster(context)
 
     const suggest = async (inputs: SuggestInputs) => {
       if (flags.bool('dump-inputs')) {
-        print(goJson(SuggestInputs.toJson(inputs)))
+        print(encodeGoJson(SuggestInputs.toJson(inputs)))
         return 0
       }
       const { suggestIntentions } = await import('#mesh')
@@ -129,24 +135,25 @@ observed. The command changes nothing.`,
       if (format === 'json') {
         const report = {
           Periods: observedPeriods(summaries),
-          LateStarts: lateStarts(summaries),
+          LateStarts: findLateCollectionStarts(summaries),
           Entries: suggestion.entries.map(entryJson),
           Changes: suggestion.entries.flatMap(({ changes }) => changes.map(changeJson)),
           Denied: suggestion.denied.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),
           Warnings: warnings,
         }
-        print(goJson(report, { indent: JSON_INDENT }))
+        print(encodeGoJson(report, { indent: JSON_INDENT }))
       } else {
         const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
         warnings.push(...output.warnings)
         if (output.text !== '') print(output.text)
-        warn(escapeControlCharacters(reportText(suggestion, summaries, warnings)))
+        warn(escapeControlCharacters(formatSuggestionReport(suggestion, summaries, warnings)))
       }
       return warnings.length === 0 ? 0 : STATUS_INCOMPLETE
     }
 
-    if (cluster === undefined) return withLocalAgent(context, async (agent) => suggest(await readInputs(agent, window)))
+    if (cluster === undefined)
+      return withLocalAgent(context, async (agent) => suggest(await fetchSuggestInputs(agent, window)))
     const { runInServer } = await import('#kubernetes')
     const words = ['intention', 'suggest', '-dump-inputs', `-window=${window}`]
     const json = await runInServer(words, flags.string('release'), cluster)

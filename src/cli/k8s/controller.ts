@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors, systemClock, systemRandom } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { logOutput } from '../log-output.ts'
+import { createLogWriter } from '../log-output.ts'
 
 const WEBHOOK_PORT = 9443
 
@@ -34,7 +34,7 @@ With several replicas, one is elected leader and the others stand by. The Helm c
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
     const { inClusterApi, readSettings, runController, SERVICE_ACCOUNT_FOLDER } = await import('#kubernetes')
     const settings = readSettings(required('config-file'))
-    const log = new LogSink({ level, json: settings.logJson, write: logOutput(stdout) }).logger('controller')
+    const log = new LogSink({ level, json: settings.logJson, write: createLogWriter(stdout) }).logger('controller')
     surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: true })
     const api = inClusterApi()
     const options = {

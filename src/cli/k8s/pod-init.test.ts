@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { OWN_TOKEN } from '#client'
+import { ACL_TOKEN_SELF } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import {
   ACCOUNT_RULE,
@@ -91,7 +91,7 @@ test("each service of a pod logs in with its own service account's token, and po
     // Kubernetes starts the second Envoy once the first reports ready on its own port.
     assert.match(text, new RegExp(`"port_value": ${20_600 + index}\\b`))
     const [, token = ''] = /"x-consul-token",\s*"value": "([^"]+)"/.exec(text) ?? []
-    const { ServiceIdentities } = await server.client.get(OWN_TOKEN, { token })
+    const { ServiceIdentities } = await server.client.get(ACL_TOKEN_SELF, { token })
     assert.deepEqual(
       ServiceIdentities?.map((identity) => identity?.ServiceName),
       [service],

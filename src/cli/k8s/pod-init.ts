@@ -29,7 +29,7 @@ import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
 import { type RegisteredProxy, waitForProxies } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
-import { watchedSecret } from './token-watch.ts'
+import { buildTokenWatchSecret } from './token-watch.ts'
 
 /**
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
@@ -175,10 +175,10 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
   const { proxies, additional } = await waitForProxies(withToken(http, token), node, context)
   // Check that the token is authorized for each additional service of the pod. Without this check, Envoy would start
   // but would not serve the unauthorized services.
-  for (const proxy of additional) await logins.of(proxy.Proxy.DestinationServiceName)
+  for (const proxy of additional) await logins.tokenForService(proxy.Proxy.DestinationServiceName)
   for (const [index, proxy] of proxies.entries()) {
     const service = proxy.Proxy.DestinationServiceName
-    const proxyToken = flags.bool('gateway') ? token : await logins.of(service)
+    const proxyToken = flags.bool('gateway') ? token : await logins.tokenForService(service)
     const login = await withSecretFile(context, logins.describe(service), index)
     const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index, login })
     const unqualified = flags.bool('namespaced') ? splitQualifiedName(service).name : service
@@ -193,7 +193,7 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
  * path. Returns `login` unchanged if Envoy cannot watch the token.
  */
 async function withSecretFile(context: CommandContext, login: ProxyLogin | undefined, index: number) {
-  const secret = login && (await watchedSecret(context, login))
+  const secret = login && (await buildTokenWatchSecret(context, login))
   if (login === undefined || secret === undefined) return login
   const secretFile = resolve(required(context, 'folder'), `envoy-login-${index}.json`)
   write(secretFile, secret)

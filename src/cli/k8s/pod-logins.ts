@@ -8,20 +8,20 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { type Clock, messageOf } from '#base'
-import { type ApiResource, HttpClient, type HttpClientOptions, LOGIN, listOf, OWN_TOKEN } from '#client'
+import { ACL_TOKEN_SELF, type ApiResource, HttpClient, type HttpClientOptions, LOGIN, nonNullList } from '#client'
 import { bool, NAMESPACED_LOGIN_META, struct } from '#codec'
 import { cliError } from '../errors.ts'
 
 const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
   path: '/v1/internal/acl/authorize',
-  kind: listOf(struct('Verdict', { Allow: bool })),
+  kind: nonNullList(struct('Verdict', { Allow: bool })),
 }
 
 /**
  * If an ACL token lacks a required permission, the pod logs in again once the token is this old. Binding rules are
  * evaluated at login, so only a new login picks up a corrected binding rule or ServiceAccount annotation.
  */
-const REPLACE_AFTER_MS = 10_000
+const MIN_RELOGIN_INTERVAL_MS = 10_000
 
 /** The auth method and credentials for a pod's logins. */
 export interface PodLoginOptions {
@@ -83,7 +83,7 @@ export class PodLogins {
    *
    * @throws SERVICE_NOT_OF_POD or POD_NOT_AUTHORIZED if the pod has no such token yet
    */
-  async of(service: string): Promise<string> {
+  async tokenForService(service: string): Promise<string> {
     const { method, isNamespaced } = this.#options
     if (method === '') return ''
     const file = this.#fileOf(service)
@@ -101,7 +101,7 @@ export class PodLogins {
     const { method, isNamespaced, clock } = this.#options
     if (method === '') return ''
     const known = this.#tokens.get(file)?.secret
-    if (known !== undefined && !(await this.#isLost(known))) return known
+    if (known !== undefined && !(await this.#isTokenUnknown(known))) return known
     const body = { AuthMethod: method, BearerToken: readFileSync(file, 'utf8').trim(), Meta: this.#meta }
     const { SecretID } = await this.#withClient(async (client) =>
       client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
@@ -115,14 +115,14 @@ export class PodLogins {
   }
 
   /** Whether an ACL token no longer exists, because the token was deleted or the servers' data was replaced. */
-  async #isLost(token: string): Promise<boolean> {
-    const { status, body } = await this.#withClient((client) => client.request('GET', OWN_TOKEN.path, { token }))
+  async #isTokenUnknown(token: string): Promise<boolean> {
+    const { status, body } = await this.#withClient((client) => client.request('GET', ACL_TOKEN_SELF.path, { token }))
     return status === 403 && body.toString('utf8').includes('ACL not found')
   }
 
   async #logOutIfOld(file: string): Promise<void> {
     const known = this.#tokens.get(file)
-    if (known === undefined || this.#options.clock.nowMs() - known.sinceMs < REPLACE_AFTER_MS) return
+    if (known === undefined || this.#options.clock.nowMs() - known.sinceMs < MIN_RELOGIN_INTERVAL_MS) return
     await this.#withClient((client) => client.expect('POST', '/v1/acl/logout', { token: known.secret }))
     this.#tokens.delete(file)
   }

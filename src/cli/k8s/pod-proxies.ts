@@ -2,7 +2,14 @@
  * Waits for the controller to register a pod's proxies, and determines which registrations need their own Envoy.
  */
 import { systemClock } from '#base'
-import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
+import {
+  type ApiResource,
+  encodePathSegment,
+  HttpClient,
+  type HttpClientOptions,
+  nonNullList,
+  watchValues,
+} from '#client'
 import { any, int, map, string, struct } from '#codec'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -17,8 +24,8 @@ const RegisteredProxy = struct('NodeService', {
 export type RegisteredProxy = ReturnType<typeof RegisteredProxy.of>
 
 const servicesOf = (node: string): ApiResource<{ readonly Services: readonly RegisteredProxy[] }> => ({
-  path: `/v1/catalog/node-services/${segment(node)}`,
-  kind: struct('NodeServices', { Services: listOf(RegisteredProxy) }),
+  path: `/v1/catalog/node-services/${encodePathSegment(node)}`,
+  kind: struct('NodeServices', { Services: nonNullList(RegisteredProxy) }),
 })
 
 /** The proxy registrations of a pod. */

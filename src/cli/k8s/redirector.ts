@@ -6,7 +6,7 @@ import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors } from '#base'
 import { type Command, parseFlags } from '../command.ts'
 import { command as redirectTraffic } from '../connect/redirect-traffic.ts'
 import { cliError } from '../errors.ts'
-import { logOutput } from '../log-output.ts'
+import { createLogWriter } from '../log-output.ts'
 
 export const command: Command = {
   name: 'k8s redirector',
@@ -30,7 +30,7 @@ export const command: Command = {
     }
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
     const { inClusterApi, podNetwork, runRedirector } = await import('#kubernetes')
-    const log = new LogSink({ level, json: false, write: logOutput(stdout) }).logger('redirector')
+    const log = new LogSink({ level, json: false, write: createLogWriter(stdout) }).logger('redirector')
     surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: false })
     const redirect = (namespace: string, words: readonly string[]) => {
       const parsed = parseFlags([`-netns=${namespace}`, ...words], redirectTraffic.flags, redirectTraffic)

@@ -18,7 +18,7 @@ const MIN_INOTIFY_INSTANCES = 1_024
  * Returns the JSON of the Envoy secret that makes Envoy watch the ServiceAccount token file. Returns undefined if Envoy
  * must read the token with Lua instead.
  */
-export async function watchedSecret(
+export async function buildTokenWatchSecret(
   { flags, warn }: Pick<CommandContext, 'flags' | 'warn'>,
   login: ProxyLogin,
 ): Promise<string | undefined> {

@@ -3,7 +3,7 @@
  */
 import type { Command } from '../command.ts'
 import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
-import { diagnosisStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
+import { diagnosisExitStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
 
 export const command: Command = {
   name: 'k8s troubleshoot',
@@ -30,6 +30,6 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
     const found = await followPodCall(call, await clusterTools(context))
     print(prettyDiagnosis(found))
-    return diagnosisStatus(found)
+    return diagnosisExitStatus(found)
   },
 }

@@ -5,7 +5,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { keyOf, kvPath, wasApplied } from './entries.ts'
+import { kvPath, normalizeKvKey, wasApplied } from './entries.ts'
 
 export const command: Command = {
   name: 'kv delete',
@@ -20,7 +20,7 @@ export const command: Command = {
   },
   run(context) {
     const { flags, args, print, warn } = context
-    const key = keyOf(args[0] ?? '')
+    const key = normalizeKvKey(args[0] ?? '')
     const recurse = flags.bool('recurse')
     const cas = flags.bool('cas') ? flags.number('modify-index') : undefined
     if (key === '' && !(recurse && args.length === 1)) {

@@ -1,23 +1,23 @@
 /**
  * Helpers shared by the `hanse kv` commands: key paths, reading entries, and the result of a conditional write.
  */
-import { type ApiResource, type ClientResponse, listOf, type Query, segment } from '#client'
+import { type ApiResource, type ClientResponse, encodePathSegment, nonNullList, type Query } from '#client'
 import { DirEntry } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 
 export const KV_ERROR_PREFIX = 'Error querying Consul agent'
 
 /** Strips a leading slash, which users often type but keys never have. */
-export function keyOf(word: string): string {
+export function normalizeKvKey(word: string): string {
   return word.startsWith('/') ? word.slice(1) : word
 }
 
 /** Returns the API path of a key. Slashes in the key are not escaped. */
 export function kvPath(key: string): string {
-  return `/v1/kv/${key.split('/').map(segment).join('/')}`
+  return `/v1/kv/${key.split('/').map(encodePathSegment).join('/')}`
 }
 
-const Entries = listOf(DirEntry)
+const Entries = nonNullList(DirEntry)
 
 /** Builds the request for a key's entry, or, with `recurse`, for all entries with that prefix. */
 export const kvEntriesResource = (key: string): ApiResource<readonly DirEntry[]> => ({

@@ -1,11 +1,11 @@
 /**
  * `hanse kv export`: prints entries in the JSON format that `hanse kv import` reads.
  */
-import { goJson } from '#codec'
+import { encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findEntries, keyOf } from './entries.ts'
+import { findEntries, normalizeKvKey } from './entries.ts'
 
 export const command: Command = {
   name: 'kv export',
@@ -15,13 +15,13 @@ export const command: Command = {
   flags: API_FLAGS,
   run(context) {
     return withAgent(context, async (agent) => {
-      const entries = await findEntries(agent, keyOf(context.args[0] ?? ''), { recurse: true })
+      const entries = await findEntries(agent, normalizeKvKey(context.args[0] ?? ''), { recurse: true })
       const exported = entries.map(({ Key, Flags, Value }) => ({
         key: Key,
         flags: Flags,
         value: (Value ?? Buffer.alloc(0)).toString('base64'),
       }))
-      context.print(goJson(exported, { indent: '\t' }))
+      context.print(encodeGoJson(exported, { indent: '\t' }))
       return 0
     })
   },

@@ -1,16 +1,16 @@
 /**
  * `hanse kv get`: prints a raw value, all entries with a prefix, or only their keys.
  */
-import { listOf, type Query } from '#client'
+import { nonNullList, type Query } from '#client'
 import { type DirEntry, string } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { findEntries, KV_ERROR_PREFIX, keyOf, kvPath } from './entries.ts'
+import { findEntries, KV_ERROR_PREFIX, kvPath, normalizeKvKey } from './entries.ts'
 
 const DETAIL_GUTTER = 6
-const Keys = listOf(string)
+const Keys = nonNullList(string)
 const NO_BYTES = Buffer.alloc(0)
 const NEWLINE = Buffer.of(10)
 
@@ -36,7 +36,7 @@ function detailed(entry: DirEntry, value: Buffer): Buffer {
     ['Session', entry.Session === '' ? '-' : entry.Session],
     ['Value', ''],
   ]
-  return Buffer.concat([Buffer.from(columns(rows, DETAIL_GUTTER)), value, NEWLINE])
+  return Buffer.concat([Buffer.from(formatColumns(rows, DETAIL_GUTTER)), value, NEWLINE])
 }
 
 function lineOf(entry: DirEntry, context: CommandContext, prefix: string): Buffer {
@@ -88,7 +88,7 @@ export const command: Command = {
   },
   run(context) {
     const { flags, args } = context
-    const key = keyOf(args[0] ?? '')
+    const key = normalizeKvKey(args[0] ?? '')
     const consistent = flags.bool('consistent')
     return withAgent(context, async (agent) => {
       if (flags.bool('keys')) {

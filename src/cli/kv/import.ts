@@ -9,7 +9,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { keyOf, kvPath } from './entries.ts'
+import { kvPath, normalizeKvKey } from './entries.ts'
 
 const Exported = struct('entry', { key: string, flags: uint64, value: bytes })
 const Entries = list(Exported)
@@ -25,7 +25,7 @@ function parse(text: string): readonly ReturnType<typeof Exported.of>[] {
 }
 
 function below(prefix: string, key: string): string {
-  const path = keyOf(key)
+  const path = normalizeKvKey(key)
   return prefix === '' || prefix.endsWith('/') ? `${prefix}${path}` : `${prefix}/${path}`
 }
 
@@ -41,7 +41,7 @@ export const command: Command = {
   async run(context) {
     const { flags, args, print } = context
     const entries = parse(await readText(args[0] ?? '', context))
-    const prefix = keyOf(flags.string('prefix') ?? '')
+    const prefix = normalizeKvKey(flags.string('prefix') ?? '')
     return withAgent(context, async (agent) => {
       for (const { key: exported, flags: bits, value } of entries) {
         const key = below(prefix, exported)

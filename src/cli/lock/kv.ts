@@ -3,7 +3,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Backoff, type BackoffLimits, messageOf, systemClock, systemRandom } from '#base'
-import { blockingResponses, type HttpClient, type Query, type SendQuery, segment } from '#client'
+import { blockingResponses, encodePathSegment, type HttpClient, type Query, type SendQuery } from '#client'
 import { type DirEntry, string, struct } from '#codec'
 import { kvEntriesResource, kvPath, wasApplied } from '../kv/entries.ts'
 
@@ -84,7 +84,7 @@ export class LockSession {
 
   async #renew(): Promise<void> {
     try {
-      const path = `/v1/session/renew/${segment(this.id)}`
+      const path = `/v1/session/renew/${encodePathSegment(this.id)}`
       const { status } = await this.#client.request('PUT', path, { timeoutMs: TTL_MS / 2 })
       if (status === 200) this.#renewedAtMs = systemClock.nowMs()
       else if (status === NOT_FOUND) this.#expired.abort(new Error('the session has expired'))
@@ -97,7 +97,7 @@ export class LockSession {
 
   async destroy(): Promise<void> {
     clearInterval(this.#timer)
-    await this.#client.expect('PUT', `/v1/session/destroy/${segment(this.id)}`)
+    await this.#client.expect('PUT', `/v1/session/destroy/${encodePathSegment(this.id)}`)
   }
 }
 

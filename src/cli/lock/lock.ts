@@ -1,12 +1,12 @@
 /**
  * `hanse lock`: runs a command while holding a lock or a semaphore slot, and kills the command if the lock is lost.
  */
-import { aborted, HanseError, messageOf } from '#base'
+import { HanseError, messageOf, waitForAbort } from '#base'
 import type { HttpClient } from '#client'
 import { API_FLAGS, apiClient } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { keyOf } from '../kv/entries.ts'
+import { normalizeKvKey } from '../kv/entries.ts'
 import { type ChildExit, LockedChild } from './child.ts'
 import { LockKv, LockSession } from './kv.ts'
 import { type HeldLock, Mutex } from './mutex.ts'
@@ -26,7 +26,7 @@ interface LockRequest {
 
 /** Parses and validates the arguments and flags of `hanse lock`. @throws ARGUMENTS, FLAG_VALUE */
 function parseLockRequest({ flags, args: [prefix = '', ...words] }: CommandContext): LockRequest {
-  const key = keyOf(prefix).replace(/\/+$/, '')
+  const key = normalizeKvKey(prefix).replace(/\/+$/, '')
   if (key === '') throw cliError('ARGUMENTS', { message: 'The lock prefix must not be empty' })
   const holders = flags.number('n') ?? 1
   if (holders < 1 || holders > MAX_HOLDERS) {
@@ -145,8 +145,8 @@ async function runChild(
   const why = await Promise.race([
     child.ended,
     lost.then((reason) => `Lock lost, killing child: ${reason}`),
-    aborted(session.expired).then(() => `Lock lost, killing child: ${messageOf(session.expired.reason)}`),
-    aborted(signal).then(() => 'Shutdown triggered, killing child'),
+    waitForAbort(session.expired).then(() => `Lock lost, killing child: ${messageOf(session.expired.reason)}`),
+    waitForAbort(signal).then(() => 'Shutdown triggered, killing child'),
   ])
   if (typeof why === 'string') {
     warn(why)

@@ -13,7 +13,7 @@ const CONFIGURATION = { path: '/v1/operator/autopilot/configuration', kind: Auto
 const STATE = { path: '/v1/operator/autopilot/state', kind: AutopilotState } as const
 
 /** Formats the autopilot configuration as Consul's CLI does. */
-export function configText(config: AutopilotConfig): string {
+export function formatAutopilotConfig(config: AutopilotConfig): string {
   return [
     `CleanupDeadServers = ${config.CleanupDeadServers}`,
     `LastContactThreshold = ${formatDuration(config.LastContactThreshold)}`,
@@ -34,7 +34,7 @@ export const getConfig: Command = {
   flags: API_FLAGS,
   run: (context) =>
     withAgent(context, async (agent) => {
-      context.print(configText(await read(agent)))
+      context.print(formatAutopilotConfig(await read(agent)))
       return 0
     }),
 }
@@ -101,7 +101,7 @@ async function change(agent: AgentApi, { flags, print, warn }: CommandContext): 
 }
 
 /** Formats the state as Consul's CLI does. `-format json` shows all fields. */
-export function stateText(state: AutopilotState): string {
+export function formatAutopilotState(state: AutopilotState): string {
   const servers = Object.values(state.Servers).sort((a, b) => (a.ID < b.ID ? -1 : 1))
   const lines = [
     `Healthy:                      ${state.Healthy}`,
@@ -151,7 +151,7 @@ export const state: Command = {
       if (format === 'json') {
         const { body } = await agent.send(doing, 'GET', STATE.path, { query: { pretty: true } })
         context.print(body.toString().trimEnd())
-      } else context.print(stateText(await agent.get(doing, STATE)))
+      } else context.print(formatAutopilotState(await agent.get(doing, STATE)))
       return 0
     })
   },

@@ -2,17 +2,17 @@
  * `hanse operator raft …`: lists a datacenter's servers, removes a dead server, and transfers leadership.
  */
 import { messageOf } from '#base'
-import { listOf } from '#client'
+import { nonNullList } from '#client'
 import { RaftServer, struct } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const CONFIGURATION = {
   path: '/v1/operator/raft/configuration',
-  kind: struct('RaftConfiguration', { Servers: listOf(RaftServer) }),
+  kind: struct('RaftConfiguration', { Servers: nonNullList(RaftServer) }),
 } as const
 const TRANSFER_ERROR_PREFIX = 'Error transfering leadership'
 const HEADER = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol', 'Commit Index', 'Trails Leader By']
@@ -26,7 +26,7 @@ function peersText(servers: readonly RaftServer[]): string {
     const state = Leader ? 'leader' : 'follower'
     return [Node, ID, Address, state, String(Voter), ProtocolVersion, String(LastIndex), trails]
   })
-  return columns([HEADER, ...rows])
+  return formatColumns([HEADER, ...rows])
 }
 
 export const listPeers: Command = {

@@ -5,7 +5,7 @@ import type { ApiResource } from '#client'
 import { type ServiceUsage, Usage } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import { columns } from '../columns.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 
 const USAGE: ApiResource<Usage> = { path: '/v1/operator/usage', kind: Usage }
@@ -28,14 +28,14 @@ function byDatacenter(
 ): string {
   const line = (name: string, of: readonly Row[]) => [name, ...numbers.map((each) => String(total(of, each)))]
   const lines = rows.map((row) => line(row[0], [row]))
-  return columns([header, ...lines, header.filter(Boolean).map(() => ''), line('Total', rows)], GUTTER)
+  return formatColumns([header, ...lines, header.filter(Boolean).map(() => ''), line('Total', rows)], GUTTER)
 }
 
 function billableText(rows: readonly Row[], isGlobal: boolean): string {
   const sums = rows.map((row) => `${row[0]} Billable Service Instances: ${billableOf(row[1])}\n`)
   const table = isGlobal
     ? byDatacenter(rows, ['Datacenter', 'Services', 'Service instances'], [servicesOf, billableOf])
-    : columns(
+    : formatColumns(
         [
           ['Services', 'Service instances'],
           [String(total(rows, servicesOf)), String(total(rows, billableOf))],
@@ -52,7 +52,7 @@ function connectText(rows: readonly Row[], isGlobal: boolean): string {
       .map(([kind, count]) => [...(isGlobal ? [name] : []), kind, String(count)]),
   )
   const header = [...(isGlobal ? ['Datacenter'] : []), 'Type', 'Service instances']
-  return `Connect Services\n${columns([header, ...lines], GUTTER)}`
+  return `Connect Services\n${formatColumns([header, ...lines], GUTTER)}`
 }
 
 export const usageInstances: Command = {

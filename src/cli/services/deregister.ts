@@ -1,7 +1,7 @@
 /**
  * `hanse services deregister`: deregisters services from the agent, by ID or from service definition files.
  */
-import { segment } from '#client'
+import { encodePathSegment } from '#client'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -24,7 +24,7 @@ export const command: Command = {
     return withAgent(context, async (agent) => {
       for (const each of ids) {
         const doing = `Error deregistering service "${each}"`
-        await agent.send(doing, 'PUT', `/v1/agent/service/deregister/${segment(each)}`)
+        await agent.send(doing, 'PUT', `/v1/agent/service/deregister/${encodePathSegment(each)}`)
         print(`Deregistered service: ${each}`)
       }
       return 0

@@ -5,7 +5,7 @@
  * even if the corruption is detected only at the end.
  */
 import { messageOf } from '#base'
-import { type SnapshotRecord, typeOf } from '#snapshot'
+import { recordTypeOfKey, type SnapshotRecord } from '#snapshot'
 import type { Command } from '../command.ts'
 import { writeChunk } from '../output.ts'
 import { verifySnapshotFile } from './file.ts'
@@ -24,8 +24,8 @@ export const command: Command = {
     const [path = ''] = args
     const meta = await verifySnapshotFile(path)
     // Imported lazily, because the state module is server code that other commands do not need.
-    const { RecordJson } = await import('#state')
-    const json = new RecordJson()
+    const { RecordJsonFormatter } = await import('#state')
+    const json = new RecordJsonFormatter()
     let unread = 0
     const dataOf = (record: SnapshotRecord): string => {
       try {
@@ -41,7 +41,9 @@ export const command: Command = {
       await writeChunk(stdout, text, signal)
     }
     await print([['SnapshotHeader', JSON.stringify(meta)]])
-    await verifySnapshotFile(path, (records) => print(records.map((record) => [typeOf(record.key), dataOf(record)])))
+    await verifySnapshotFile(path, (records) =>
+      print(records.map((record) => [recordTypeOfKey(record.key), dataOf(record)])),
+    )
     if (unread === 0) return 0
     warn(`Records that this version of Hanse cannot read: ${unread}; see "Problem" in their data`)
     return 1

@@ -1,9 +1,9 @@
 /**
  * `hanse snapshot inspect`: summarizes the contents of a snapshot file, without a server.
  */
-import { goJson } from '#codec'
-import { type ArchiveMeta, isHanseSnapshot, type RecordGroup, type RecordGroups, Summary } from '#snapshot'
-import { columns } from '../columns.ts'
+import { encodeGoJson } from '#codec'
+import { type ArchiveMeta, isHanseSnapshot, type RecordGroup, type RecordGroups, SnapshotSummary } from '#snapshot'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { verifyAnySnapshotFile } from './file.ts'
@@ -39,7 +39,7 @@ export const command: Command = {
     const details = flags.bool('kvdetails')
     const depth = flags.number('kvdepth') ?? DEFAULT_KV_DEPTH
     if (depth < 1) throw cliError('FLAG_VALUE', { flag: 'kvdepth', value: String(depth), wanted: 'a positive integer' })
-    const summary = new Summary({ depth, prefix: flags.string('kvfilter') ?? '' })
+    const summary = new SnapshotSummary({ depth, prefix: flags.string('kvfilter') ?? '' })
     const meta = await verifyAnySnapshotFile(args[0] ?? '', (records) => {
       for (const record of records) summary.add(record)
     })
@@ -56,9 +56,9 @@ const factsOf = ({ ID, Size, Index, Term, Version }: ArchiveMeta) => ({ ID, Size
 
 const indented = (lines: string): string => lines.replace(/^(?=.)/gm, ' ')
 
-function pretty(meta: ArchiveMeta, summary: Summary | undefined, details: boolean): string {
+function pretty(meta: ArchiveMeta, summary: SnapshotSummary | undefined, details: boolean): string {
   const parts = [
-    columns(
+    formatColumns(
       Object.entries(factsOf(meta)).map(([name, value]) => [name, String(value)]),
       GUTTER,
     ),
@@ -71,7 +71,7 @@ function pretty(meta: ArchiveMeta, summary: Summary | undefined, details: boolea
 function table(title: string, shares: RecordGroups): string {
   const rows = shares.list().map(({ name, count, bytes }) => [name, String(count), sizeText(bytes)])
   const rule = [RULE, RULE, RULE]
-  return columns([[title, 'Count', 'Size'], rule, ...rows, rule, ['Total', '', sizeText(shares.bytes)]], GUTTER)
+  return formatColumns([[title, 'Count', 'Size'], rule, ...rows, rule, ['Total', '', sizeText(shares.bytes)]], GUTTER)
 }
 
 const UNITS = ['B', 'KB', 'MB', 'GB'] as const
@@ -82,12 +82,12 @@ function sizeText(bytes: number): string {
   return `${Number((bytes / 1024 ** power).toFixed(1))}${UNITS[power]}`
 }
 
-function json(meta: ArchiveMeta, summary: Summary | undefined, details: boolean): string {
-  if (summary === undefined) return goJson({ Meta: factsOf(meta) }, { indent: '   ' })
+function json(meta: ArchiveMeta, summary: SnapshotSummary | undefined, details: boolean): string {
+  if (summary === undefined) return encodeGoJson({ Meta: factsOf(meta) }, { indent: '   ' })
   const { types, keys } = summary
   const stats = (shares: RecordGroups) =>
     shares.list().map(({ name, count, bytes }: RecordGroup) => ({ Name: name, Sum: bytes, Count: count }))
-  return goJson(
+  return encodeGoJson(
     {
       Meta: factsOf(meta),
       Stats: stats(types),

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { encodeRecords, metaOf, type SnapshotRecord, writeArchive } from '#snapshot'
+import { buildSnapshotMeta, encodeRecords, type SnapshotRecord, writeArchive } from '#snapshot'
 import { runCommand } from '../test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-cli-snapshot-'))
@@ -33,7 +33,7 @@ function archiveOf(records: readonly SnapshotRecord[]): Promise<Buffer> {
   const chunks = async function* () {
     yield state
   }
-  return buffer(writeArchive(metaOf(facts, 1795423163429), { chunks, sum }, 0, () => {}))
+  return buffer(writeArchive(buildSnapshotMeta(facts, 1795423163429), { chunks, sum }, 0, () => {}))
 }
 
 const RECORDS = [

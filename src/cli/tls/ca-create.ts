@@ -4,7 +4,7 @@
 import { CA_DAYS_DEFAULT, createCertificateAuthority } from '#codec'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { rejectExistingFiles, writePair } from '../pem-files.ts'
+import { rejectExistingFiles, writeCertificateAndKey } from '../pem-files.ts'
 
 const DOMAIN_DEFAULT = 'consul'
 
@@ -33,7 +33,7 @@ All datacenters of a federation need certificates from the same CA. Anyone who h
   },
   async run({ flags, print }) {
     const domain = flags.string('domain') ?? DOMAIN_DEFAULT
-    checkFileName('domain', domain)
+    validateNameFlag('domain', domain)
     const more = flags.list('additional-name-constraint')
     if (more.length > 0 && !flags.bool('name-constraint')) {
       throw cliError('ARGUMENTS', {
@@ -50,7 +50,7 @@ All datacenters of a federation need certificates from the same CA. Anyone who h
       ...(flags.has('common-name') ? { commonName: flags.string('common-name') } : {}),
       ...(flags.has('cluster-id') ? { clusterId: flags.string('cluster-id') } : {}),
     })
-    writePair(paths, pair)
+    writeCertificateAndKey(paths, pair)
     print(`==> Saved ${paths.cert}`)
     print(`==> Saved ${paths.key}`)
     return 0
@@ -58,7 +58,7 @@ All datacenters of a federation need certificates from the same CA. Anyone who h
 }
 
 /** Validates a flag value that is used in file names and DNS names. @throws FLAG_VALUE */
-export function checkFileName(flag: string, value: string): void {
+export function validateNameFlag(flag: string, value: string): void {
   if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(value)) return
   throw cliError('FLAG_VALUE', { flag, value, wanted: 'a name of letters, digits, dots, - and _' })
 }

@@ -12,8 +12,8 @@ import { CERTIFICATE_DAYS_DEFAULT, type CertificateOptions, createCertificate } 
 import { readTextFile } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { type PemPaths, rejectExistingFiles, writePair } from '../pem-files.ts'
-import { checkFileName } from './ca-create.ts'
+import { type PemPaths, rejectExistingFiles, writeCertificateAndKey } from '../pem-files.ts'
+import { validateNameFlag } from './ca-create.ts'
 
 const DATACENTER_DEFAULT = 'dc1'
 export const DEFAULT_CERTIFICATE_DOMAIN = 'consul'
@@ -126,8 +126,8 @@ export const command: Command = {
     const kind = kindOf(flags)
     const domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN
     const datacenter = flags.string('dc') ?? DATACENTER_DEFAULT
-    checkFileName('dc', datacenter)
-    checkFileName('domain', domain)
+    validateNameFlag('dc', datacenter)
+    validateNameFlag('domain', domain)
     const caFile = flags.string('ca') ?? `${domain}-agent-ca.pem`
     const keyFile = flags.string('key') ?? `${domain}-agent-ca-key.pem`
     const ca = { certPem: readCa(caFile), keyPem: readCa(keyFile) }
@@ -139,7 +139,7 @@ export const command: Command = {
     })
     if (kind === 'server') print(SERVER_WARNING)
     print(`==> Using ${caFile} and ${keyFile}`)
-    writePair(paths, pair)
+    writeCertificateAndKey(paths, pair)
     print(`==> Saved ${paths.cert}`)
     print(`==> Saved ${paths.key}`)
     return 0

@@ -14,7 +14,7 @@ import { cliError } from '../errors.ts'
 const MIN_WINDOW_MS = 5_000
 const MAX_WINDOW_MS = 3_600_000
 
-export const SOURCE_FLAGS: FlagSpecs = {
+export const TRAFFIC_SOURCE_FLAGS: FlagSpecs = {
   ...CLIENT_FLAGS,
   context: {
     kind: 'string',
@@ -25,10 +25,10 @@ export const SOURCE_FLAGS: FlagSpecs = {
   release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
 }
 
-export const releaseNamespaceOf = (flags: Flags): string => flags.string('release-namespace') || 'consul'
+export const releaseNamespaceFromFlags = (flags: Flags): string => flags.string('release-namespace') || 'consul'
 
 /** Converts the -window flag to the `window` query parameter, such as "60s". @throws FLAG_VALUE */
-export function windowOf(flags: Flags, fallback: string): string {
+export function parseWindowFlag(flags: Flags, fallback: string): string {
   const windowMs = flags.durationMs('window')
   if (windowMs === undefined) return fallback
   if (windowMs >= MIN_WINDOW_MS && windowMs <= MAX_WINDOW_MS) return `${Math.round(windowMs / 1_000)}s`
@@ -50,7 +50,11 @@ export async function selectedCluster({ flags, signal }: CommandContext): Promis
   const ignored = Object.keys(CLIENT_FLAGS).find((name) => flags.has(name))
   if (ignored !== undefined) throw cliError('ARGUMENTS', { message: `-context cannot be combined with -${ignored}` })
   const { ClusterTools: Tools } = await import('#kubernetes')
-  return new Tools({ context: flags.string('context') || undefined, namespace: releaseNamespaceOf(flags), signal })
+  return new Tools({
+    context: flags.string('context') || undefined,
+    namespace: releaseNamespaceFromFlags(flags),
+    signal,
+  })
 }
 
 /**

@@ -2,8 +2,8 @@
  * Renders observed traffic as tables, with notes about gaps in the data.
  */
 import { splitQualifiedName } from '#base'
-import type { TrafficCoverage, TrafficFigures, TrafficSummary } from '#codec'
-import { columns } from '../columns.ts'
+import type { TrafficCoverage, TrafficStats, TrafficSummary } from '#codec'
+import { formatColumns } from '../columns.ts'
 import { humanDuration } from '../human-duration.ts'
 
 const EMPTY_CELL = '-'
@@ -12,15 +12,15 @@ const FIGURE_TITLES = ['Req/s', 'Success', 'P50', 'P95', 'P99', 'Denied', 'Open'
 const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB']
 
 /** Formats a qualified service name in the CLI's syntax: `shop_api` becomes `shop/api`. */
-export function displayName(qualified: string): string {
+export function displayServiceName(qualified: string): string {
   const { namespace, name } = splitQualifiedName(qualified)
   return name === qualified ? name : `${namespace}/${name}`
 }
 
-export const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
+export const formatTimestamp = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 
-export const periodText = (startMs: number, endMs: number): string =>
-  `${timeText(startMs)} to ${timeText(endMs)} (${humanDuration((endMs - startMs) / 1_000)})`
+export const formatPeriod = (startMs: number, endMs: number): string =>
+  `${formatTimestamp(startMs)} to ${formatTimestamp(endMs)} (${humanDuration((endMs - startMs) / 1_000)})`
 
 const threeDigits = (value: number): string => String(value >= 100 ? Math.round(value) : Number(value.toPrecision(3)))
 
@@ -39,7 +39,7 @@ function bytesText(bytes: number): string {
 const successText = (rate: number | null): string =>
   rate === null ? EMPTY_CELL : `${Math.floor(rate * 10_000 + 1e-6) / 100}%`
 
-function figureCells(figures: TrafficFigures): readonly string[] {
+function figureCells(figures: TrafficStats): readonly string[] {
   const seconds = Math.max(figures.DurationMs / 1_000, 1)
   return [
     figures.Requests === 0 ? EMPTY_CELL : threeDigits(figures.RequestsPerSecond),
@@ -52,7 +52,7 @@ function figureCells(figures: TrafficFigures): readonly string[] {
 
 /** Returns notes that explain why some or all of a datacenter's traffic data is missing. */
 function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
-  const silent = (SilentServices ?? []).map(displayName)
+  const silent = (SilentServices ?? []).map(displayServiceName)
   const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
   const share = Status === 'partial' ? 'some calls' : 'the calls'
   return [
@@ -67,7 +67,7 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
 }
 
 /** Returns notes that explain which calls are missing from a traffic summary, and why. */
-export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
+export function describeMissingTraffic({ Datacenters }: TrafficSummary): string[] {
   const all = Datacenters ?? []
   const filtered = all.filter(({ IsFiltered }) => IsFiltered).map(({ Datacenter }) => Datacenter)
   const where = filtered.length < all.length ? ` in ${filtered.join(', ')}` : ''
@@ -83,13 +83,13 @@ export function coverageGaps({ Datacenters }: TrafficSummary): string[] {
  * A datacenter whose data covers only part of the queried period, because one of its servers did not start collecting
  * traffic data until `SinceMs`.
  */
-export type LateStart = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
+export type LateCollectionStart = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
 
 /**
  * Lists the datacenters that started collecting traffic data partway through a summary's period. Removes the duplicates
  * that overlapping summaries produce.
  */
-export function lateStarts(summaries: readonly TrafficSummary[]): LateStart[] {
+export function findLateCollectionStarts(summaries: readonly TrafficSummary[]): LateCollectionStart[] {
   const starts = summaries.flatMap(({ Datacenters, StartMs }) =>
     (Datacenters ?? [])
       .filter(({ SinceMs }) => SinceMs > StartMs)
@@ -98,37 +98,40 @@ export function lateStarts(summaries: readonly TrafficSummary[]): LateStart[] {
   return [...new Map(starts.map((each) => [JSON.stringify(each), each])).values()]
 }
 
-export const lateStartText = ({ Datacenter, SinceMs }: LateStart): string =>
-  `${Datacenter}: calls before ${timeText(SinceMs)} may be missing, because a server started to collect then`
+export const formatLateCollectionStart = ({ Datacenter, SinceMs }: LateCollectionStart): string =>
+  `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server started to collect then`
 
-export function trafficText(summary: TrafficSummary, view: 'services' | 'edges'): string {
+export function formatTrafficSummary(summary: TrafficSummary, view: 'services' | 'edges'): string {
   const { StartMs, EndMs } = summary
   const titles = view === 'edges' ? ['Source', 'From', 'Destination', 'To'] : ['Service', 'Datacenter']
   const rows =
     view === 'edges'
       ? (summary.Edges ?? []).map((edge) => [
-          edge.Source === '' ? '(hidden)' : displayName(edge.Source),
+          edge.Source === '' ? '(hidden)' : displayServiceName(edge.Source),
           edge.SourceDatacenter || EMPTY_CELL,
-          displayName(edge.Destination),
+          displayServiceName(edge.Destination),
           edge.DestinationDatacenter || EMPTY_CELL,
           ...figureCells(edge.Figures),
         ])
       : (summary.Services ?? []).map(({ Service, Datacenter, Figures }) => [
-          displayName(Service),
+          displayServiceName(Service),
           Datacenter || EMPTY_CELL,
           ...figureCells(Figures),
         ])
   // Sorting by name keeps each row in its place under -watch.
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
   rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
-  const period = periodText(StartMs, EndMs)
+  const period = formatPeriod(StartMs, EndMs)
   // The services table can be empty although there are edges, if the selected services make calls but receive none.
   const empty =
     (summary.Edges ?? []).length === 0
       ? `No calls from ${period}.`
       : `No calls received from ${period}. Use -edges to see the calls that were made.`
   const table =
-    rows.length === 0 ? empty : `Calls from ${period}\n\n${columns([[...titles, ...FIGURE_TITLES], ...rows])}`
-  const notes = [...coverageGaps(summary), ...lateStarts([summary]).map(lateStartText)]
+    rows.length === 0 ? empty : `Calls from ${period}\n\n${formatColumns([[...titles, ...FIGURE_TITLES], ...rows])}`
+  const notes = [
+    ...describeMissingTraffic(summary),
+    ...findLateCollectionStarts([summary]).map(formatLateCollectionStart),
+  ]
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
 }

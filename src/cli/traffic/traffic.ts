@@ -3,13 +3,13 @@
  * pair of caller and callee).
  */
 import { escapeControlCharacters, foldCase, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
-import { goJson, TrafficSummary } from '#codec'
+import { encodeGoJson, TrafficSummary } from '#codec'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { namespaceOf } from '../namespaces.ts'
+import { parseNamespaceFlag } from '../namespaces.ts'
 import { writeChunk } from '../output.ts'
-import { readTraffic, SOURCE_FLAGS, selectedCluster, windowOf, withLocalAgent } from './source.ts'
-import { trafficText } from './text.ts'
+import { parseWindowFlag, readTraffic, selectedCluster, TRAFFIC_SOURCE_FLAGS, withLocalAgent } from './source.ts'
+import { formatTrafficSummary } from './text.ts'
 
 const JSON_INDENT = '    '
 /** Default refresh interval of -watch. Matches the interval at which proxies report traffic. */
@@ -23,7 +23,7 @@ const CLEAR_SCREEN = '\u001b[H\u001b[2J'
  * @throws ARGUMENTS, FLAG_VALUE
  */
 function queryOf(flags: Flags): Readonly<Record<string, string>> {
-  const namespace = namespaceOf(flags)
+  const namespace = parseNamespaceFlag(flags)
   const given = flags.string('service') ?? ''
   const [, prefix = '', name = ''] = /^([^/]+)\/([^/]+)$/.exec(given) ?? []
   const service = isNamespaceName(prefix)
@@ -31,7 +31,7 @@ function queryOf(flags: Flags): Readonly<Record<string, string>> {
     : given && qualifiedName(namespace ?? '', given)
   // With -service, omit the namespace parameter, because the qualified service name already includes the namespace.
   const scope = service === '' ? { namespace } : { service }
-  const query = { window: windowOf(flags, '1m'), ...scope, datacenter: flags.string('datacenter') }
+  const query = { window: parseWindowFlag(flags, '1m'), ...scope, datacenter: flags.string('datacenter') }
   return Object.fromEntries(Object.entries(query).flatMap(([key, value]) => (value ? [[key, value]] : [])))
 }
 
@@ -82,7 +82,7 @@ export const command: Command = {
 calls, open and failed connections, and bytes per second. Lines below the table name the datacenters and services whose calls
 are missing. A token sees only the services that it may read.`,
   flags: {
-    ...SOURCE_FLAGS,
+    ...TRAFFIC_SOURCE_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
     service: {
       kind: 'string',
@@ -113,15 +113,15 @@ are missing. A token sees only the services that it may read.`,
     const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
     const [query, intervalMs] = [queryOf(flags), intervalOf(flags)]
     const pretty = (summary: TrafficSummary) =>
-      escapeControlCharacters(trafficText(summary, flags.bool('edges') ? 'edges' : 'services'))
+      escapeControlCharacters(formatTrafficSummary(summary, flags.bool('edges') ? 'edges' : 'services'))
     const frame = (summary: TrafficSummary) => {
-      if (isJson) return `${goJson(TrafficSummary.toJson(summary))}\n`
+      if (isJson) return `${encodeGoJson(TrafficSummary.toJson(summary))}\n`
       return 'isTTY' in stdout && stdout.isTTY ? `${CLEAR_SCREEN}${pretty(summary)}\n` : `${pretty(summary)}\n\n`
     }
     const show = async (ask: () => Promise<TrafficSummary>) => {
       const read = async () => withKnownDatacenter(await ask(), query['datacenter'])
       if (flags.bool('watch')) await watch(context, intervalMs, async () => frame(await read()))
-      else if (isJson) print(goJson(TrafficSummary.toJson(await read()), { indent: JSON_INDENT }))
+      else if (isJson) print(encodeGoJson(TrafficSummary.toJson(await read()), { indent: JSON_INDENT }))
       else print(pretty(await read()))
       return 0
     }

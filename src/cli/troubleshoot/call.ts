@@ -4,11 +4,11 @@
  */
 import { escapeControlCharacters } from '#base'
 import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
-import { goJson } from '#codec'
+import { encodeGoJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { serviceArguments } from '../namespaces.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
 
 const MARKS: Readonly<Record<string, string>> = { works: '✓', warning: '!', broken: '✗', unknown: '?' }
 const STATUS: Readonly<Record<string, number>> = { works: 0, broken: 1, unknown: 2 }
@@ -17,7 +17,7 @@ const JSON_INDENT = '    '
 type Hop = CallDiagnosis['Hops'][number]
 
 /** Maps a diagnosis to the command's exit status. */
-export const diagnosisStatus = ({ Verdict }: CallDiagnosis): number => STATUS[Verdict] ?? 2
+export const diagnosisExitStatus = ({ Verdict }: CallDiagnosis): number => STATUS[Verdict] ?? 2
 
 /** Formats one hop of the diagnosis. A working hop gets one line. Any other hop is followed by its suggested fix. */
 function hopLines({ State, Text, Hint, Command }: Hop): readonly string[] {
@@ -72,12 +72,14 @@ permission to check it.`,
     }
     return withAgent(context, async (agent) => {
       const doing = 'Error tracing the call'
-      const [source, destination] = await serviceArguments(agent, doing, args)
+      const [source, destination] = await resolveServiceArguments(agent, doing, args)
       const found = await agent.get(doing, CALL_DIAGNOSIS, { source, destination, ...query })
       print(
-        format === 'json' ? goJson(CALL_DIAGNOSIS.kind.toJson(found), { indent: JSON_INDENT }) : prettyDiagnosis(found),
+        format === 'json'
+          ? encodeGoJson(CALL_DIAGNOSIS.kind.toJson(found), { indent: JSON_INDENT })
+          : prettyDiagnosis(found),
       )
-      return diagnosisStatus(found)
+      return diagnosisExitStatus(found)
     })
   },
 }

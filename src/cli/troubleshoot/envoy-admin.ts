@@ -2,7 +2,7 @@
  * Reads an Envoy's upstreams, clusters, endpoint health, certificates and counters from its admin API.
  */
 import { isIP } from 'node:net'
-import { HttpClient, listOf } from '#client'
+import { HttpClient, nonNullList } from '#client'
 import { any, int, pointer, string, struct } from '#codec'
 import type { CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -15,19 +15,19 @@ export const ADMIN_FLAGS: FlagSpecs = {
   },
 }
 
-const Listener = struct('Listener', { name: string, filter_chains: listOf(any), filter_chain_matcher: any })
+const Listener = struct('Listener', { name: string, filter_chains: nonNullList(any), filter_chain_matcher: any })
 const CONFIG = {
   path: '/config_dump',
   kind: struct('ConfigDump', {
-    configs: listOf(
+    configs: nonNullList(
       struct('Config', {
-        static_listeners: listOf(struct('StaticListener', { listener: Listener })),
-        dynamic_listeners: listOf(
+        static_listeners: nonNullList(struct('StaticListener', { listener: Listener })),
+        dynamic_listeners: nonNullList(
           struct('DynamicListener', {
             active_state: pointer(struct('ListenerState', { listener: Listener })),
           }),
         ),
-        dynamic_route_configs: listOf(struct('DynamicRoutes', { route_config: any })),
+        dynamic_route_configs: nonNullList(struct('DynamicRoutes', { route_config: any })),
       }),
     ),
   }),
@@ -36,10 +36,12 @@ const CONFIG = {
 const CLUSTERS = {
   path: '/clusters',
   kind: struct('Clusters', {
-    cluster_statuses: listOf(
+    cluster_statuses: nonNullList(
       struct('Cluster', {
         name: string,
-        host_statuses: listOf(struct('Host', { health_status: struct('HostHealth', { eds_health_status: string }) })),
+        host_statuses: nonNullList(
+          struct('Host', { health_status: struct('HostHealth', { eds_health_status: string }) }),
+        ),
       }),
     ),
   }),
@@ -49,13 +51,15 @@ const Certificate = struct('Certificate', { expiration_time: string })
 const CERTIFICATES = {
   path: '/certs',
   kind: struct('Certificates', {
-    certificates: listOf(struct('Pair', { ca_cert: listOf(Certificate), cert_chain: listOf(Certificate) })),
+    certificates: nonNullList(
+      struct('Pair', { ca_cert: nonNullList(Certificate), cert_chain: nonNullList(Certificate) }),
+    ),
   }),
 } as const
 
 const STATS = {
   path: '/stats',
-  kind: struct('Stats', { stats: listOf(struct('Stat', { name: string, value: int })) }),
+  kind: struct('Stats', { stats: nonNullList(struct('Stat', { name: string, value: int })) }),
 } as const
 
 /** An upstream service in an Envoy's configuration. */

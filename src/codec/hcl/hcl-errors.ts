@@ -8,7 +8,7 @@ import { errorTable } from '#base'
 
 type HclProblem = { file: string; line: number; column: number; problem: string }
 
-export const textError = errorTable({
+export const documentParseError = errorTable({
   HCL_SYNTAX: {
     status: 400,
     message: (facts: HclProblem) =>

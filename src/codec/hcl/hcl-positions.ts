@@ -2,7 +2,7 @@
  * Types for parsed configuration values and their source positions.
  *
  * Parsers return plain objects and lists, as decoders expect, and report the position of every key and element through
- * a callback (`TextSource.notePlace`). Later validation can then cite `server.hcl:12` for an invalid key.
+ * a callback (`DocumentSource.notePlace`). Later validation can then cite `server.hcl:12` for an invalid key.
  */
 
 /** Maximum input length in characters. Far above any real configuration; the store's largest entry is 512 KB. */
@@ -11,10 +11,10 @@ export const MAX_DOCUMENT_CHARACTERS = 4 * 1024 * 1024
 export const MAX_DOCUMENT_VALUES = 500_000
 
 /** A parsed configuration value. Integers above 2^53 lose precision, as with JSON.parse. */
-export type TextValue = string | number | boolean | null | TextValue[] | TextObject
+export type DocumentValue = string | number | boolean | null | DocumentValue[] | DocumentObject
 /** An object or block in a configuration file. */
-export interface TextObject {
-  [key: string]: TextValue
+export interface DocumentObject {
+  [key: string]: DocumentValue
 }
 
 /** A 1-based source position. Columns count UTF-16 code units. */
@@ -24,7 +24,7 @@ export interface Position {
 }
 
 /** The file being parsed, and callbacks that receive source positions. */
-export interface TextSource {
+export interface DocumentSource {
   /** The file name for error messages. */
   readonly file: string
   /** Called with the position of each object key and each list element. */
@@ -36,7 +36,7 @@ export interface TextSource {
 }
 
 /** Sets an own property whatever its name, `__proto__` included. */
-export function setOwnProperty(holder: TextObject, key: string, value: TextValue): void {
+export function setOwnProperty(holder: DocumentObject, key: string, value: DocumentValue): void {
   if (key === '__proto__') {
     Object.defineProperty(holder, key, { value, writable: true, enumerable: true, configurable: true })
   } else {
@@ -45,12 +45,12 @@ export function setOwnProperty(holder: TextObject, key: string, value: TextValue
 }
 
 /** Returns an own property or undefined, never an inherited one (`constructor`, `toString`). */
-export function getOwnProperty(holder: TextObject, key: string): TextValue | undefined {
+export function getOwnProperty(holder: DocumentObject, key: string): DocumentValue | undefined {
   return Object.hasOwn(holder, key) ? holder[key] : undefined
 }
 
 /** Whether a configuration value is an object rather than a list or a scalar. */
-export function isTextObject(value: TextValue | undefined): value is TextObject {
+export function isDocumentObject(value: DocumentValue | undefined): value is DocumentObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 

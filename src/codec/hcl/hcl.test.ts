@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { MAX_DOCUMENT_DEPTH, parseHcl } from './hcl.ts'
-import { isTextObject, MAX_DOCUMENT_CHARACTERS, type Position } from './hcl-positions.ts'
+import { isDocumentObject, MAX_DOCUMENT_CHARACTERS, type Position } from './hcl-positions.ts'
 
 const source = { file: 'server.hcl' }
 const parse = (text: string) => parseHcl(text, source)
@@ -143,7 +143,7 @@ test('notePlace() receives the positions of keys and elements', () => {
   assert.deepEqual(positionOf(parsed, 'a'), { line: 1, column: 1 })
   assert.deepEqual(positionOf(parsed, 'ports'), { line: 2, column: 1 })
   const ports = parsed['ports']
-  assert.ok(isTextObject(ports))
+  assert.ok(isDocumentObject(ports))
   assert.deepEqual(positionOf(ports, 'http'), { line: 3, column: 3 })
   const list = parsed['list']
   assert.ok(Array.isArray(list))

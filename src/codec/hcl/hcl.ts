@@ -7,16 +7,16 @@
  * with `{` is parsed as JSON, HCL's alternative syntax.
  */
 import { parseJson } from '../json/go-json.ts'
-import { textError } from './hcl-errors.ts'
+import { documentParseError } from './hcl-errors.ts'
 import {
+  type DocumentObject,
+  type DocumentSource,
+  type DocumentValue,
   getOwnProperty,
-  isTextObject,
+  isDocumentObject,
   MAX_DOCUMENT_CHARACTERS,
   MAX_DOCUMENT_VALUES,
   setOwnProperty,
-  type TextObject,
-  type TextSource,
-  type TextValue,
 } from './hcl-positions.ts'
 import { HclScanner, HclSyntaxError, type Token, type TokenType } from './hcl-scanner.ts'
 
@@ -29,20 +29,20 @@ export const MAX_DOCUMENT_DEPTH = 100
  * @returns an object of plain values
  * @throws HanseError HCL_SYNTAX or JSON_SYNTAX with file, line and column; TEXT_TOO_LARGE
  */
-export function parseHcl(text: string, source: TextSource): TextObject {
+export function parseHcl(text: string, source: DocumentSource): DocumentObject {
   if (/^\s*\{/.test(text)) {
     const value = parseJson(text, source)
-    return isTextObject(value) ? value : {}
+    return isDocumentObject(value) ? value : {}
   }
   if (text.length > MAX_DOCUMENT_CHARACTERS) {
-    throw textError('TEXT_TOO_LARGE', { file: source.file, size: text.length, limit: MAX_DOCUMENT_CHARACTERS })
+    throw documentParseError('TEXT_TOO_LARGE', { file: source.file, size: text.length, limit: MAX_DOCUMENT_CHARACTERS })
   }
   try {
     return new HclParser(text, source).parse()
   } catch (thrown) {
     if (!(thrown instanceof HclSyntaxError)) throw thrown
     const problem = source.holdsSecrets ? thrown.redactedMessage : thrown.message
-    throw textError('HCL_SYNTAX', { file: source.file, ...thrown.at, problem })
+    throw documentParseError('HCL_SYNTAX', { file: source.file, ...thrown.at, problem })
   }
 }
 
@@ -50,7 +50,7 @@ const LITERALS: ReadonlySet<TokenType> = new Set(['NUMBER', 'FLOAT', 'BOOL', 'ST
 
 class HclParser {
   readonly #scanner: HclScanner
-  readonly #source: TextSource
+  readonly #source: DocumentSource
   #token: Token
   #depth = 0
   #values = 0
@@ -58,29 +58,29 @@ class HclParser {
    * Lists known to contain only objects. Without this cache, a list would be rescanned each time a repeated block is
    * appended, possibly 100,000 times.
    */
-  readonly #objectLists = new Set<TextValue[]>()
+  readonly #objectLists = new Set<DocumentValue[]>()
 
-  constructor(text: string, source: TextSource) {
+  constructor(text: string, source: DocumentSource) {
     this.#source = source
     this.#scanner = new HclScanner(text)
     this.#token = this.#scanner.next()
   }
 
-  parse(): TextObject {
-    const root: TextObject = {}
+  parse(): DocumentObject {
+    const root: DocumentObject = {}
     this.#items(root, 'EOF')
     if (this.#token.type !== 'EOF') this.#fail(`object expected: unexpected ${this.#token.type}`)
     return root
   }
 
-  #items(into: TextObject, end: TokenType): void {
+  #items(into: DocumentObject, end: TokenType): void {
     while (this.#token.type !== end && this.#token.type !== 'EOF') {
       this.#item(into)
       if (this.#token.type === 'COMMA') this.#advance()
     }
   }
 
-  #item(into: TextObject): void {
+  #item(into: DocumentObject): void {
     const keys: Token[] = []
     while (this.#token.type === 'IDENT' || this.#token.type === 'STRING' || this.#token.type === 'BOOL') {
       keys.push(this.#advance())
@@ -100,17 +100,17 @@ class HclParser {
     }
     this.#enter(keys.length)
     this.#count()
-    let value: TextValue = this.#object()
+    let value: DocumentValue = this.#object()
     this.#depth -= keys.length
     for (const label of keys.slice(1).reverse()) {
-      const outer: TextObject = {}
+      const outer: DocumentObject = {}
       this.#add(outer, label, value)
       value = outer
     }
     this.#add(into, first, value)
   }
 
-  #value(): TextValue {
+  #value(): DocumentValue {
     this.#count()
     const { type, value, text, at } = this.#token
     if (LITERALS.has(type)) {
@@ -128,18 +128,18 @@ class HclParser {
     return nested
   }
 
-  #object(): TextObject {
+  #object(): DocumentObject {
     this.#advance()
-    const object: TextObject = {}
+    const object: DocumentObject = {}
     this.#items(object, 'RBRACE')
     if (this.#token.type !== 'RBRACE') this.#fail(`object expected closing RBRACE got: ${this.#token.type}`)
     this.#advance()
     return object
   }
 
-  #list(): TextValue[] {
+  #list(): DocumentValue[] {
     this.#advance()
-    const list: TextValue[] = []
+    const list: DocumentValue[] = []
     while (this.#token.type !== 'RBRACK') {
       this.#source.notePlace?.(list, list.length, this.#token.at)
       list.push(this.#value())
@@ -153,17 +153,17 @@ class HclParser {
   }
 
   /** Sets a key. A second object under the same key turns the value into a list of both. */
-  #add(into: TextObject, key: Token, value: TextValue): void {
+  #add(into: DocumentObject, key: Token, value: DocumentValue): void {
     const name = String(key.value)
     const before = getOwnProperty(into, name)
-    const objects = isTextObject(value) ? [value] : isListOfObjects(value) ? value : undefined
+    const objects = isDocumentObject(value) ? [value] : isListOfObjects(value) ? value : undefined
     if (objects && Array.isArray(before) && (this.#objectLists.has(before) || isListOfObjects(before))) {
       for (const object of objects) before.push(object)
       this.#objectLists.add(before)
       return
     }
-    if (objects && isTextObject(before)) {
-      const list: TextValue[] = [before, ...objects]
+    if (objects && isDocumentObject(before)) {
+      const list: DocumentValue[] = [before, ...objects]
       this.#objectLists.add(list)
       setOwnProperty(into, name, list)
       return
@@ -196,6 +196,6 @@ class HclParser {
   }
 }
 
-function isListOfObjects(value: TextValue): value is TextValue[] {
-  return Array.isArray(value) && value.length > 0 && value.every(isTextObject)
+function isListOfObjects(value: DocumentValue): value is DocumentValue[] {
+  return Array.isArray(value) && value.length > 0 && value.every(isDocumentObject)
 }

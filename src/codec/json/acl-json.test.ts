@@ -33,7 +33,7 @@ const ANSWERS: readonly (readonly [RegExp, codec.Kind<unknown>])[] = [
 ]
 
 function rewritten<T>(kind: codec.Kind<T>, body: string): string {
-  return codec.goJson(kind.toJson(kind.fromJson(codec.parseGoJson(body), '', { unknownKeys: 'refuse' })))
+  return codec.encodeGoJson(kind.toJson(kind.fromJson(codec.parseGoJson(body), '', { unknownKeys: 'refuse' })))
 }
 
 test('every recorded ACL response round-trips to the same JSON text', () => {
@@ -68,12 +68,12 @@ test('the JSON of an auth method and a binding rule omits unset optional fields'
     Config: { Host: 'https://h' },
   })
   assert.equal(
-    codec.goJson(codec.ACLAuthMethod.toJson(method)),
+    codec.encodeGoJson(codec.ACLAuthMethod.toJson(method)),
     '{"Name":"k8s","Type":"kubernetes","Description":"","MaxTokenTTL":"5m0s","Config":{"Host":"https://h"},"CreateIndex":0,"ModifyIndex":0}',
   )
   const rule = codec.ACLBindingRule.of({ ID: 'i', AuthMethod: 'k8s', BindType: 'service', BindName: 'x' })
   assert.equal(
-    codec.goJson(codec.ACLBindingRule.toJson(rule)),
+    codec.encodeGoJson(codec.ACLBindingRule.toJson(rule)),
     '{"ID":"i","Description":"","AuthMethod":"k8s","Selector":"","BindType":"service","BindName":"x","CreateIndex":0,"ModifyIndex":0}',
   )
 })

@@ -7,7 +7,7 @@
  *
  * Source: RFC 8259; the documented and observed error messages of Go's standard library.
  */
-import type { Position, TextSource } from '../hcl/hcl-positions.ts'
+import type { DocumentSource, Position } from '../hcl/hcl-positions.ts'
 
 /** Maximum nesting depth. Go allows 10,000, but no API body comes near 200. */
 export const MAX_JSON_DEPTH = 200
@@ -45,9 +45,9 @@ export interface JsonReaderOptions {
   /** Maximum number of objects and lists. */
   readonly maxObjects: number
   /** Called with the source position of every key and element. */
-  readonly notePlace?: TextSource['notePlace']
+  readonly notePlace?: DocumentSource['notePlace']
   /** Called for a duplicate key, before its earlier value is replaced. */
-  readonly noteRepeat?: TextSource['noteRepeat']
+  readonly noteRepeat?: DocumentSource['noteRepeat']
 }
 
 const PLAIN = /[^"\\\x00-\x1f]+/y

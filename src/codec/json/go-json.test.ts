@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { isTextObject, type Position } from '../hcl/hcl-positions.ts'
-import { goJson, parseGoJson, parseJson } from './go-json.ts'
+import { isDocumentObject, type Position } from '../hcl/hcl-positions.ts'
+import { encodeGoJson, parseGoJson, parseJson } from './go-json.ts'
 import { MAX_JSON_DEPTH, readJson } from './go-json-reader.ts'
 
 function fault(run: () => unknown) {
@@ -18,24 +18,24 @@ function fault(run: () => unknown) {
   return assert.fail('no error')
 }
 
-test('goJson() escapes as Go does', () => {
+test('encodeGoJson() escapes as Go does', () => {
   assert.equal(
-    goJson('<a href="x">&\u2028\u2029\u0001\b\f\n\r\t\\'),
+    encodeGoJson('<a href="x">&\u2028\u2029\u0001\b\f\n\r\t\\'),
     '"\\u003ca href=\\"x\\"\\u003e\\u0026\\u2028\\u2029\\u0001\\b\\f\\n\\r\\t\\\\"',
   )
-  assert.equal(goJson('é😀'), '"é😀"')
-  assert.equal(goJson('a\ud800b'), '"a\\ufffdb"')
-  assert.equal(goJson({ '<k>': 1 }), '{"\\u003ck\\u003e":1}')
+  assert.equal(encodeGoJson('é😀'), '"é😀"')
+  assert.equal(encodeGoJson('a\ud800b'), '"a\\ufffdb"')
+  assert.equal(encodeGoJson({ '<k>': 1 }), '{"\\u003ck\\u003e":1}')
 })
 
-test('goJson() writes numbers, bytes, maps and omitted members as Go does', () => {
+test('encodeGoJson() writes numbers, bytes, maps and omitted members as Go does', () => {
   assert.equal(
-    goJson([1, -0, 1e21, 1e-7, 0.000001, 1.5, 7412515306198788971n]),
+    encodeGoJson([1, -0, 1e21, 1e-7, 0.000001, 1.5, 7412515306198788971n]),
     '[1,-0,1e+21,1e-7,0.000001,1.5,7412515306198788971]',
   )
-  assert.equal(goJson({ a: undefined, b: null, c: [undefined] }), '{"b":null,"c":[null]}')
+  assert.equal(encodeGoJson({ a: undefined, b: null, c: [undefined] }), '{"b":null,"c":[null]}')
   assert.equal(
-    goJson(
+    encodeGoJson(
       new Map([
         ['b', 1],
         ['a', 2],
@@ -43,18 +43,18 @@ test('goJson() writes numbers, bytes, maps and omitted members as Go does', () =
     ),
     '{"a":2,"b":1}',
   )
-  assert.equal(goJson(Buffer.from('hi')), '"aGk="')
-  assert.equal(goJson({ a: [], b: {} }), '{"a":[],"b":{}}')
+  assert.equal(encodeGoJson(Buffer.from('hi')), '"aGk="')
+  assert.equal(encodeGoJson({ a: [], b: {} }), '{"a":[],"b":{}}')
 })
 
-test('goJson() indents as json.MarshalIndent', () => {
+test('encodeGoJson() indents as json.MarshalIndent', () => {
   assert.equal(
-    goJson({ a: [1, { b: 2 }], c: {} }, { indent: '    ' }),
+    encodeGoJson({ a: [1, { b: 2 }], c: {} }, { indent: '    ' }),
     '{\n    "a": [\n        1,\n        {\n            "b": 2\n        }\n    ],\n    "c": {}\n}',
   )
 })
 
-test('goJson() writes the same text through JSON.stringify and through the custom writer', () => {
+test('encodeGoJson() writes the same text through JSON.stringify and through the custom writer', () => {
   const samples: unknown[] = [
     { a: '<&>\u2028"\\\u0000\b\f\u001f\u007f', b: [1, 1.5, 1e21, null, undefined, true], c: undefined, '<': {} },
     'x\\ud800',
@@ -66,19 +66,19 @@ test('goJson() writes the same text through JSON.stringify and through the custo
   for (const indent of [undefined, '    ']) {
     for (const sample of samples) {
       // A BigInt forces the whole value through the custom writer.
-      const own = goJson([sample, 1n], { indent })
-      const fast = goJson([sample, 1], { indent })
+      const own = encodeGoJson([sample, 1n], { indent })
+      const fast = encodeGoJson([sample, 1], { indent })
       assert.equal(fast, own)
     }
   }
 })
 
-test('goJson() rejects values that JSON cannot represent', () => {
-  assert.equal(fault(() => goJson(Number.NaN)).message, 'json: unsupported value: NaN')
-  assert.equal(fault(() => goJson([Number.NEGATIVE_INFINITY])).message, 'json: unsupported value: -Inf')
+test('encodeGoJson() rejects values that JSON cannot represent', () => {
+  assert.equal(fault(() => encodeGoJson(Number.NaN)).message, 'json: unsupported value: NaN')
+  assert.equal(fault(() => encodeGoJson([Number.NEGATIVE_INFINITY])).message, 'json: unsupported value: -Inf')
   const cycle: Record<string, unknown> = {}
   cycle['self'] = cycle
-  assert.equal(fault(() => goJson(cycle)).code, 'JSON_ENCODE')
+  assert.equal(fault(() => encodeGoJson(cycle)).code, 'JSON_ENCODE')
 })
 
 test("parseGoJson() fails with Go's error messages", () => {
@@ -132,7 +132,7 @@ test('parseJson() reports file, line and column, and the positions of keys', () 
     file: 'x.json',
     notePlace: (holder, key, at) => places.set(holder, (places.get(holder) ?? new Map()).set(key, at)),
   })
-  assert.ok(isTextObject(parsed) && isTextObject(parsed['b']) && Array.isArray(parsed['a']))
+  assert.ok(isDocumentObject(parsed) && isDocumentObject(parsed['b']) && Array.isArray(parsed['a']))
   assert.deepEqual(positionOf(parsed, 'b'), { line: 4, column: 3 })
   assert.deepEqual(positionOf(parsed['b'], 'c'), { line: 4, column: 9 })
   assert.deepEqual(positionOf(parsed['a'], 0), { line: 3, column: 5 })
@@ -205,7 +205,7 @@ test('parseGoJson() and parseJson() agree with JSON.parse and only throw their e
       assert.equal(expected, undefined, `refused ${JSON.stringify(text)}`)
     }
     try {
-      goJson(parseGoJson(text))
+      encodeGoJson(parseGoJson(text))
     } catch (thrown) {
       assert.ok(thrown instanceof HanseError && thrown.code.startsWith('JSON_'), String(thrown))
     }

@@ -6,13 +6,13 @@
  * schema.ts converts them to typed values.
  */
 
-import { textError } from '../hcl/hcl-errors.ts'
+import { documentParseError } from '../hcl/hcl-errors.ts'
 import {
+  type DocumentSource,
+  type DocumentValue,
   MAX_DOCUMENT_CHARACTERS,
   MAX_DOCUMENT_VALUES,
   positionAt,
-  type TextSource,
-  type TextValue,
 } from '../hcl/hcl-positions.ts'
 import { goJsonError } from './go-json-errors.ts'
 import { JsonSyntaxError, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
@@ -32,7 +32,7 @@ export const MAX_ENCODE_DEPTH = 1000
  *
  * @throws HanseError JSON_ENCODE for NaN, infinities, functions, symbols and cyclic values
  */
-export function goJson(value: unknown, options: GoJsonOptions = {}): string {
+export function encodeGoJson(value: unknown, options: GoJsonOptions = {}): string {
   const plain = isPlain(value, 0) ? JSON.stringify(value, null, options.indent) : undefined
   if (plain !== undefined && plain.search(LONE_SURROGATE) === -1) return plain.replace(HTML, escaped)
   return write(value, options.indent ?? '', options.indent === undefined ? '' : '\n', 0)
@@ -83,7 +83,7 @@ function write(value: unknown, indent: string, newline: string, depth: number): 
   if (value === null || value === undefined) return 'null'
   switch (typeof value) {
     case 'string':
-      return goString(value)
+      return quoteGoJsonString(value)
     case 'number':
       if (!Number.isFinite(value)) throw goJsonError('JSON_ENCODE', { value: goNumberName(value) })
       return Object.is(value, -0) ? '-0' : String(value)
@@ -106,7 +106,8 @@ function write(value: unknown, indent: string, newline: string, depth: number): 
   } else {
     const colon = newline === '' ? ':' : ': '
     for (const [key, member] of members(value)) {
-      if (member !== undefined) parts.push(`${goString(key)}${colon}${write(member, indent, newline, depth + 1)}`)
+      if (member !== undefined)
+        parts.push(`${quoteGoJsonString(key)}${colon}${write(member, indent, newline, depth + 1)}`)
     }
   }
   const [open, close] = isList ? '[]' : '{}'
@@ -135,7 +136,7 @@ const SHORT: Readonly<Record<string, string>> = {
 }
 
 /** Quotes a string as Go does. A lone surrogate becomes U+FFFD, written `\ufffd`. */
-export function goString(text: string): string {
+export function quoteGoJsonString(text: string): string {
   if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
   const safe = text.replace(ESCAPED, (char) => SHORT[char] ?? escaped(char))
   return `"${safe.isWellFormed() ? safe : safe.replace(/\p{Cs}/gu, '\\ufffd')}"`
@@ -208,10 +209,10 @@ function isWithinObjectLimit(text: string, limit: number): boolean {
  *
  * @throws HanseError JSON_SYNTAX with file, line and column; TEXT_TOO_LARGE
  */
-export function parseJson(text: string, source: TextSource): TextValue {
+export function parseJson(text: string, source: DocumentSource): DocumentValue {
   const body = text.charCodeAt(0) === 0xfeff ? text.slice(1) : text
   if (body.length > MAX_DOCUMENT_CHARACTERS) {
-    throw textError('TEXT_TOO_LARGE', { file: source.file, size: body.length, limit: MAX_DOCUMENT_CHARACTERS })
+    throw documentParseError('TEXT_TOO_LARGE', { file: source.file, size: body.length, limit: MAX_DOCUMENT_CHARACTERS })
   }
   try {
     return withoutBigInt(
@@ -226,7 +227,7 @@ export function parseJson(text: string, source: TextSource): TextValue {
     )
   } catch (thrown) {
     if (!(thrown instanceof JsonSyntaxError)) throw thrown
-    throw textError('JSON_SYNTAX', {
+    throw documentParseError('JSON_SYNTAX', {
       file: source.file,
       ...positionAt(body, thrown.offset),
       problem: thrown.message,
@@ -235,6 +236,6 @@ export function parseJson(text: string, source: TextSource): TextValue {
 }
 
 /** Narrows the type: with `bigIntegers: false` the parser returns no BigInt. */
-function withoutBigInt(value: JsonValue): TextValue {
-  return value as TextValue
+function withoutBigInt(value: JsonValue): DocumentValue {
+  return value as DocumentValue
 }

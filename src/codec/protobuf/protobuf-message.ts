@@ -7,8 +7,8 @@
  */
 import { codecError } from '../errors.ts'
 import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
-import { setKey } from '../schema/kind.ts'
-import { fieldOf, ProtobufReader, ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
+import { setUntrustedKey } from '../schema/kind.ts'
+import { ProtobufReader, ProtobufWriter, readMapEntry, tagFieldNumber, tagWireType, WIRE_TYPE } from './protobuf.ts'
 
 /** Accumulates the occurrences of one field in a message into the field's value. */
 export interface FieldAccumulator<T> {
@@ -16,7 +16,7 @@ export interface FieldAccumulator<T> {
   value(): T
 }
 
-/** One field of a message schema, created by a function such as `text()` or `flag()`. */
+/** One field of a message schema, created by a function such as `textField()` or `boolField()`. */
 export interface ProtobufField<T> {
   readonly number: number
   /** The wire type, one of WIRE. */
@@ -71,13 +71,13 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
       let gathered: Map<string, FieldAccumulator<unknown>> | undefined
       const reader = depth === 0 ? ProtobufReader.outermost(bytes) : new ProtobufReader(bytes)
       for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-        const entry = byNumber[fieldOf(tag)]
+        const entry = byNumber[tagFieldNumber(tag)]
         if (entry === undefined) {
-          reader.skip(wireOf(tag))
+          reader.skip(tagWireType(tag))
           continue
         }
         const { name, field } = entry
-        reader.expect(fieldOf(tag), wireOf(tag), field.wire)
+        reader.expect(tagFieldNumber(tag), tagWireType(tag), field.wire)
         if (field.read !== undefined) value[name] = field.read(reader, depth)
         else {
           gathered ??= new Map()
@@ -114,9 +114,9 @@ function single<T>(number: number, { wire, zero, write, read }: Single<T>): Prot
 }
 
 /** A field of type `string`. */
-export function text(number: number): ProtobufField<string> {
+export function textField(number: number): ProtobufField<string> {
   return single(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: '',
     write: (writer, value) => void (value !== '' && writer.string(number, value)),
     read: (reader) => reader.string(),
@@ -124,7 +124,7 @@ export function text(number: number): ProtobufField<string> {
 }
 
 /** An unsigned integer field below 2^53, such as an index or an enum. */
-export function count(number: number): ProtobufField<number> {
+export function uintField(number: number): ProtobufField<number> {
   return integer(number, (reader) => reader.uint())
 }
 
@@ -134,13 +134,13 @@ export function int32(number: number): ProtobufField<number> {
 
 function integer(number: number, read: (reader: ProtobufReader) => number): ProtobufField<number> {
   const write = (writer: ProtobufWriter, value: number) => void (value !== 0 && writer.varint(number, value))
-  return single(number, { wire: WIRE.varint, zero: 0, write, read })
+  return single(number, { wire: WIRE_TYPE.varint, zero: 0, write, read })
 }
 
 /** A `uint64` field that needs all 64 bits, such as an ID. */
 export function uint64(number: number): ProtobufField<bigint> {
   return single(number, {
-    wire: WIRE.varint,
+    wire: WIRE_TYPE.varint,
     zero: 0n,
     write: (writer, value) => void (value !== 0n && writer.varint(number, value)),
     read: (reader) => reader.varint(),
@@ -148,9 +148,9 @@ export function uint64(number: number): ProtobufField<bigint> {
 }
 
 /** A field of type `bool`. */
-export function flag(number: number): ProtobufField<boolean> {
+export function boolField(number: number): ProtobufField<boolean> {
   return single(number, {
-    wire: WIRE.varint,
+    wire: WIRE_TYPE.varint,
     zero: false,
     write: (writer, value) => void (value && writer.varint(number, 1)),
     read: (reader) => reader.varint() !== 0n,
@@ -158,9 +158,9 @@ export function flag(number: number): ProtobufField<boolean> {
 }
 
 /** A `bytes` field, or a message that is left encoded. Null if absent. */
-export function encoded(number: number): ProtobufField<Buffer | null> {
+export function bytesField(number: number): ProtobufField<Buffer | null> {
   return single<Buffer | null>(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: null,
     write: (writer, value) => void (value && writer.bytes(number, value)),
     read: (reader) => reader.bytes(),
@@ -176,7 +176,7 @@ function writeNested<T>(writer: ProtobufWriter, number: number, type: ProtobufMe
 /** A message field that is written even if it is empty. */
 export function nested<T>(number: number, type: ProtobufMessage<T>): ProtobufField<T> {
   return single(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: type.decode(new Uint8Array()),
     write: (writer, value) => writeNested(writer, number, type, value),
     read: (reader, depth) => type.decode(reader.bytes(), depth + 1),
@@ -186,7 +186,7 @@ export function nested<T>(number: number, type: ProtobufMessage<T>): ProtobufFie
 /** A message field that is null if absent. */
 export function optional<T>(number: number, type: ProtobufMessage<T>): ProtobufField<T | null> {
   return single<T | null>(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: null,
     write: (writer, value) => void (value !== null && writeNested(writer, number, type, value)),
     read: (reader, depth) => type.decode(reader.bytes(), depth + 1),
@@ -194,7 +194,7 @@ export function optional<T>(number: number, type: ProtobufMessage<T>): ProtobufF
 }
 
 /** A field of type `repeated string`. */
-export function texts(number: number): ProtobufField<readonly string[] | null> {
+export function repeatedString(number: number): ProtobufField<readonly string[] | null> {
   return listOf<string>(
     number,
     (writer, each) => writer.string(number, each),
@@ -203,7 +203,7 @@ export function texts(number: number): ProtobufField<readonly string[] | null> {
 }
 
 /** A repeated message field. */
-export function messages<T>(number: number, type: ProtobufMessage<T>): ProtobufField<readonly T[] | null> {
+export function repeatedMessage<T>(number: number, type: ProtobufMessage<T>): ProtobufField<readonly T[] | null> {
   return listOf<T>(
     number,
     (writer, each) => writeNested(writer, number, type, each),
@@ -212,7 +212,7 @@ export function messages<T>(number: number, type: ProtobufMessage<T>): ProtobufF
 }
 
 /** A repeated message field whose items are left encoded. */
-export function encodedList(number: number): ProtobufField<readonly Buffer[] | null> {
+export function repeatedBytes(number: number): ProtobufField<readonly Buffer[] | null> {
   return listOf<Buffer>(
     number,
     (writer, each) => writer.bytes(number, each),
@@ -227,7 +227,7 @@ function listOf<T>(
 ): ProtobufField<readonly T[] | null> {
   return {
     number,
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: null,
     write(writer, value) {
       for (const each of value ?? []) write(writer, each)
@@ -242,9 +242,9 @@ function listOf<T>(
 type Values<T> = Readonly<Record<string, T>> | null
 
 /** A field of type `map<string, string>`. An entry's key and value are always written. */
-export function textMap(number: number): ProtobufField<Values<string>> {
+export function stringMapField(number: number): ProtobufField<Values<string>> {
   return mapOf<string>(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: '',
     write: (writer, value) => writer.string(2, value),
     read: (reader) => reader.string(),
@@ -254,7 +254,7 @@ export function textMap(number: number): ProtobufField<Values<string>> {
 /** A field of type `map<string, M>`, where M is a message. */
 export function messageMap<T>(number: number, type: ProtobufMessage<T>): ProtobufField<Values<T>> {
   return mapOf<T>(number, {
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: type.decode(new Uint8Array()),
     write: (writer, value) => writeNested(writer, 2, type, value),
     read: (reader, depth) => type.decode(reader.bytes(), depth + 1),
@@ -265,7 +265,7 @@ export function messageMap<T>(number: number, type: ProtobufMessage<T>): Protobu
 function mapOf<T>(number: number, value: Single<T>): ProtobufField<Values<T>> {
   return {
     number,
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: null,
     write(writer, values) {
       for (const [key, each] of Object.entries(values ?? {})) {
@@ -279,7 +279,7 @@ function mapOf<T>(number: number, value: Single<T>): ProtobufField<Values<T>> {
       const values: Record<string, T> = {}
       const add = (reader: ProtobufReader, depth: number) => {
         const [key, each] = readMapEntry(reader.bytes(), value.zero, (entry) => value.read(entry, depth + 1))
-        setKey(values, key, each)
+        setUntrustedKey(values, key, each)
       }
       return { add, value: () => values }
     },

@@ -8,8 +8,15 @@
 import { codecError } from '../errors.ts'
 import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
-import { setKey } from '../schema/kind.ts'
-import { fieldOf, ProtobufReader, type ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
+import { setUntrustedKey } from '../schema/kind.ts'
+import {
+  ProtobufReader,
+  type ProtobufWriter,
+  readMapEntry,
+  tagFieldNumber,
+  tagWireType,
+  WIRE_TYPE,
+} from './protobuf.ts'
 import type { ProtobufField } from './protobuf-message.ts'
 
 type AnyMap = { readonly [key: string]: MsgpackValue }
@@ -21,7 +28,7 @@ const VALUE = { null: 1, number: 2, text: 3, bool: 4, map: 5, list: 6 } as const
 export function structField(number: number): ProtobufField<AnyMap | null> {
   return {
     number,
-    wire: WIRE.bytes,
+    wire: WIRE_TYPE.bytes,
     zero: null,
     write(writer, value) {
       if (value !== null && Object.keys(value).length > 0) nested(writer, number, () => writeMap(writer, value))
@@ -75,7 +82,7 @@ function readMap(bytes: Buffer, depth: number): AnyMap {
   const map: Record<string, MsgpackValue> = {}
   for (const entry of repeatedItems(bytes, depth)) {
     const [key, value] = readMapEntry<MsgpackValue>(entry, null, (reader) => readValue(reader.bytes(), depth + 1))
-    setKey(map, key, value)
+    setUntrustedKey(map, key, value)
   }
   return map
 }
@@ -84,10 +91,10 @@ function readValue(bytes: Buffer, depth: number): MsgpackValue {
   const reader = new ProtobufReader(bytes)
   let value: MsgpackValue = null
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    const [field, wire] = [fieldOf(tag), wireOf(tag)]
+    const [field, wire] = [tagFieldNumber(tag), tagWireType(tag)]
     if (field > VALUE.list) reader.skip(wire)
     else {
-      reader.expect(field, wire, WIRE_OF_VALUE[field] ?? WIRE.bytes)
+      reader.expect(field, wire, WIRE_OF_VALUE[field] ?? WIRE_TYPE.bytes)
       value = readOne(reader, field, depth)
     }
   }
@@ -95,9 +102,9 @@ function readValue(bytes: Buffer, depth: number): MsgpackValue {
 }
 
 const WIRE_OF_VALUE: Readonly<Record<number, number>> = {
-  [VALUE.null]: WIRE.varint,
-  [VALUE.number]: WIRE.eightBytes,
-  [VALUE.bool]: WIRE.varint,
+  [VALUE.null]: WIRE_TYPE.varint,
+  [VALUE.number]: WIRE_TYPE.eightBytes,
+  [VALUE.bool]: WIRE_TYPE.varint,
 }
 
 function readOne(reader: ProtobufReader, field: number, depth: number): MsgpackValue {
@@ -116,10 +123,10 @@ function repeatedItems(bytes: Buffer, depth: number): Buffer[] {
   const reader = new ProtobufReader(bytes)
   const found: Buffer[] = []
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (fieldOf(tag) === 1) {
-      reader.expect(1, wireOf(tag), WIRE.bytes)
+    if (tagFieldNumber(tag) === 1) {
+      reader.expect(1, tagWireType(tag), WIRE_TYPE.bytes)
       found.push(reader.bytes())
-    } else reader.skip(wireOf(tag))
+    } else reader.skip(tagWireType(tag))
   }
   return found
 }

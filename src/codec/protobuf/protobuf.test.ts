@@ -10,15 +10,15 @@ import {
   CheckServiceNodeMessage,
   EventBatch,
   encodeInstance,
+  encodeSubscribeEvent,
   HealthCheck,
   NodeService,
   Node as NodeShape,
   SubscribeEvent,
   SubscribeRequest,
-  subscribeEvent,
 } from '../index.ts'
 import { ProtobufReader, ProtobufWriter } from './protobuf.ts'
-import { count, message, optional, text } from './protobuf-message.ts'
+import { message, optional, textField, uintField } from './protobuf-message.ts'
 import { structField } from './protobuf-struct.ts'
 
 const tableNode = NodeShape.of({})
@@ -104,7 +104,7 @@ test('encodeInstance() produces the recorded bytes from the equivalent table rec
 })
 
 test('EventBatch holds events with their indexes', () => {
-  const one = subscribeEvent({ Index: 7, EndOfSnapshot: true })
+  const one = encodeSubscribeEvent({ Index: 7, EndOfSnapshot: true })
   const batch = EventBatch.encode({ Events: [one, one] })
   assert.equal(batch.toString('hex'), '0a04080710010a0408071001')
   assert.deepEqual(EventBatch.decode(batch).Events, [one, one])
@@ -128,8 +128,8 @@ test('integers are written and read as specified, negative integers in ten bytes
 })
 
 test('nested messages are written in place, for any size of length prefix', () => {
-  const inner = message({ text: text(1) })
-  const outer = message({ before: count(1), inner: optional(2, inner), after: count(3) })
+  const inner = message({ text: textField(1) })
+  const outer = message({ before: uintField(1), inner: optional(2, inner), after: uintField(3) })
   for (const length of [0, 1, 100, 125, 126, 127, 128, 16_379, 16_380, 16_381, 16_384, 300_000]) {
     const written = outer.encode({ before: 7, inner: { text: 'x'.repeat(length) }, after: 9 })
     const nested = inner.encode({ text: 'x'.repeat(length) })

@@ -10,7 +10,7 @@ import { isUtf8 } from 'node:buffer'
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire'
 import { codecError } from '../errors.ts'
 
-export const WIRE = { varint: 0, eightBytes: 1, bytes: 2, fourBytes: 5 } as const
+export const WIRE_TYPE = { varint: 0, eightBytes: 1, bytes: 2, fourBytes: 5 } as const
 
 /**
  * Maximum number of nested messages and map entries in one message. Without this limit, every two bytes of input could
@@ -27,9 +27,9 @@ const MAX_VARINT_BYTES = 10
 const SHORT_VARINT_BYTES = 4
 
 /** Returns the field number of a tag. */
-export const fieldOf = (tag: number): number => tag >>> 3
+export const tagFieldNumber = (tag: number): number => tag >>> 3
 /** Returns the wire type of a tag, one of WIRE. */
-export const wireOf = (tag: number): number => tag & 7
+export const tagWireType = (tag: number): number => tag & 7
 
 /** Writes the fields of one message. */
 export class ProtobufWriter {
@@ -42,7 +42,7 @@ export class ProtobufWriter {
 
   /** Writes an integer. A negative value takes ten bytes. */
   varint(field: number, value: number | bigint): void {
-    this.#wire.tag(field, WIRE.varint)
+    this.#wire.tag(field, WIRE_TYPE.varint)
     const integer = typeof value === 'number' ? Math.trunc(value) : value
     // Fast path without BigInt.
     if (typeof integer === 'number' && integer >= 0 && integer <= MAX_UINT32) this.#wire.uint32(integer)
@@ -50,12 +50,12 @@ export class ProtobufWriter {
   }
 
   bytes(field: number, value: Uint8Array): void {
-    this.#wire.tag(field, WIRE.bytes).bytes(value)
+    this.#wire.tag(field, WIRE_TYPE.bytes).bytes(value)
   }
 
   /** Starts a nested message, which contains all fields written until the matching `end()`. */
   begin(field: number): void {
-    this.#wire.tag(field, WIRE.bytes).fork()
+    this.#wire.tag(field, WIRE_TYPE.bytes).fork()
   }
 
   end(): void {
@@ -63,11 +63,11 @@ export class ProtobufWriter {
   }
 
   string(field: number, value: string): void {
-    this.#wire.tag(field, WIRE.bytes).string(value)
+    this.#wire.tag(field, WIRE_TYPE.bytes).string(value)
   }
 
   double(field: number, value: number): void {
-    this.#wire.tag(field, WIRE.eightBytes).double(value)
+    this.#wire.tag(field, WIRE_TYPE.eightBytes).double(value)
   }
 }
 
@@ -97,7 +97,7 @@ export class ProtobufReader {
     return new ProtobufReader(bytes)
   }
 
-  /** Reads the next field's tag (see fieldOf and wireOf). Returns 0 at the end of the message. */
+  /** Reads the next field's tag (see tagFieldNumber and tagWireType). Returns 0 at the end of the message. */
   tag(): number {
     if (this.#wire.pos >= this.#buffer.length) return 0
     const tag = this.uint()
@@ -146,10 +146,10 @@ export class ProtobufReader {
 
   /** Skips an unknown field. */
   skip(wire: number): void {
-    if (wire === WIRE.varint) this.varint()
-    else if (wire === WIRE.eightBytes) this.#take(8)
-    else if (wire === WIRE.bytes) this.bytes()
-    else if (wire === WIRE.fourBytes) this.#take(4)
+    if (wire === WIRE_TYPE.varint) this.varint()
+    else if (wire === WIRE_TYPE.eightBytes) this.#take(8)
+    else if (wire === WIRE_TYPE.bytes) this.bytes()
+    else if (wire === WIRE_TYPE.fourBytes) this.#take(4)
     else throw this.#invalid(`wire type ${wire}`)
   }
 
@@ -190,12 +190,12 @@ export function readMapEntry<T>(bytes: Buffer, none: T, readValue: (reader: Prot
   let key = ''
   let value = none
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (fieldOf(tag) > 2) {
-      reader.skip(wireOf(tag))
+    if (tagFieldNumber(tag) > 2) {
+      reader.skip(tagWireType(tag))
       continue
     }
-    reader.expect(fieldOf(tag), wireOf(tag), WIRE.bytes)
-    if (fieldOf(tag) === 1) key = reader.string()
+    reader.expect(tagFieldNumber(tag), tagWireType(tag), WIRE_TYPE.bytes)
+    if (tagFieldNumber(tag) === 1) key = reader.string()
     else value = readValue(reader)
   }
   return [key, value]

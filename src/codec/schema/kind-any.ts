@@ -5,7 +5,7 @@
 import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import { type MsgpackValue, writeValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
-import { checkNestingDepth, type Json, type Kind, setKey } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setUntrustedKey } from './kind.ts'
 import { rawJson } from './kind-scalars.ts'
 
 /**
@@ -52,7 +52,7 @@ function readAny(reader: MsgpackReader, depth: number): MsgpackValue {
     const count = reader.mapHeader()
     for (let i = 0; i < count; i++) {
       const key = reader.string()
-      setKey(out, key, readAny(reader, depth + 1))
+      setUntrustedKey(out, key, readAny(reader, depth + 1))
     }
     return out
   }
@@ -69,7 +69,7 @@ function anyToJson(value: MsgpackValue): Json {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
   if (isList(value)) return value.map(anyToJson)
   const out: Record<string, Json> = {}
-  for (const key of Object.keys(value).sort()) setKey(out, key, anyToJson(value[key] ?? null))
+  for (const key of Object.keys(value).sort()) setUntrustedKey(out, key, anyToJson(value[key] ?? null))
   return out
 }
 
@@ -79,6 +79,6 @@ function anyFromJson(json: unknown): MsgpackValue {
     return json
   if (Array.isArray(json)) return json.map(anyFromJson)
   const out: Record<string, MsgpackValue> = {}
-  for (const [key, entry] of Object.entries(json)) setKey(out, key, anyFromJson(entry))
+  for (const [key, entry] of Object.entries(json)) setUntrustedKey(out, key, anyFromJson(entry))
   return out
 }

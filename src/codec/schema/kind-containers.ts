@@ -2,7 +2,7 @@
  * Codecs for lists, maps and pointers. Go's nil is null, because nil and empty encode differently in both msgpack and
  * JSON.
  */
-import { checkNestingDepth, type Json, type Kind, setKey, throwJsonTypeError } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setUntrustedKey, throwJsonTypeError } from './kind.ts'
 
 /** Codec for a list. Go's nil slice is represented as null. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
@@ -61,21 +61,22 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
       const out: Record<string, T> = {}
       for (let i = 0; i < count; i++) {
         const key = reader.string()
-        setKey(out, key, item.read(reader, depth + 1))
+        setUntrustedKey(out, key, item.read(reader, depth + 1))
       }
       return out
     },
     toJson: (value) => {
       if (value === null) return null
       const out: Record<string, Json> = {}
-      for (const key of Object.keys(value).sort()) setKey(out, key, item.toJson(value[key]!))
+      for (const key of Object.keys(value).sort()) setUntrustedKey(out, key, item.toJson(value[key]!))
       return out
     },
     fromJson: (json, path, options) => {
       if (json === null) return null
       if (typeof json !== 'object' || Array.isArray(json)) return throwJsonTypeError('object', json, path)
       const out: Record<string, T> = {}
-      for (const [key, entry] of Object.entries(json)) setKey(out, key, item.fromJson(entry, `${path}.${key}`, options))
+      for (const [key, entry] of Object.entries(json))
+        setUntrustedKey(out, key, item.fromJson(entry, `${path}.${key}`, options))
       return out
     },
   }

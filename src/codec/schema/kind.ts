@@ -63,7 +63,7 @@ export function throwJsonTypeError(wanted: string, json: unknown, path: string):
 }
 
 /** Sets an untrusted key safely: "__proto__" becomes an ordinary key. */
-export function setKey<T>(target: Record<string, T>, key: string, value: T): void {
+export function setUntrustedKey<T>(target: Record<string, T>, key: string, value: T): void {
   if (key === '__proto__')
     Object.defineProperty(target, key, { value, enumerable: true, writable: true, configurable: true })
   else target[key] = value

@@ -8,7 +8,7 @@
  */
 import { jsonOmitEmpty, type Struct, struct, wireOmitEmpty } from './schema.ts'
 
-export interface LegacyForm<T> {
+export interface FieldDowngrade<T> {
   /** The field that all versions decode. */
   readonly field: keyof T & string
   /** The name of the extra field that carries the full list. */
@@ -27,8 +27,11 @@ export interface LegacyForm<T> {
  * @param forms - one downgrade per feature, newest feature first. The downgrades are applied in sequence and every
  *   intermediate result is sent, so each software version reads the most complete value that it supports.
  */
-export function withLegacyForm<T extends object>(plain: Struct<T>, ...forms: readonly LegacyForm<T>[]): Struct<T> {
-  const kindOf = ({ field }: LegacyForm<T>) => plain.fields[field]!
+export function withFieldDowngrades<T extends object>(
+  plain: Struct<T>,
+  ...forms: readonly FieldDowngrade<T>[]
+): Struct<T> {
+  const kindOf = ({ field }: FieldDowngrade<T>) => plain.fields[field]!
   const extra = forms.map((form) => [form.fullField, wireOmitEmpty(jsonOmitEmpty(kindOf(form)))] as const)
   const both = struct(plain.kindName, { ...plain.fields, ...Object.fromEntries(extra) })
   const split = (value: T) => {

@@ -9,14 +9,14 @@
 import { foldCase, isNamespaceWildcard } from '#base'
 
 /** The source and destination of an intention. */
-export interface IntentionEnds {
+export interface IntentionServicePair {
   readonly source: string
   readonly destination: string
 }
 
-export interface NamespaceAccessors<T> {
+export interface NamespaceDowngradeAccessors<T> {
   /** Returns an intention's source and destination, or undefined if its source is in a peered cluster. */
-  endsOf(item: T): IntentionEnds | undefined
+  endsOf(item: T): IntentionServicePair | undefined
   /**
    * Whether the intention allows every call: its action is allow, and it has neither L7 permissions nor a JWT
    * requirement.
@@ -26,11 +26,11 @@ export interface NamespaceAccessors<T> {
    * Returns the replacement for an intention: a deny intention with the given source and destination that applies in
    * all datacenters.
    */
-  denied(item: T, ends: IntentionEnds): T
+  denied(item: T, ends: IntentionServicePair): T
 }
 
 const widened = (name: string): string => (isNamespaceWildcard(name) ? '*' : name)
-const keyOf = ({ source, destination }: IntentionEnds): string =>
+const keyOf = ({ source, destination }: IntentionServicePair): string =>
   JSON.stringify([foldCase(source), foldCase(destination)])
 
 /**
@@ -42,12 +42,13 @@ const keyOf = ({ source, destination }: IntentionEnds): string =>
  */
 export function downgradeNamespaceIntentions<T>(
   items: readonly (T | null)[] | null,
-  { endsOf, allowsAll, denied }: NamespaceAccessors<T>,
+  { endsOf, allowsAll, denied }: NamespaceDowngradeAccessors<T>,
 ): readonly T[] | undefined {
   const all = (items ?? []).flatMap((item) => (item === null ? [] : { item, ends: endsOf(item) }))
-  const hasWildcard = (ends: IntentionEnds) => isNamespaceWildcard(ends.source) || isNamespaceWildcard(ends.destination)
+  const hasWildcard = (ends: IntentionServicePair) =>
+    isNamespaceWildcard(ends.source) || isNamespaceWildcard(ends.destination)
   if (!all.some(({ ends }) => ends && hasWildcard(ends))) return undefined
-  const denials = new Map<string, { readonly item: T; readonly ends: IntentionEnds }>()
+  const denials = new Map<string, { readonly item: T; readonly ends: IntentionServicePair }>()
   let deniesEverything = false
   for (const { item, ends } of all) {
     if (!ends || !hasWildcard(ends) || allowsAll(item)) continue

@@ -19,7 +19,7 @@ import {
 } from '../index.ts'
 import { MAX_JSON_OBJECTS } from '../json/go-json-reader.ts'
 import { MAX_PROTOBUF_MESSAGES } from '../protobuf/protobuf.ts'
-import { message, messages, text } from '../protobuf/protobuf-message.ts'
+import { message, repeatedMessage, textField } from '../protobuf/protobuf-message.ts'
 
 const { records, values } = MSGPACK_REQUEST_LIMITS
 
@@ -62,8 +62,8 @@ test('the count restarts for each message', () => {
 })
 
 test('a protobuf message holds a bounded number of nested messages', () => {
-  const item = message({ Name: text(1) })
-  const all = message({ Items: messages(1, item) })
+  const item = message({ Name: textField(1) })
+  const all = message({ Items: repeatedMessage(1, item) })
   const empties = (count: number) => Buffer.alloc(2 * count, Buffer.from([0x0a, 0x00]))
   assert.equal(all.decode(empties(1000)).Items?.length, 1000)
   assert.throws(() => all.decode(empties(MAX_PROTOBUF_MESSAGES)), { code: 'PROTOBUF_INVALID', message: /more than/ })

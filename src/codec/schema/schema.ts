@@ -182,7 +182,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
 }
 
 /** Overrides a kind's JSON encoding and leaves its msgpack encoding unchanged. */
-export function withJson<T>(
+export function withJsonCodec<T>(
   kind: Kind<T>,
   json: { toJson: (value: T) => Json; fromJson: (json: unknown, path: string, options: JsonReadOptions) => T },
 ): Kind<T> {

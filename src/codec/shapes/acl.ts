@@ -24,7 +24,7 @@ import {
   uint,
   wireOmitEmpty,
   wireOnly,
-  withJson,
+  withJsonCodec,
 } from '../schema/schema.ts'
 import { raftIndex, waitNs } from './common.ts'
 
@@ -37,7 +37,7 @@ const ttlNs: Kind<number> = {
   write: (writer, value) => writer.int(Number.isSafeInteger(value) ? value : BigInt(Math.trunc(value))),
   read: (reader) => (reader.nil() ? 0 : Number(reader.integer())),
 }
-const ttl: Kind<number> = withJson(ttlNs, {
+const ttl: Kind<number> = withJsonCodec(ttlNs, {
   toJson: formatDuration,
   fromJson: (json, path) => {
     if (json === null) return 0

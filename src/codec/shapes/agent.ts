@@ -2,11 +2,11 @@
  * Schemas of service and check definitions, as used in /v1/agent request bodies and in configuration files.
  *
  * The catalog's versions are in catalog.ts. Durations are strings in JSON ("10s") and nanoseconds in memory. Decoding
- * also accepts the documented snake_case names (`snakeToDefinition()`), which files use and request bodies may use.
+ * also accepts the documented snake_case names (`normalizeDefinitionKeys()`), which files use and request bodies may use.
  */
 import { parseDuration } from '#base'
 import { goJsonError } from '../json/go-json.ts'
-import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, withJson } from '../schema/schema.ts'
+import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, withJsonCodec } from '../schema/schema.ts'
 import { ConnectProxyConfig, Locality, ServiceAddress, ServicePort, Weights } from './catalog.ts'
 import { waitNs } from './common.ts'
 
@@ -14,7 +14,7 @@ import { waitNs } from './common.ts'
  * A duration in nanoseconds. In JSON it is a string with a unit, or a number of nanoseconds. Parse errors use Go's
  * wording.
  */
-const definitionDuration: Kind<number> = withJson(waitNs, {
+const definitionDuration: Kind<number> = withJsonCodec(waitNs, {
   toJson: (value) => `${value}ns`,
   fromJson: (json) => {
     if (json === null || json === '') return 0
@@ -153,13 +153,13 @@ const OPAQUE = new Set(['Meta', 'Config', 'Header', 'TaggedAddresses', 'SidecarS
  *
  * @param extra - additional aliases, such as those that files accept (`check_id`, `id`)
  */
-export function snakeToDefinition(value: unknown, extra: Readonly<Record<string, string>> = {}): unknown {
-  if (Array.isArray(value)) return value.map((item: unknown) => snakeToDefinition(item, extra))
+export function normalizeDefinitionKeys(value: unknown, extra: Readonly<Record<string, string>> = {}): unknown {
+  if (Array.isArray(value)) return value.map((item: unknown) => normalizeDefinitionKeys(item, extra))
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
   const out: [string, unknown][] = []
   for (const [key, member] of Object.entries(value)) {
     const name = ownEntry(SNAKE_NAMES, key.toLowerCase()) ?? ownEntry(extra, key) ?? key
-    out.push([name, isOpaque(name) ? member : snakeToDefinition(member, extra)])
+    out.push([name, isOpaque(name) ? member : normalizeDefinitionKeys(member, extra)])
   }
   return Object.fromEntries(out)
 }

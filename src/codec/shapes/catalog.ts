@@ -15,7 +15,7 @@ import {
   struct,
   wireOmitEmpty,
   wireOnly,
-  withJson,
+  withJsonCodec,
 } from '../schema/schema.ts'
 import { HealthCheckDefinition } from './check-definition.ts'
 import { raftIndex } from './common.ts'
@@ -156,7 +156,7 @@ export const NodeService = struct('NodeService', {
 export type NodeService = ReturnType<typeof NodeService.of>
 
 /** Service tags. JSON shows nil as []. */
-const emptyListInJson: Kind<readonly string[] | null> = withJson(list(string), {
+const emptyListInJson: Kind<readonly string[] | null> = withJsonCodec(list(string), {
   toJson: (value) => value ?? [],
   fromJson: list(string).fromJson,
 })

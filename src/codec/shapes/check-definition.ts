@@ -3,11 +3,11 @@
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
-import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJson } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJsonCodec } from '../schema/schema.ts'
 import { durationNs } from './common.ts'
 
 /** A duration in nanoseconds. In JSON it is a string such as "10s", or a number of nanoseconds. */
-export const jsonDuration: Kind<Nanoseconds> = withJson(durationNs, {
+export const jsonDuration: Kind<Nanoseconds> = withJsonCodec(durationNs, {
   toJson: formatDuration,
   fromJson: (json, path, options) => {
     if (json === null || json === '') return 0

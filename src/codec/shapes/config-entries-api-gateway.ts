@@ -1,7 +1,7 @@
 /**
  * Config entry schemas for the API gateway: listeners, the routes bound to them, and certificates.
  */
-import { checkNestingDepth, type Kind, setKey } from '../schema/kind.ts'
+import { checkNestingDepth, type Kind, setUntrustedKey } from '../schema/kind.ts'
 import { pointer } from '../schema/schema.ts'
 import { ServiceName } from './catalog-replies.ts'
 import { commonTrailingEntryFields } from './config-entries-defaults.ts'
@@ -11,48 +11,48 @@ import {
   durationNumber,
   lenientBool,
   lenientInt,
+  lenientStruct,
   lenientTime,
   lenientUint,
   list,
   map,
-  omit,
-  record,
+  omitEmpty,
   text,
 } from './config-entry-fields.ts'
 
-const Reference = record('ResourceReference', { Kind: text, Name: text, SectionName: text })
+const Reference = lenientStruct('ResourceReference', { Kind: text, Name: text, SectionName: text })
 type Reference = ReturnType<typeof Reference.of>
-const Status = record('Status', {
+const Status = lenientStruct('Status', {
   Conditions: list(
-    record('Condition', {
+    lenientStruct('Condition', {
       Type: text,
       Status: text,
       Reason: text,
       Message: text,
-      Resource: omit(pointer(Reference)),
-      LastTransitionTime: omit(pointer(lenientTime)),
+      Resource: omitEmpty(pointer(Reference)),
+      LastTransitionTime: omitEmpty(pointer(lenientTime)),
     }),
   ),
 })
-const ListenerPolicy = record('APIGatewayPolicy', { JWT: omit(pointer(JwtRequirement)) })
+const ListenerPolicy = lenientStruct('APIGatewayPolicy', { JWT: omitEmpty(pointer(JwtRequirement)) })
 /** The `api-gateway` entry: a gateway's listeners, to which routes bind. */
-export const ApiGateway = record('APIGatewayConfigEntry', {
+export const ApiGateway = lenientStruct('APIGatewayConfigEntry', {
   Kind: constant('api-gateway'),
   Name: text,
   Listeners: list(
-    record('APIGatewayListener', {
+    lenientStruct('APIGatewayListener', {
       Name: text,
       Hostname: text,
       Port: lenientInt,
       Protocol: text,
-      TLS: record('APIGatewayTLSConfiguration', {
+      TLS: lenientStruct('APIGatewayTLSConfiguration', {
         Certificates: list(Reference),
         MinVersion: text,
         MaxVersion: text,
         CipherSuites: list(text),
       }),
-      Override: omit(pointer(ListenerPolicy)),
-      Default: omit(pointer(ListenerPolicy)),
+      Override: omitEmpty(pointer(ListenerPolicy)),
+      Default: omitEmpty(pointer(ListenerPolicy)),
     }),
   ),
   Status,
@@ -80,30 +80,30 @@ const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> 
     const out: Record<string, readonly Reference[] | null> = {}
     for (let left = reader.mapHeader(); left > 0; left--) {
       const { Name } = ServiceName.read(reader, depth + 1)
-      setKey(out, Name, list(Reference).read(reader, depth + 1))
+      setUntrustedKey(out, Name, list(Reference).read(reader, depth + 1))
     }
     return out
   },
 }
 /** The server-generated `bound-api-gateway` entry: the routes and certificates actually bound to each listener. */
-export const BoundApiGateway = record('BoundAPIGatewayConfigEntry', {
+export const BoundApiGateway = lenientStruct('BoundAPIGatewayConfigEntry', {
   Kind: constant('bound-api-gateway'),
   Name: text,
-  Services: omit(byServiceName),
+  Services: omitEmpty(byServiceName),
   Listeners: list(
-    record('BoundAPIGatewayListener', { Name: text, Routes: list(Reference), Certificates: list(Reference) }),
+    lenientStruct('BoundAPIGatewayListener', { Name: text, Routes: list(Reference), Certificates: list(Reference) }),
   ),
   ...commonTrailingEntryFields,
 })
 export type BoundApiGateway = ReturnType<typeof BoundApiGateway.of>
 
-const HeaderFilters = list(record('HTTPHeaderFilter', { Add: map(text), Remove: list(text), Set: map(text) }))
-const HttpFilters = record('HTTPFilters', {
+const HeaderFilters = list(lenientStruct('HTTPHeaderFilter', { Add: map(text), Remove: list(text), Set: map(text) }))
+const HttpFilters = lenientStruct('HTTPFilters', {
   Headers: HeaderFilters,
-  URLRewrite: omit(pointer(record('URLRewrite', { Path: text }))),
-  RetryFilter: omit(
+  URLRewrite: omitEmpty(pointer(lenientStruct('URLRewrite', { Path: text }))),
+  RetryFilter: omitEmpty(
     pointer(
-      record('RetryFilter', {
+      lenientStruct('RetryFilter', {
         NumRetries: lenientUint,
         RetryOn: list(text),
         RetryOnStatusCodes: list(lenientUint),
@@ -111,31 +111,31 @@ const HttpFilters = record('HTTPFilters', {
       }),
     ),
   ),
-  TimeoutFilter: omit(
-    pointer(record('TimeoutFilter', { RequestTimeout: durationNumber, IdleTimeout: durationNumber })),
+  TimeoutFilter: omitEmpty(
+    pointer(lenientStruct('TimeoutFilter', { RequestTimeout: durationNumber, IdleTimeout: durationNumber })),
   ),
-  JWT: omit(pointer(JwtRequirement)),
+  JWT: omitEmpty(pointer(JwtRequirement)),
 })
-const HttpResponseFilters = record('HTTPResponseFilters', { Headers: HeaderFilters })
+const HttpResponseFilters = lenientStruct('HTTPResponseFilters', { Headers: HeaderFilters })
 /** The `http-route` entry: routes a listener's HTTP requests to services. */
-export const HttpRoute = record('HTTPRouteConfigEntry', {
+export const HttpRoute = lenientStruct('HTTPRouteConfigEntry', {
   Kind: constant('http-route'),
   Name: text,
   Parents: list(Reference),
   Rules: list(
-    record('HTTPRouteRule', {
+    lenientStruct('HTTPRouteRule', {
       Filters: HttpFilters,
       ResponseFilters: HttpResponseFilters,
       Matches: list(
-        record('HTTPMatch', {
-          Headers: list(record('HTTPHeaderMatch', { Match: text, Name: text, Value: text })),
+        lenientStruct('HTTPMatch', {
+          Headers: list(lenientStruct('HTTPHeaderMatch', { Match: text, Name: text, Value: text })),
           Method: text,
-          Path: record('HTTPPathMatch', { Match: text, Value: text }),
-          Query: list(record('HTTPQueryMatch', { Match: text, Name: text, Value: text })),
+          Path: lenientStruct('HTTPPathMatch', { Match: text, Value: text }),
+          Query: list(lenientStruct('HTTPQueryMatch', { Match: text, Name: text, Value: text })),
         }),
       ),
       Services: list(
-        record('HTTPService', {
+        lenientStruct('HTTPService', {
           Name: text,
           Weight: lenientInt,
           Filters: HttpFilters,
@@ -150,18 +150,18 @@ export const HttpRoute = record('HTTPRouteConfigEntry', {
 })
 export type HttpRoute = ReturnType<typeof HttpRoute.of>
 /** The `tcp-route` entry: routes a listener's connections to a service. */
-export const TcpRoute = record('TCPRouteConfigEntry', {
+export const TcpRoute = lenientStruct('TCPRouteConfigEntry', {
   Kind: constant('tcp-route'),
   Name: text,
   Parents: list(Reference),
-  Services: list(record('TCPService', { Name: text })),
+  Services: list(lenientStruct('TCPService', { Name: text })),
   Status,
   ...commonTrailingEntryFields,
 })
 export type TcpRoute = ReturnType<typeof TcpRoute.of>
 
 /** The `inline-certificate` entry: a PEM certificate and its key. The key is a secret. */
-export const InlineCertificate = record('InlineCertificateConfigEntry', {
+export const InlineCertificate = lenientStruct('InlineCertificateConfigEntry', {
   Kind: constant('inline-certificate'),
   Name: text,
   Certificate: text,
@@ -170,7 +170,7 @@ export const InlineCertificate = record('InlineCertificateConfigEntry', {
 })
 export type InlineCertificate = ReturnType<typeof InlineCertificate.of>
 /** The `file-system-certificate` entry: paths to a certificate and its key on the gateway's host. */
-export const FileSystemCertificate = record('FileSystemCertificateConfigEntry', {
+export const FileSystemCertificate = lenientStruct('FileSystemCertificateConfigEntry', {
   Kind: constant('file-system-certificate'),
   Name: text,
   Certificate: text,

@@ -8,7 +8,7 @@ import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import { checkNestingDepth, type Kind } from '../schema/kind.ts'
 
-export function rawBody<T>(
+export function nestedMsgpackCodec<T>(
   kindName: string,
   zero: () => T,
   write: (writer: MsgpackWriter, value: T) => void,

@@ -3,7 +3,7 @@
  *
  * Fields are in the order of Consul's JSON.
  */
-import { withLegacyForm } from '../schema/legacy-form.ts'
+import { withFieldDowngrades } from '../schema/legacy-form.ts'
 import { jsonOnly, pointer, wireOnly } from '../schema/schema.ts'
 import {
   constant,
@@ -11,48 +11,51 @@ import {
   lenientBool,
   lenientIndex,
   lenientInt,
+  lenientStruct,
   lenientUint,
   lenientUint64,
   list,
   map,
-  omit,
+  omitEmpty,
   opaque,
-  record,
   text,
 } from './config-entry-fields.ts'
 
 export const commonTrailingEntryFields = {
-  Meta: omit(map(text)),
-  Hash: omit(lenientUint64),
+  Meta: omitEmpty(map(text)),
+  Hash: omitEmpty(lenientUint64),
   CreateIndex: lenientIndex,
   ModifyIndex: lenientIndex,
 }
 
-export const MeshGatewayMode = record('MeshGatewayConfig', { Mode: omit(text) })
-const ExposePaths = record('ExposePath', {
-  ListenerPort: omit(lenientInt),
-  Path: omit(text),
-  LocalPathPort: omit(lenientInt),
-  Protocol: omit(text),
-  ParsedFromCheck: omit(lenientBool),
+export const MeshGatewayMode = lenientStruct('MeshGatewayConfig', { Mode: omitEmpty(text) })
+const ExposePaths = lenientStruct('ExposePath', {
+  ListenerPort: omitEmpty(lenientInt),
+  Path: omitEmpty(text),
+  LocalPathPort: omitEmpty(lenientInt),
+  Protocol: omitEmpty(text),
+  ParsedFromCheck: omitEmpty(lenientBool),
 })
-export const ExposeSettings = record('ExposeConfig', { Checks: omit(lenientBool), Paths: omit(list(ExposePaths)) })
-export const TransparentProxySettings = record('TransparentProxyConfig', {
-  OutboundListenerPort: omit(lenientInt),
-  DialedDirectly: omit(lenientBool),
+export const ExposeSettings = lenientStruct('ExposeConfig', {
+  Checks: omitEmpty(lenientBool),
+  Paths: omitEmpty(list(ExposePaths)),
+})
+export const TransparentProxySettings = lenientStruct('TransparentProxyConfig', {
+  OutboundListenerPort: omitEmpty(lenientInt),
+  DialedDirectly: omitEmpty(lenientBool),
 })
 /** Access log settings for proxies. */
-export const AccessLogs = record('AccessLogsConfig', {
-  Enabled: omit(lenientBool),
-  DisableListenerLogs: omit(lenientBool),
-  Type: omit(text),
-  Path: omit(text),
-  JSONFormat: omit(text),
-  TextFormat: omit(text),
+export const AccessLogs = lenientStruct('AccessLogsConfig', {
+  Enabled: omitEmpty(lenientBool),
+  DisableListenerLogs: omitEmpty(lenientBool),
+  Type: omitEmpty(text),
+  Path: omitEmpty(text),
+  JSONFormat: omitEmpty(text),
+  TextFormat: omitEmpty(text),
 })
 export type AccessLogs = ReturnType<typeof AccessLogs.of>
 /** An Envoy extension. Its arguments are passed through unchanged. */
-export const EnvoyExtension = record('EnvoyExtension', {
+export const EnvoyExtension = lenientStruct('EnvoyExtension', {
   Name: text,
   Required: lenientBool,
   Arguments: opaque,
@@ -60,99 +63,102 @@ export const EnvoyExtension = record('EnvoyExtension', {
   EnvoyVersion: text,
 })
 export type EnvoyExtension = ReturnType<typeof EnvoyExtension.of>
-export const FailoverPolicy = record('ServiceResolverFailoverPolicy', {
-  Mode: omit(text),
-  Regions: omit(list(text)),
+export const FailoverPolicy = lenientStruct('ServiceResolverFailoverPolicy', {
+  Mode: omitEmpty(text),
+  Regions: omitEmpty(list(text)),
 })
-export const PrioritizeByLocality = record('ServiceResolverPrioritizeByLocality', { Mode: omit(text) })
+export const PrioritizeByLocality = lenientStruct('ServiceResolverPrioritizeByLocality', { Mode: omitEmpty(text) })
 
 /** The `proxy-defaults` entry: settings for all proxies. Its name is always "global". */
-export const ProxyDefaults = record('ProxyConfigEntry', {
+export const ProxyDefaults = lenientStruct('ProxyConfigEntry', {
   Kind: constant('proxy-defaults'),
   Name: text,
-  Config: omit(opaque),
+  Config: omitEmpty(opaque),
   /** A copy of `Config.protocol`, sent on the wire but never set by users. */
   Protocol: wireOnly(text),
-  Mode: omit(text),
+  Mode: omitEmpty(text),
   TransparentProxy: TransparentProxySettings,
-  MutualTLSMode: omit(text),
+  MutualTLSMode: omitEmpty(text),
   MeshGateway: MeshGatewayMode,
   Expose: ExposeSettings,
   AccessLogs: AccessLogs,
-  EnvoyExtensions: omit(list(EnvoyExtension)),
-  FailoverPolicy: omit(pointer(FailoverPolicy)),
-  PrioritizeByLocality: omit(pointer(PrioritizeByLocality)),
+  EnvoyExtensions: omitEmpty(list(EnvoyExtension)),
+  FailoverPolicy: omitEmpty(pointer(FailoverPolicy)),
+  PrioritizeByLocality: omitEmpty(pointer(PrioritizeByLocality)),
   ...commonTrailingEntryFields,
 })
 export type ProxyDefaults = ReturnType<typeof ProxyDefaults.of>
 
-export const UpstreamLimits = record('UpstreamLimits', {
-  MaxConnections: omit(pointer(lenientInt)),
-  MaxPendingRequests: omit(pointer(lenientInt)),
-  MaxConcurrentRequests: omit(pointer(lenientInt)),
+export const UpstreamLimits = lenientStruct('UpstreamLimits', {
+  MaxConnections: omitEmpty(pointer(lenientInt)),
+  MaxPendingRequests: omitEmpty(pointer(lenientInt)),
+  MaxConcurrentRequests: omitEmpty(pointer(lenientInt)),
 })
-export const PassiveHealthCheck = record('PassiveHealthCheck', {
-  Interval: omit(durationNumber),
-  BaseEjectionTime: omit(pointer(durationNumber)),
-  MaxFailures: omit(lenientUint),
-  EnforcingConsecutive5xx: omit(pointer(lenientUint)),
-  MaxEjectionPercent: omit(pointer(lenientUint)),
+export const PassiveHealthCheck = lenientStruct('PassiveHealthCheck', {
+  Interval: omitEmpty(durationNumber),
+  BaseEjectionTime: omitEmpty(pointer(durationNumber)),
+  MaxFailures: omitEmpty(lenientUint),
+  EnforcingConsecutive5xx: omitEmpty(pointer(lenientUint)),
+  MaxEjectionPercent: omitEmpty(pointer(lenientUint)),
 })
 /** Proxy settings for an upstream: protocol, connection limits and outlier detection. */
-export const UpstreamConfig = record('UpstreamConfig', {
-  Name: omit(text),
-  Peer: omit(text),
-  EnvoyListenerJSON: omit(text),
-  EnvoyClusterJSON: omit(text),
-  Protocol: omit(text),
-  ConnectTimeoutMs: omit(lenientInt),
-  Limits: omit(pointer(UpstreamLimits)),
-  PassiveHealthCheck: omit(pointer(PassiveHealthCheck)),
+export const UpstreamConfig = lenientStruct('UpstreamConfig', {
+  Name: omitEmpty(text),
+  Peer: omitEmpty(text),
+  EnvoyListenerJSON: omitEmpty(text),
+  EnvoyClusterJSON: omitEmpty(text),
+  Protocol: omitEmpty(text),
+  ConnectTimeoutMs: omitEmpty(lenientInt),
+  Limits: omitEmpty(pointer(UpstreamLimits)),
+  PassiveHealthCheck: omitEmpty(pointer(PassiveHealthCheck)),
   MeshGateway: MeshGatewayMode,
-  BalanceOutboundConnections: omit(text),
+  BalanceOutboundConnections: omitEmpty(text),
 })
 export type UpstreamConfig = ReturnType<typeof UpstreamConfig.of>
-const UpstreamConfiguration = record('UpstreamConfiguration', {
-  Overrides: omit(list(UpstreamConfig)),
-  Defaults: omit(pointer(UpstreamConfig)),
+const UpstreamConfiguration = lenientStruct('UpstreamConfiguration', {
+  Overrides: omitEmpty(list(UpstreamConfig)),
+  Defaults: omitEmpty(pointer(UpstreamConfig)),
 })
-export const DestinationConfig = record('DestinationConfig', { Addresses: omit(list(text)), Port: omit(lenientInt) })
-const RouteRateLimits = record('InstanceLevelRouteRateLimits', {
-  PathExact: omit(text),
-  PathPrefix: omit(text),
-  PathRegex: omit(text),
-  RequestsPerSecond: omit(lenientInt),
-  RequestsMaxBurst: omit(lenientInt),
+export const DestinationConfig = lenientStruct('DestinationConfig', {
+  Addresses: omitEmpty(list(text)),
+  Port: omitEmpty(lenientInt),
 })
-export const RateLimits = record('RateLimits', {
-  InstanceLevel: record('InstanceLevelRateLimits', {
-    RequestsPerSecond: omit(lenientInt),
-    RequestsMaxBurst: omit(lenientInt),
-    Routes: omit(list(RouteRateLimits)),
+const RouteRateLimits = lenientStruct('InstanceLevelRouteRateLimits', {
+  PathExact: omitEmpty(text),
+  PathPrefix: omitEmpty(text),
+  PathRegex: omitEmpty(text),
+  RequestsPerSecond: omitEmpty(lenientInt),
+  RequestsMaxBurst: omitEmpty(lenientInt),
+})
+export const RateLimits = lenientStruct('RateLimits', {
+  InstanceLevel: lenientStruct('InstanceLevelRateLimits', {
+    RequestsPerSecond: omitEmpty(lenientInt),
+    RequestsMaxBurst: omitEmpty(lenientInt),
+    Routes: omitEmpty(list(RouteRateLimits)),
   }),
 })
 
-const serviceDefaults = record('ServiceConfigEntry', {
+const serviceDefaults = lenientStruct('ServiceConfigEntry', {
   Kind: constant('service-defaults'),
   Name: text,
-  Protocol: omit(text),
-  Mode: omit(text),
+  Protocol: omitEmpty(text),
+  Mode: omitEmpty(text),
   TransparentProxy: TransparentProxySettings,
-  MutualTLSMode: omit(text),
+  MutualTLSMode: omitEmpty(text),
   MeshGateway: MeshGatewayMode,
   Expose: ExposeSettings,
-  ExternalSNI: omit(text),
-  UpstreamConfig: omit(pointer(UpstreamConfiguration)),
-  Destination: omit(pointer(DestinationConfig)),
-  MaxInboundConnections: omit(lenientInt),
-  LocalConnectTimeoutMs: omit(lenientInt),
-  LocalRequestTimeoutMs: omit(lenientInt),
-  BalanceInboundConnections: omit(text),
-  RateLimits: omit(pointer(RateLimits)),
-  EnvoyExtensions: omit(list(EnvoyExtension)),
+  ExternalSNI: omitEmpty(text),
+  UpstreamConfig: omitEmpty(pointer(UpstreamConfiguration)),
+  Destination: omitEmpty(pointer(DestinationConfig)),
+  MaxInboundConnections: omitEmpty(lenientInt),
+  LocalConnectTimeoutMs: omitEmpty(lenientInt),
+  LocalRequestTimeoutMs: omitEmpty(lenientInt),
+  BalanceInboundConnections: omitEmpty(text),
+  RateLimits: omitEmpty(pointer(RateLimits)),
+  EnvoyExtensions: omitEmpty(list(EnvoyExtension)),
   ...commonTrailingEntryFields,
 })
-const serviceDefaultsBytes = withLegacyForm(serviceDefaults, {
+const serviceDefaultsBytes = withFieldDowngrades(serviceDefaults, {
   // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
   // `RateLimits` is set.
   field: 'RateLimits',
@@ -167,13 +173,13 @@ export const ServiceDefaults: typeof serviceDefaults = {
 }
 export type ServiceDefaults = ReturnType<typeof ServiceDefaults.of>
 
-const DirectionalTls = record('MeshDirectionalTLSConfig', {
-  TLSMinVersion: omit(text),
-  TLSMaxVersion: omit(text),
-  CipherSuites: omit(list(text)),
+const DirectionalTls = lenientStruct('MeshDirectionalTLSConfig', {
+  TLSMinVersion: omitEmpty(text),
+  TLSMaxVersion: omitEmpty(text),
+  CipherSuites: omitEmpty(list(text)),
 })
 /** How proxies normalize requests before evaluating L7 rules. */
-export const RequestNormalization = record('RequestNormalizationMeshConfig', {
+export const RequestNormalization = lenientStruct('RequestNormalizationMeshConfig', {
   InsecureDisablePathNormalization: lenientBool,
   MergeSlashes: lenientBool,
   PathWithEscapedSlashesAction: text,
@@ -182,27 +188,34 @@ export const RequestNormalization = record('RequestNormalizationMeshConfig', {
 export type RequestNormalization = ReturnType<typeof RequestNormalization.of>
 
 /** The `mesh` entry: mesh-wide settings. It has no name, and its kind appears only in JSON. */
-export const Mesh = record('MeshConfigEntry', {
+export const Mesh = lenientStruct('MeshConfigEntry', {
   Kind: jsonOnly(constant('mesh')),
-  TransparentProxy: record('TransparentProxyMeshConfig', { MeshDestinationsOnly: lenientBool }),
-  AllowEnablingPermissiveMutualTLS: omit(lenientBool),
-  TLS: omit(
+  TransparentProxy: lenientStruct('TransparentProxyMeshConfig', { MeshDestinationsOnly: lenientBool }),
+  AllowEnablingPermissiveMutualTLS: omitEmpty(lenientBool),
+  TLS: omitEmpty(
     pointer(
-      record('MeshTLSConfig', { Incoming: omit(pointer(DirectionalTls)), Outgoing: omit(pointer(DirectionalTls)) }),
+      lenientStruct('MeshTLSConfig', {
+        Incoming: omitEmpty(pointer(DirectionalTls)),
+        Outgoing: omitEmpty(pointer(DirectionalTls)),
+      }),
     ),
   ),
-  HTTP: omit(
+  HTTP: omitEmpty(
     pointer(
-      record('MeshHTTPConfig', {
+      lenientStruct('MeshHTTPConfig', {
         SanitizeXForwardedClientCert: lenientBool,
-        Incoming: omit(
-          pointer(record('MeshDirectionalHTTPConfig', { RequestNormalization: omit(pointer(RequestNormalization)) })),
+        Incoming: omitEmpty(
+          pointer(
+            lenientStruct('MeshDirectionalHTTPConfig', {
+              RequestNormalization: omitEmpty(pointer(RequestNormalization)),
+            }),
+          ),
         ),
       }),
     ),
   ),
-  Peering: omit(pointer(record('PeeringMeshConfig', { PeerThroughMeshGateways: lenientBool }))),
-  ValidateClusters: omit(lenientBool),
+  Peering: omitEmpty(pointer(lenientStruct('PeeringMeshConfig', { PeerThroughMeshGateways: lenientBool }))),
+  ValidateClusters: omitEmpty(lenientBool),
   ...commonTrailingEntryFields,
 })
 export type Mesh = ReturnType<typeof Mesh.of>

@@ -5,7 +5,7 @@
  * A datacenter stores and replicates all of these kinds, even those that it does not act on. Every kind needs a schema
  * here, because decoding drops entries of unknown kinds.
  */
-import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema/schema.ts'
+import { jsonOnly, pointer, bytes as rawBytes, withJsonCodec } from '../schema/schema.ts'
 import { commonTrailingEntryFields, PassiveHealthCheck } from './config-entries-defaults.ts'
 import { HeaderModifiers } from './config-entries-routing.ts'
 import {
@@ -14,68 +14,68 @@ import {
   durationNumber,
   lenientBool,
   lenientInt,
+  lenientStruct,
   lenientUint,
   list,
   map,
-  omit,
-  record,
+  omitEmpty,
   text,
 } from './config-entry-fields.ts'
 
-const Sds = record('GatewayTLSSDSConfig', { ClusterName: omit(text), CertResource: omit(text) })
-const GatewayTls = record('GatewayTLSConfig', {
+const Sds = lenientStruct('GatewayTLSSDSConfig', { ClusterName: omitEmpty(text), CertResource: omitEmpty(text) })
+const GatewayTls = lenientStruct('GatewayTLSConfig', {
   Enabled: lenientBool,
-  SDS: omit(pointer(Sds)),
-  TLSMinVersion: omit(text),
-  TLSMaxVersion: omit(text),
-  CipherSuites: omit(list(text)),
+  SDS: omitEmpty(pointer(Sds)),
+  TLSMinVersion: omitEmpty(text),
+  TLSMaxVersion: omitEmpty(text),
+  CipherSuites: omitEmpty(list(text)),
 })
 const limits = {
-  MaxConnections: omit(lenientUint),
-  MaxPendingRequests: omit(lenientUint),
-  MaxConcurrentRequests: omit(lenientUint),
-  PassiveHealthCheck: omit(pointer(PassiveHealthCheck)),
+  MaxConnections: omitEmpty(lenientUint),
+  MaxPendingRequests: omitEmpty(lenientUint),
+  MaxConcurrentRequests: omitEmpty(lenientUint),
+  PassiveHealthCheck: omitEmpty(pointer(PassiveHealthCheck)),
 }
-const IngressService = record('IngressService', {
+const IngressService = lenientStruct('IngressService', {
   Name: text,
-  Hosts: omit(list(text)),
-  TLS: omit(pointer(record('GatewayServiceTLSConfig', { SDS: omit(pointer(Sds)) }))),
-  RequestHeaders: omit(pointer(HeaderModifiers)),
-  ResponseHeaders: omit(pointer(HeaderModifiers)),
+  Hosts: omitEmpty(list(text)),
+  TLS: omitEmpty(pointer(lenientStruct('GatewayServiceTLSConfig', { SDS: omitEmpty(pointer(Sds)) }))),
+  RequestHeaders: omitEmpty(pointer(HeaderModifiers)),
+  ResponseHeaders: omitEmpty(pointer(HeaderModifiers)),
   ...limits,
-  Meta: omit(map(text)),
+  Meta: omitEmpty(map(text)),
 })
-const IngressListener = record('IngressListener', {
+const IngressListener = lenientStruct('IngressListener', {
   Port: lenientInt,
   Protocol: text,
-  TLS: omit(pointer(GatewayTls)),
+  TLS: omitEmpty(pointer(GatewayTls)),
   Services: list(IngressService),
 })
 /** An ingress gateway port and the services it exposes. */
 export type IngressListener = ReturnType<typeof IngressListener.of>
 /** The `ingress-gateway` entry: the services exposed outside the mesh, and their ports. */
-export const IngressGateway = record('IngressGatewayConfigEntry', {
+export const IngressGateway = lenientStruct('IngressGatewayConfigEntry', {
   Kind: constant('ingress-gateway'),
   Name: text,
   TLS: GatewayTls,
   Listeners: list(IngressListener),
-  Defaults: omit(pointer(record('IngressServiceConfig', limits))),
+  Defaults: omitEmpty(pointer(lenientStruct('IngressServiceConfig', limits))),
   ...commonTrailingEntryFields,
 })
 export type IngressGateway = ReturnType<typeof IngressGateway.of>
 
 /** The `terminating-gateway` entry: the external services reached through the gateway. */
-export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
+export const TerminatingGateway = lenientStruct('TerminatingGatewayConfigEntry', {
   Kind: constant('terminating-gateway'),
   Name: text,
   Services: list(
-    record('LinkedService', {
-      Name: omit(text),
-      CAFile: omit(text),
-      CertFile: omit(text),
-      KeyFile: omit(text),
-      SNI: omit(text),
-      DisableAutoHostRewrite: omit(lenientBool),
+    lenientStruct('LinkedService', {
+      Name: omitEmpty(text),
+      CAFile: omitEmpty(text),
+      CertFile: omitEmpty(text),
+      KeyFile: omitEmpty(text),
+      SNI: omitEmpty(text),
+      DisableAutoHostRewrite: omitEmpty(lenientBool),
     }),
   ),
   ...commonTrailingEntryFields,
@@ -86,16 +86,22 @@ export type TerminatingGateway = ReturnType<typeof TerminatingGateway.of>
  * The `exported-services` entry: the services that cluster peers and partitions may call. As with `sameness-group`, the
  * msgpack encoding has no `Kind` field.
  */
-export const ExportedServices = record('ExportedServicesConfigEntry', {
+export const ExportedServices = lenientStruct('ExportedServicesConfigEntry', {
   Kind: jsonOnly(constant('exported-services')),
   Name: text,
-  Services: omit(
+  Services: omitEmpty(
     list(
-      record('ExportedService', {
+      lenientStruct('ExportedService', {
         Name: text,
-        Namespace: omit(text),
-        Consumers: omit(
-          list(record('ServiceConsumer', { Partition: omit(text), Peer: omit(text), SamenessGroup: omit(text) })),
+        Namespace: omitEmpty(text),
+        Consumers: omitEmpty(
+          list(
+            lenientStruct('ServiceConsumer', {
+              Partition: omitEmpty(text),
+              Peer: omitEmpty(text),
+              SamenessGroup: omitEmpty(text),
+            }),
+          ),
         ),
       }),
     ),
@@ -104,89 +110,105 @@ export const ExportedServices = record('ExportedServicesConfigEntry', {
 })
 export type ExportedServices = ReturnType<typeof ExportedServices.of>
 /** The `sameness-group` entry: partitions and peers in which services with the same name are treated as one service. */
-export const SamenessGroup = record('SamenessGroupConfigEntry', {
+export const SamenessGroup = lenientStruct('SamenessGroupConfigEntry', {
   Kind: jsonOnly(constant('sameness-group')),
   Name: text,
-  DefaultForFailover: omit(lenientBool),
-  IncludeLocal: omit(lenientBool),
-  Members: list(record('SamenessGroupMember', { Partition: omit(text), Peer: omit(text) })),
+  DefaultForFailover: omitEmpty(lenientBool),
+  IncludeLocal: omitEmpty(lenientBool),
+  Members: list(lenientStruct('SamenessGroupMember', { Partition: omitEmpty(text), Peer: omitEmpty(text) })),
   ...commonTrailingEntryFields,
 })
 export type SamenessGroup = ReturnType<typeof SamenessGroup.of>
 
-const inlineBytes = withJson(rawBytes, {
+const inlineBytes = withJsonCodec(rawBytes, {
   toJson: rawBytes.toJson,
   fromJson: (json) => (typeof json === 'string' ? Buffer.from(json, 'base64') : null),
 })
-const JwksTls = record('JWKSTLSCertificate', {
-  CaCertificateProviderInstance: omit(
-    pointer(record('JWKSTLSCertProviderInstance', { InstanceName: omit(text), CertificateName: omit(text) })),
-  ),
-  TrustedCA: omit(
+const JwksTls = lenientStruct('JWKSTLSCertificate', {
+  CaCertificateProviderInstance: omitEmpty(
     pointer(
-      record('JWKSTLSCertTrustedCA', {
-        Filename: omit(text),
-        EnvironmentVariable: omit(text),
-        InlineString: omit(text),
-        InlineBytes: omit(inlineBytes),
+      lenientStruct('JWKSTLSCertProviderInstance', { InstanceName: omitEmpty(text), CertificateName: omitEmpty(text) }),
+    ),
+  ),
+  TrustedCA: omitEmpty(
+    pointer(
+      lenientStruct('JWKSTLSCertTrustedCA', {
+        Filename: omitEmpty(text),
+        EnvironmentVariable: omitEmpty(text),
+        InlineString: omitEmpty(text),
+        InlineBytes: omitEmpty(inlineBytes),
       }),
     ),
   ),
 })
-const RemoteJwks = record('RemoteJWKS', {
-  URI: omit(text),
-  RequestTimeoutMs: omit(lenientInt),
-  CacheDuration: omit(durationNumber),
-  FetchAsynchronously: omit(lenientBool),
-  RetryPolicy: omit(
+const RemoteJwks = lenientStruct('RemoteJWKS', {
+  URI: omitEmpty(text),
+  RequestTimeoutMs: omitEmpty(lenientInt),
+  CacheDuration: omitEmpty(durationNumber),
+  FetchAsynchronously: omitEmpty(lenientBool),
+  RetryPolicy: omitEmpty(
     pointer(
-      record('JWKSRetryPolicy', {
-        NumRetries: omit(lenientInt),
-        RetryPolicyBackOff: omit(
+      lenientStruct('JWKSRetryPolicy', {
+        NumRetries: omitEmpty(lenientInt),
+        RetryPolicyBackOff: omitEmpty(
           pointer(
-            record('RetryPolicyBackOff', { BaseInterval: omit(durationNumber), MaxInterval: omit(durationNumber) }),
+            lenientStruct('RetryPolicyBackOff', {
+              BaseInterval: omitEmpty(durationNumber),
+              MaxInterval: omitEmpty(durationNumber),
+            }),
           ),
         ),
       }),
     ),
   ),
-  JWKSCluster: omit(
+  JWKSCluster: omitEmpty(
     pointer(
-      record('JWKSCluster', {
-        DiscoveryType: omit(text),
-        TLSCertificates: omit(pointer(JwksTls)),
+      lenientStruct('JWKSCluster', {
+        DiscoveryType: omitEmpty(text),
+        TLSCertificates: omitEmpty(pointer(JwksTls)),
         ConnectTimeout: duration,
       }),
     ),
   ),
 })
-const Location = record('JWTLocation', {
-  Header: omit(
-    pointer(record('JWTLocationHeader', { Name: omit(text), ValuePrefix: omit(text), Forward: omit(lenientBool) })),
-  ),
-  QueryParam: omit(pointer(record('JWTLocationQueryParam', { Name: omit(text) }))),
-  Cookie: omit(pointer(record('JWTLocationCookie', { Name: omit(text) }))),
-})
-/** The `jwt-provider` entry: the location of a JWT issuer's keys, and the requirements for a valid token. */
-export const JwtProvider = record('JWTProviderConfigEntry', {
-  Kind: constant('jwt-provider'),
-  Name: omit(text),
-  JSONWebKeySet: omit(
+const Location = lenientStruct('JWTLocation', {
+  Header: omitEmpty(
     pointer(
-      record('JSONWebKeySet', {
-        Local: omit(pointer(record('LocalJWKS', { JWKS: omit(text), Filename: omit(text) }))),
-        Remote: omit(pointer(RemoteJwks)),
+      lenientStruct('JWTLocationHeader', {
+        Name: omitEmpty(text),
+        ValuePrefix: omitEmpty(text),
+        Forward: omitEmpty(lenientBool),
       }),
     ),
   ),
-  Issuer: omit(text),
-  Audiences: omit(list(text)),
-  Locations: omit(list(pointer(Location))),
-  Forwarding: omit(
-    pointer(record('JWTForwardingConfig', { HeaderName: omit(text), PadForwardPayloadHeader: omit(lenientBool) })),
+  QueryParam: omitEmpty(pointer(lenientStruct('JWTLocationQueryParam', { Name: omitEmpty(text) }))),
+  Cookie: omitEmpty(pointer(lenientStruct('JWTLocationCookie', { Name: omitEmpty(text) }))),
+})
+/** The `jwt-provider` entry: the location of a JWT issuer's keys, and the requirements for a valid token. */
+export const JwtProvider = lenientStruct('JWTProviderConfigEntry', {
+  Kind: constant('jwt-provider'),
+  Name: omitEmpty(text),
+  JSONWebKeySet: omitEmpty(
+    pointer(
+      lenientStruct('JSONWebKeySet', {
+        Local: omitEmpty(pointer(lenientStruct('LocalJWKS', { JWKS: omitEmpty(text), Filename: omitEmpty(text) }))),
+        Remote: omitEmpty(pointer(RemoteJwks)),
+      }),
+    ),
   ),
-  ClockSkewSeconds: omit(lenientInt),
-  CacheConfig: omit(pointer(record('JWTCacheConfig', { Size: omit(lenientInt) }))),
+  Issuer: omitEmpty(text),
+  Audiences: omitEmpty(list(text)),
+  Locations: omitEmpty(list(pointer(Location))),
+  Forwarding: omitEmpty(
+    pointer(
+      lenientStruct('JWTForwardingConfig', {
+        HeaderName: omitEmpty(text),
+        PadForwardPayloadHeader: omitEmpty(lenientBool),
+      }),
+    ),
+  ),
+  ClockSkewSeconds: omitEmpty(lenientInt),
+  CacheConfig: omitEmpty(pointer(lenientStruct('JWTCacheConfig', { Size: omitEmpty(lenientInt) }))),
   ...commonTrailingEntryFields,
 })
 export type JwtProvider = ReturnType<typeof JwtProvider.of>

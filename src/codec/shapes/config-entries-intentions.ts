@@ -2,7 +2,7 @@
  * Schemas of intentions: the service-intentions config entry, and individual intentions as the API returns them.
  */
 import { foldCase } from '#base'
-import { downgradeDatacenterIntentions, withLegacyForm } from '../schema/legacy-form.ts'
+import { downgradeDatacenterIntentions, withFieldDowngrades } from '../schema/legacy-form.ts'
 import { downgradeNamespaceIntentions } from '../schema/namespace-downgrade.ts'
 import {
   bool,
@@ -20,60 +20,77 @@ import {
 } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { commonTrailingEntryFields } from './config-entries-defaults.ts'
-import { constant, lenientBool, lenientInt, lenientTime, list, map, omit, record, text } from './config-entry-fields.ts'
+import {
+  constant,
+  lenientBool,
+  lenientInt,
+  lenientStruct,
+  lenientTime,
+  list,
+  map,
+  omitEmpty,
+  text,
+} from './config-entry-fields.ts'
 
-const JwtClaim = record('IntentionJWTClaimVerification', { Path: omit(list(text)), Value: omit(text) })
+const JwtClaim = lenientStruct('IntentionJWTClaimVerification', { Path: omitEmpty(list(text)), Value: omitEmpty(text) })
 /** The JWTs that a request must carry: their providers and required claims. */
-export const JwtRequirement = record('IntentionJWTRequirement', {
-  Providers: omit(
-    list(pointer(record('IntentionJWTProvider', { Name: omit(text), VerifyClaims: omit(list(pointer(JwtClaim))) }))),
+export const JwtRequirement = lenientStruct('IntentionJWTRequirement', {
+  Providers: omitEmpty(
+    list(
+      pointer(
+        lenientStruct('IntentionJWTProvider', {
+          Name: omitEmpty(text),
+          VerifyClaims: omitEmpty(list(pointer(JwtClaim))),
+        }),
+      ),
+    ),
   ),
 })
 export type JwtRequirement = ReturnType<typeof JwtRequirement.of>
-const HeaderPermission = record('IntentionHTTPHeaderPermission', {
+const HeaderPermission = lenientStruct('IntentionHTTPHeaderPermission', {
   Name: text,
-  Present: omit(lenientBool),
-  Exact: omit(text),
-  Prefix: omit(text),
-  Suffix: omit(text),
-  Contains: omit(text),
-  Regex: omit(text),
-  Invert: omit(lenientBool),
-  IgnoreCase: omit(lenientBool),
+  Present: omitEmpty(lenientBool),
+  Exact: omitEmpty(text),
+  Prefix: omitEmpty(text),
+  Suffix: omitEmpty(text),
+  Contains: omitEmpty(text),
+  Regex: omitEmpty(text),
+  Invert: omitEmpty(lenientBool),
+  IgnoreCase: omitEmpty(lenientBool),
 })
 /** Selects the HTTP requests that a permission applies to. All conditions that are set must match. */
-export const HttpPermission = record('IntentionHTTPPermission', {
-  PathExact: omit(text),
-  PathPrefix: omit(text),
-  PathRegex: omit(text),
-  Header: omit(list(HeaderPermission)),
-  Methods: omit(list(text)),
+export const HttpPermission = lenientStruct('IntentionHTTPPermission', {
+  PathExact: omitEmpty(text),
+  PathPrefix: omitEmpty(text),
+  PathRegex: omitEmpty(text),
+  Header: omitEmpty(list(HeaderPermission)),
+  Methods: omitEmpty(list(text)),
 })
 export type HttpPermission = ReturnType<typeof HttpPermission.of>
 /** An L7 permission: allows or denies matching HTTP requests from one source. */
-export const IntentionPermission = record('IntentionPermission', {
+export const IntentionPermission = lenientStruct('IntentionPermission', {
   Action: text,
-  HTTP: omit(pointer(HttpPermission)),
-  JWT: omit(pointer(JwtRequirement)),
+  HTTP: omitEmpty(pointer(HttpPermission)),
+  JWT: omitEmpty(pointer(JwtRequirement)),
 })
 export type IntentionPermission = ReturnType<typeof IntentionPermission.of>
 
 /** One source in a service-intentions entry, and whether it may call the destination. */
-export const SourceIntention = record('SourceIntention', {
+export const SourceIntention = lenientStruct('SourceIntention', {
   Name: text,
   /** Restricts the source to service instances in this datacenter. Empty matches all datacenters. */
-  Datacenter: wireOmitEmpty(omit(text)),
-  Action: omit(text),
-  Permissions: omit(list(pointer(IntentionPermission))),
+  Datacenter: wireOmitEmpty(omitEmpty(text)),
+  Action: omitEmpty(text),
+  Permissions: omitEmpty(list(pointer(IntentionPermission))),
   Precedence: lenientInt,
-  LegacyID: omit(text),
+  LegacyID: omitEmpty(text),
   Type: text,
-  Description: omit(text),
-  LegacyMeta: omit(map(text)),
-  LegacyCreateTime: omit(pointer(lenientTime)),
-  LegacyUpdateTime: omit(pointer(lenientTime)),
-  Peer: omit(text),
-  SamenessGroup: omit(text),
+  Description: omitEmpty(text),
+  LegacyMeta: omitEmpty(map(text)),
+  LegacyCreateTime: omitEmpty(pointer(lenientTime)),
+  LegacyUpdateTime: omitEmpty(pointer(lenientTime)),
+  Peer: omitEmpty(text),
+  SamenessGroup: omitEmpty(text),
 })
 export type SourceIntention = ReturnType<typeof SourceIntention.of>
 
@@ -81,18 +98,18 @@ export type SourceIntention = ReturnType<typeof SourceIntention.of>
  * Downgrades intention sources for software that ignores a source's `Datacenter`: a source that is restricted to a
  * datacenter is denied in all datacenters. Returns undefined if no source is restricted.
  */
-export const sourcesWithoutDatacenters = (sources: ServiceIntentions['Sources']) =>
+export const downgradeDatacenterSources = (sources: ServiceIntentions['Sources']) =>
   downgradeDatacenterIntentions(sources, {
     datacenterOf: ({ Datacenter }) => Datacenter,
     callersOf: ({ Peer, Name }) => JSON.stringify([Peer, foldCase(Name)]),
     denied: (source) => ({ ...source, Datacenter: '', Action: 'deny', Permissions: null }),
   })
 
-const entry = record('ServiceIntentionsConfigEntry', {
+const entry = lenientStruct('ServiceIntentionsConfigEntry', {
   Kind: constant('service-intentions'),
   Name: text,
   Sources: list(pointer(SourceIntention)),
-  JWT: omit(pointer(JwtRequirement)),
+  JWT: omitEmpty(pointer(JwtRequirement)),
   ...commonTrailingEntryFields,
 })
 
@@ -116,7 +133,7 @@ function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entr
   return left?.length === 0 ? [SourceIntention.of({ ...NO_SOURCE, Precedence: Name === '*' ? 6 : 9 })] : left
 }
 
-const entryBytes = withLegacyForm(
+const entryBytes = withFieldDowngrades(
   entry,
   {
     field: 'Sources',
@@ -130,7 +147,7 @@ const entryBytes = withLegacyForm(
     field: 'Sources',
     fullField: 'SourcesWithDatacenters',
     downgrade(value) {
-      const Sources = sourcesWithoutDatacenters(value.Sources)
+      const Sources = downgradeDatacenterSources(value.Sources)
       return Sources && { ...value, Sources }
     },
   },
@@ -196,7 +213,7 @@ const intentionRequest = struct('IntentionRequest', {
  * applies to all datacenters. To make such a server reject a datacenter-specific change, the change is sent with an
  * invalid `Op`, and the real operation goes in `OpWithDatacenter`.
  */
-export const IntentionRequest = withLegacyForm(intentionRequest, {
+export const IntentionRequest = withFieldDowngrades(intentionRequest, {
   field: 'Op',
   fullField: 'OpWithDatacenter',
   downgrade(value) {
@@ -281,7 +298,7 @@ const intentionsResponse = struct('IndexedIntentions', {
   ...queryMeta,
 })
 /** Response with a list of intentions. */
-export const IndexedIntentions = withLegacyForm(
+export const IndexedIntentions = withFieldDowngrades(
   intentionsResponse,
   {
     field: 'Intentions',
@@ -307,12 +324,12 @@ const matchesResponse = struct('IndexedIntentionMatches', {
   ...queryMeta,
 })
 const eachMatch = (downgrade: typeof legacyIntentions) => (value: ReturnType<typeof matchesResponse.of>) => {
-  const told = value.Matches?.map(downgrade)
-  if (!told?.some((each) => each !== undefined)) return undefined
-  return { ...value, Matches: told.map((each, at) => each ?? value.Matches?.[at] ?? null) }
+  const downgraded = value.Matches?.map(downgrade)
+  if (!downgraded?.some((each) => each !== undefined)) return undefined
+  return { ...value, Matches: downgraded.map((each, at) => each ?? value.Matches?.[at] ?? null) }
 }
 /** Response with the matching intentions: one list per queried service. */
-export const IndexedIntentionMatches = withLegacyForm(
+export const IndexedIntentionMatches = withFieldDowngrades(
   matchesResponse,
   { field: 'Matches', fullField: 'MatchesWithNamespaces', downgrade: eachMatch(intentionsWithoutNamespaces) },
   { field: 'Matches', fullField: 'MatchesWithDatacenters', downgrade: eachMatch(legacyIntentions) },

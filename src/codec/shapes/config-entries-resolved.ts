@@ -4,7 +4,7 @@
 import type { Kind } from '../schema/kind.ts'
 import { any, list, map, string, struct } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
-import { rawBody } from './config-entries-body.ts'
+import { nestedMsgpackCodec } from './config-entries-body.ts'
 import {
   AccessLogs,
   DestinationConfig,
@@ -53,6 +53,6 @@ const resolved = struct('ServiceConfigResponse', {
 export type ServiceConfigResponse = ReturnType<typeof resolved.of>
 /** Response to ConfigEntry.ResolveServiceConfig: a plain map wrapped in a raw string. */
 export const ServiceConfigResponse: Kind<ServiceConfigResponse> & { of: typeof resolved.of } = {
-  ...rawBody('ServiceConfigResponse', resolved.zero, resolved.write, resolved.read),
+  ...nestedMsgpackCodec('ServiceConfigResponse', resolved.zero, resolved.write, resolved.read),
   of: resolved.of,
 }

@@ -9,75 +9,75 @@ import {
   durationNumber,
   float32,
   lenientBool,
+  lenientStruct,
   lenientUint,
   list,
   map,
-  omit,
-  record,
+  omitEmpty,
   text,
 } from './config-entry-fields.ts'
 
 /** Headers to add, set or remove on a request or response. */
-export const HeaderModifiers = record('HTTPHeaderModifiers', {
-  Add: omit(map(text)),
-  Set: omit(map(text)),
-  Remove: omit(list(text)),
+export const HeaderModifiers = lenientStruct('HTTPHeaderModifiers', {
+  Add: omitEmpty(map(text)),
+  Set: omitEmpty(map(text)),
+  Remove: omitEmpty(list(text)),
 })
 export type HeaderModifiers = ReturnType<typeof HeaderModifiers.of>
 
-const MatchHeader = record('ServiceRouteHTTPMatchHeader', {
+const MatchHeader = lenientStruct('ServiceRouteHTTPMatchHeader', {
   Name: text,
-  Present: omit(lenientBool),
-  Exact: omit(text),
-  Prefix: omit(text),
-  Suffix: omit(text),
-  Regex: omit(text),
-  Invert: omit(lenientBool),
+  Present: omitEmpty(lenientBool),
+  Exact: omitEmpty(text),
+  Prefix: omitEmpty(text),
+  Suffix: omitEmpty(text),
+  Regex: omitEmpty(text),
+  Invert: omitEmpty(lenientBool),
 })
-const MatchQuery = record('ServiceRouteHTTPMatchQueryParam', {
+const MatchQuery = lenientStruct('ServiceRouteHTTPMatchQueryParam', {
   Name: text,
-  Present: omit(lenientBool),
-  Exact: omit(text),
-  Regex: omit(text),
+  Present: omitEmpty(lenientBool),
+  Exact: omitEmpty(text),
+  Regex: omitEmpty(text),
 })
 /** Selects the HTTP requests that a route applies to. All conditions that are set must match. */
-export const RouteHttpMatch = record('ServiceRouteHTTPMatch', {
-  PathExact: omit(text),
-  PathPrefix: omit(text),
-  PathRegex: omit(text),
-  CaseInsensitive: omit(lenientBool),
-  Header: omit(list(MatchHeader)),
-  QueryParam: omit(list(MatchQuery)),
-  Methods: omit(list(text)),
+export const RouteHttpMatch = lenientStruct('ServiceRouteHTTPMatch', {
+  PathExact: omitEmpty(text),
+  PathPrefix: omitEmpty(text),
+  PathRegex: omitEmpty(text),
+  CaseInsensitive: omitEmpty(lenientBool),
+  Header: omitEmpty(list(MatchHeader)),
+  QueryParam: omitEmpty(list(MatchQuery)),
+  Methods: omitEmpty(list(text)),
 })
 export type RouteHttpMatch = ReturnType<typeof RouteHttpMatch.of>
-export const RouteMatch = record('ServiceRouteMatch', { HTTP: omit(pointer(RouteHttpMatch)) })
+export const RouteMatch = lenientStruct('ServiceRouteMatch', { HTTP: omitEmpty(pointer(RouteHttpMatch)) })
 /** A route's destination, with its timeouts, retries and header changes. */
-export const RouteDestination = record('ServiceRouteDestination', {
+export const RouteDestination = lenientStruct('ServiceRouteDestination', {
   RequestTimeout: duration,
   IdleTimeout: duration,
-  Service: omit(text),
-  ServiceSubset: omit(text),
-  Namespace: omit(text),
-  Partition: omit(text),
-  PrefixRewrite: omit(text),
-  NumRetries: omit(lenientUint),
-  RetryOnConnectFailure: omit(lenientBool),
-  RetryOn: omit(list(text)),
-  RetryOnStatusCodes: omit(list(lenientUint)),
-  RequestHeaders: omit(pointer(HeaderModifiers)),
-  ResponseHeaders: omit(pointer(HeaderModifiers)),
+  Service: omitEmpty(text),
+  ServiceSubset: omitEmpty(text),
+  Namespace: omitEmpty(text),
+  Partition: omitEmpty(text),
+  PrefixRewrite: omitEmpty(text),
+  NumRetries: omitEmpty(lenientUint),
+  RetryOnConnectFailure: omitEmpty(lenientBool),
+  RetryOn: omitEmpty(list(text)),
+  RetryOnStatusCodes: omitEmpty(list(lenientUint)),
+  RequestHeaders: omitEmpty(pointer(HeaderModifiers)),
+  ResponseHeaders: omitEmpty(pointer(HeaderModifiers)),
 })
 export type RouteDestination = ReturnType<typeof RouteDestination.of>
 /** One route of a service-router. The first matching route wins. */
-export const ServiceRoute = record('ServiceRoute', {
-  Match: omit(pointer(RouteMatch)),
-  Destination: omit(pointer(RouteDestination)),
+export const ServiceRoute = lenientStruct('ServiceRoute', {
+  Match: omitEmpty(pointer(RouteMatch)),
+  Destination: omitEmpty(pointer(RouteDestination)),
 })
 export type ServiceRoute = ReturnType<typeof ServiceRoute.of>
 
 /** The `service-router` entry: routes HTTP requests to services by path, header, query or method. */
-export const ServiceRouter = record('ServiceRouterConfigEntry', {
+export const ServiceRouter = lenientStruct('ServiceRouterConfigEntry', {
   Kind: constant('service-router'),
   Name: text,
   Routes: list(ServiceRoute),
@@ -86,18 +86,18 @@ export const ServiceRouter = record('ServiceRouterConfigEntry', {
 export type ServiceRouter = ReturnType<typeof ServiceRouter.of>
 
 /** A percentage of requests and its destination. */
-export const ServiceSplit = record('ServiceSplit', {
+export const ServiceSplit = lenientStruct('ServiceSplit', {
   Weight: float32,
-  Service: omit(text),
-  ServiceSubset: omit(text),
-  Namespace: omit(text),
-  Partition: omit(text),
-  RequestHeaders: omit(pointer(HeaderModifiers)),
-  ResponseHeaders: omit(pointer(HeaderModifiers)),
+  Service: omitEmpty(text),
+  ServiceSubset: omitEmpty(text),
+  Namespace: omitEmpty(text),
+  Partition: omitEmpty(text),
+  RequestHeaders: omitEmpty(pointer(HeaderModifiers)),
+  ResponseHeaders: omitEmpty(pointer(HeaderModifiers)),
 })
 export type ServiceSplit = ReturnType<typeof ServiceSplit.of>
 /** The `service-splitter` entry: splits a service's traffic between services or subsets. */
-export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
+export const ServiceSplitter = lenientStruct('ServiceSplitterConfigEntry', {
   Kind: constant('service-splitter'),
   Name: text,
   Splits: list(ServiceSplit),
@@ -106,73 +106,87 @@ export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
 export type ServiceSplitter = ReturnType<typeof ServiceSplitter.of>
 
 /** A named subset of a service's instances, selected by a filter. */
-export const ResolverSubset = record('ServiceResolverSubset', { Filter: omit(text), OnlyPassing: omit(lenientBool) })
+export const ResolverSubset = lenientStruct('ServiceResolverSubset', {
+  Filter: omitEmpty(text),
+  OnlyPassing: omitEmpty(lenientBool),
+})
 export type ResolverSubset = ReturnType<typeof ResolverSubset.of>
 /** Redirects calls to another service, subset or datacenter. */
-export const ResolverRedirect = record('ServiceResolverRedirect', {
-  Service: omit(text),
-  ServiceSubset: omit(text),
-  Namespace: omit(text),
-  Partition: omit(text),
-  Datacenter: omit(text),
-  Peer: omit(text),
-  SamenessGroup: omit(text),
+export const ResolverRedirect = lenientStruct('ServiceResolverRedirect', {
+  Service: omitEmpty(text),
+  ServiceSubset: omitEmpty(text),
+  Namespace: omitEmpty(text),
+  Partition: omitEmpty(text),
+  Datacenter: omitEmpty(text),
+  Peer: omitEmpty(text),
+  SamenessGroup: omitEmpty(text),
 })
 export type ResolverRedirect = ReturnType<typeof ResolverRedirect.of>
 /** One failover target. Empty fields default to the original service's values. */
-export const FailoverTarget = record('ServiceResolverFailoverTarget', {
-  Service: omit(text),
-  ServiceSubset: omit(text),
-  Partition: omit(text),
-  Namespace: omit(text),
-  Datacenter: omit(text),
-  Peer: omit(text),
+export const FailoverTarget = lenientStruct('ServiceResolverFailoverTarget', {
+  Service: omitEmpty(text),
+  ServiceSubset: omitEmpty(text),
+  Partition: omitEmpty(text),
+  Namespace: omitEmpty(text),
+  Datacenter: omitEmpty(text),
+  Peer: omitEmpty(text),
 })
 export type FailoverTarget = ReturnType<typeof FailoverTarget.of>
 /** Failover settings, used when a service or subset has no healthy instance. */
-export const ResolverFailover = record('ServiceResolverFailover', {
-  Service: omit(text),
-  ServiceSubset: omit(text),
-  Namespace: omit(text),
-  Datacenters: omit(list(text)),
-  Targets: omit(list(FailoverTarget)),
-  Policy: omit(pointer(FailoverPolicy)),
-  SamenessGroup: omit(text),
+export const ResolverFailover = lenientStruct('ServiceResolverFailover', {
+  Service: omitEmpty(text),
+  ServiceSubset: omitEmpty(text),
+  Namespace: omitEmpty(text),
+  Datacenters: omitEmpty(list(text)),
+  Targets: omitEmpty(list(FailoverTarget)),
+  Policy: omitEmpty(pointer(FailoverPolicy)),
+  SamenessGroup: omitEmpty(text),
 })
 export type ResolverFailover = ReturnType<typeof ResolverFailover.of>
 
-const HashPolicy = record('HashPolicy', {
-  Field: omit(text),
-  FieldValue: omit(text),
-  CookieConfig: omit(
-    pointer(record('CookieConfig', { Session: omit(lenientBool), TTL: omit(durationNumber), Path: omit(text) })),
+const HashPolicy = lenientStruct('HashPolicy', {
+  Field: omitEmpty(text),
+  FieldValue: omitEmpty(text),
+  CookieConfig: omitEmpty(
+    pointer(
+      lenientStruct('CookieConfig', {
+        Session: omitEmpty(lenientBool),
+        TTL: omitEmpty(durationNumber),
+        Path: omitEmpty(text),
+      }),
+    ),
   ),
-  SourceIP: omit(lenientBool),
-  Terminal: omit(lenientBool),
+  SourceIP: omitEmpty(lenientBool),
+  Terminal: omitEmpty(lenientBool),
 })
 /** The load-balancing policy across a service's instances. */
-export const LoadBalancer = record('LoadBalancer', {
-  Policy: omit(text),
-  RingHashConfig: omit(
-    pointer(record('RingHashConfig', { MinimumRingSize: omit(lenientUint), MaximumRingSize: omit(lenientUint) })),
+export const LoadBalancer = lenientStruct('LoadBalancer', {
+  Policy: omitEmpty(text),
+  RingHashConfig: omitEmpty(
+    pointer(
+      lenientStruct('RingHashConfig', {
+        MinimumRingSize: omitEmpty(lenientUint),
+        MaximumRingSize: omitEmpty(lenientUint),
+      }),
+    ),
   ),
-  LeastRequestConfig: omit(pointer(record('LeastRequestConfig', { ChoiceCount: omit(lenientUint) }))),
-  HashPolicies: omit(list(HashPolicy)),
+  LeastRequestConfig: omitEmpty(pointer(lenientStruct('LeastRequestConfig', { ChoiceCount: omitEmpty(lenientUint) }))),
+  HashPolicies: omitEmpty(list(HashPolicy)),
 })
 export type LoadBalancer = ReturnType<typeof LoadBalancer.of>
 
 /** The `service-resolver` entry: the instances that a service name resolves to, and their failover. */
-export const ServiceResolver = record('ServiceResolverConfigEntry', {
+export const ServiceResolver = lenientStruct('ServiceResolverConfigEntry', {
   ConnectTimeout: duration,
   RequestTimeout: duration,
   Kind: constant('service-resolver'),
   Name: text,
-  DefaultSubset: omit(text),
-  Subsets: omit(map(ResolverSubset)),
-  Redirect: omit(pointer(ResolverRedirect)),
-  Failover: omit(map(ResolverFailover)),
-  PrioritizeByLocality: omit(pointer(PrioritizeByLocality)),
-  LoadBalancer: omit(pointer(LoadBalancer)),
+  DefaultSubset: omitEmpty(text),
+  Subsets: omitEmpty(map(ResolverSubset)),
+  Redirect: omitEmpty(pointer(ResolverRedirect)),
+  Failover: omitEmpty(map(ResolverFailover)),
+  PrioritizeByLocality: omitEmpty(pointer(PrioritizeByLocality)),
+  LoadBalancer: omitEmpty(pointer(LoadBalancer)),
   ...commonTrailingEntryFields,
 })
 export type ServiceResolver = ReturnType<typeof ServiceResolver.of>

@@ -21,7 +21,7 @@ import {
   InlineCertificate,
   TcpRoute,
 } from './config-entries-api-gateway.ts'
-import { rawBody } from './config-entries-body.ts'
+import { nestedMsgpackCodec } from './config-entries-body.ts'
 import { Mesh, ProxyDefaults, ServiceDefaults } from './config-entries-defaults.ts'
 import {
   ExportedServices,
@@ -32,7 +32,7 @@ import {
 } from './config-entries-gateways.ts'
 import { ServiceIntentions } from './config-entries-intentions.ts'
 import { ServiceResolver, ServiceRouter, ServiceSplitter } from './config-entries-routing.ts'
-import type { LenientReadOptions, ReadProblems } from './config-entry-fields.ts'
+import type { DecodeProblems, LenientReadOptions } from './config-entry-fields.ts'
 
 /** The schema of each kind, in the order in which Consul 1.21 lists its kinds. */
 export const ENTRY_STRUCTS = {
@@ -98,13 +98,13 @@ export function configEntryToJson(entry: ConfigEntry): unknown {
 export function configEntryFromJson(
   kind: ConfigEntryKind,
   json: unknown,
-): { readonly entry: ConfigEntry; readonly problems: ReadProblems } {
-  const problems: ReadProblems = { unknown: [], errors: [] }
+): { readonly entry: ConfigEntry; readonly problems: DecodeProblems } {
+  const problems: DecodeProblems = { unknown: [], errors: [] }
   const options: LenientReadOptions = { unknownKeys: 'refuse', problems }
   return { entry: structOf(kind).fromJson(json, '', options), problems }
 }
 
-const wrappedProxyDefaults = rawBody(
+const wrappedProxyDefaults = nestedMsgpackCodec(
   'ProxyConfigEntry',
   ProxyDefaults.zero,
   (writer, entry) => ProxyDefaults.write(writer, entry),
@@ -172,7 +172,7 @@ export interface ConfigEntryRequest {
   readonly Token: string
 }
 /** Request for ConfigEntry.Apply and Delete. `Op` is upsert, cas, upsert-with-status, delete or delete-cas. */
-export const ConfigEntryRequest: Kind<ConfigEntryRequest> = rawBody<ConfigEntryRequest>(
+export const ConfigEntryRequest: Kind<ConfigEntryRequest> = nestedMsgpackCodec<ConfigEntryRequest>(
   'ConfigEntryRequest',
   () => ({ Kind: '', ...requestBody('').zero() }),
   (writer, { Kind, ...body }) => {
@@ -187,7 +187,7 @@ export const ConfigEntryRequest: Kind<ConfigEntryRequest> = rawBody<ConfigEntryR
 
 export type ConfigEntryResponse = QueryMeta & { readonly Entry: ConfigEntry | null }
 /** Response to ConfigEntry.Get: the kind (empty if not found), the entry, and query metadata. */
-export const ConfigEntryResponse: Kind<ConfigEntryResponse> = rawBody<ConfigEntryResponse>(
+export const ConfigEntryResponse: Kind<ConfigEntryResponse> = nestedMsgpackCodec<ConfigEntryResponse>(
   'ConfigEntryResponse',
   () => ({ Entry: null, ...QueryMeta.zero() }),
   (writer, { Entry, ...meta }) => {
@@ -210,7 +210,7 @@ export interface IndexedConfigEntries extends QueryMeta {
   readonly Entries: readonly ConfigEntry[] | null
 }
 /** Response to ConfigEntry.List: the entry count, the kind, then the entries. */
-export const IndexedConfigEntries: Kind<IndexedConfigEntries> = rawBody<IndexedConfigEntries>(
+export const IndexedConfigEntries: Kind<IndexedConfigEntries> = nestedMsgpackCodec<IndexedConfigEntries>(
   'IndexedConfigEntries',
   () => ({ Kind: '', Entries: null, ...QueryMeta.zero() }),
   (writer, value) => {
@@ -230,26 +230,27 @@ export type IndexedGenericConfigEntries = QueryMeta & { readonly Entries: readon
 /**
  * Response to ConfigEntry.ListAll: the entry count, then each kind and entry. Decoding drops entries of unknown kinds.
  */
-export const IndexedGenericConfigEntries: Kind<IndexedGenericConfigEntries> = rawBody<IndexedGenericConfigEntries>(
-  'IndexedGenericConfigEntries',
-  () => ({ Entries: [], ...QueryMeta.zero() }),
-  (writer, { Entries, ...meta }) => {
-    writer.int(Entries.length)
-    for (const entry of Entries) {
-      writer.string(entry.Kind)
-      writeEntry(writer, entry)
-    }
-    QueryMeta.write(writer, meta)
-  },
-  (reader, depth) => {
-    const entries = reader.items(
-      reader.uint(),
-      () => entryOf(reader.string()).read(reader, depth),
-      () => untypedEntry(reader),
-    )
-    return { Entries: entries.filter((entry) => entry !== null), ...QueryMeta.read(reader, depth) }
-  },
-)
+export const IndexedGenericConfigEntries: Kind<IndexedGenericConfigEntries> =
+  nestedMsgpackCodec<IndexedGenericConfigEntries>(
+    'IndexedGenericConfigEntries',
+    () => ({ Entries: [], ...QueryMeta.zero() }),
+    (writer, { Entries, ...meta }) => {
+      writer.int(Entries.length)
+      for (const entry of Entries) {
+        writer.string(entry.Kind)
+        writeEntry(writer, entry)
+      }
+      QueryMeta.write(writer, meta)
+    },
+    (reader, depth) => {
+      const entries = reader.items(
+        reader.uint(),
+        () => entryOf(reader.string()).read(reader, depth),
+        () => untypedEntry(reader),
+      )
+      return { Entries: entries.filter((entry) => entry !== null), ...QueryMeta.read(reader, depth) }
+    },
+  )
 
 /** Queries one entry by kind and name, or all entries of a kind. */
 export const ConfigEntryQuery = struct('ConfigEntryQuery', {

@@ -9,11 +9,11 @@ import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
 import { goJsonError } from '../json/go-json-errors.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
-import { type JsonReadOptions, type Kind, setKey } from '../schema/kind.ts'
+import { type JsonReadOptions, type Kind, setUntrustedKey } from '../schema/kind.ts'
 import * as schema from '../schema/schema.ts'
 
 /** Decoding problems, with their paths: unknown keys and invalid values. */
-export interface ReadProblems {
+export interface DecodeProblems {
   readonly unknown: string[]
   readonly errors: string[]
 }
@@ -23,7 +23,7 @@ export interface ReadProblems {
  * first problem.
  */
 export interface LenientReadOptions extends JsonReadOptions {
-  readonly problems: ReadProblems
+  readonly problems: DecodeProblems
 }
 
 function report(options: JsonReadOptions, text: string): void {
@@ -174,7 +174,7 @@ export const lenientTime: Kind<string> = lenient(schema.time, (json, path, optio
 })
 
 /** Omits a field from JSON when it is empty. */
-export const omit = <T>(kind: Kind<T>): Kind<T> => schema.jsonOmitEmpty(kind)
+export const omitEmpty = <T>(kind: Kind<T>): Kind<T> => schema.jsonOmitEmpty(kind)
 
 /** A list. A single value is accepted as a list of one. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
@@ -194,7 +194,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
         continue
       }
       for (const [key, entry] of Object.entries(part)) {
-        setKey(out, key, item.fromJson(entry, `${path}[${key}]`, options))
+        setUntrustedKey(out, key, item.fromJson(entry, `${path}[${key}]`, options))
       }
     }
     return out
@@ -209,7 +209,7 @@ function isObject(json: unknown): json is Readonly<Record<string, unknown>> {
 const normalizeKey = (key: string) => key.replaceAll('_', '').toLowerCase()
 
 /** A struct that is decoded leniently from JSON. List the fields in JSON order. */
-export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
+export function lenientStruct<F extends Readonly<Record<string, Kind<unknown>>>>(
   name: string,
   declared: F,
 ): schema.Struct<schema.Shape<F>> {
@@ -257,7 +257,7 @@ function withoutNull(json: unknown): unknown {
   if (!isObject(json)) return json
   const out: Record<string, unknown> = {}
   for (const [key, member] of Object.entries(json)) {
-    if (!isNullish(member)) setKey(out, key, withoutNull(member))
+    if (!isNullish(member)) setUntrustedKey(out, key, withoutNull(member))
   }
   return out
 }

@@ -8,16 +8,16 @@ import {
   duration,
   lenientBool,
   lenientInt,
+  lenientStruct,
   lenientUint,
   list,
   map,
   opaque,
-  record,
   text,
 } from './config-entry-fields.ts'
 
-const KeyValue = record('KeyValue', { Key: text, Value: text })
-const TextMatch = record('StringMatcher', {
+const KeyValue = lenientStruct('KeyValue', { Key: text, Value: text })
+const TextMatch = lenientStruct('StringMatcher', {
   Contains: text,
   Exact: text,
   IgnoreCase: lenientBool,
@@ -27,44 +27,48 @@ const TextMatch = record('StringMatcher', {
 })
 /** A string matcher, for example for a header name. */
 export type TextMatch = ReturnType<typeof TextMatch.of>
-const ExtensionTarget = record('Target', {
-  Service: pointer(record('ServiceName', { Name: text, Namespace: text, Partition: text })),
+const ExtensionTarget = lenientStruct('Target', {
+  Service: pointer(lenientStruct('ServiceName', { Name: text, Namespace: text, Partition: text })),
   URI: text,
   Timeout: duration,
 })
 /** The service that an extension calls: a named upstream, or an address on the proxy's host. */
 export type ExtensionTarget = ReturnType<typeof ExtensionTarget.of>
-const GrpcTarget = record('GrpcService', { Target: ExtensionTarget, Authority: text, InitialMetadata: list(KeyValue) })
+const GrpcTarget = lenientStruct('GrpcService', {
+  Target: ExtensionTarget,
+  Authority: text,
+  InitialMetadata: list(KeyValue),
+})
 /** A gRPC service that an extension calls. */
 export type GrpcTarget = ReturnType<typeof GrpcTarget.of>
-const RetryPolicy = record('RetryPolicy', {
-  RetryBackOff: pointer(record('RetryBackOff', { BaseInterval: duration, MaxInterval: duration })),
+const RetryPolicy = lenientStruct('RetryPolicy', {
+  RetryBackOff: pointer(lenientStruct('RetryBackOff', { BaseInterval: duration, MaxInterval: duration })),
   NumRetries: lenientInt,
 })
 /** The retry policy for an extension's failed calls. */
 export type ExtensionRetryPolicy = ReturnType<typeof RetryPolicy.of>
 
 /** Arguments of the `builtin/lua` extension. */
-export const LuaArguments = record('lua', { ProxyType: text, ListenerType: text, Listener: text, Script: text })
+export const LuaArguments = lenientStruct('lua', { ProxyType: text, ListenerType: text, Listener: text, Script: text })
 
 /** Arguments of the `builtin/ext-authz` extension. */
-export const ExtAuthzArguments = record('ext-authz', {
+export const ExtAuthzArguments = lenientStruct('ext-authz', {
   ProxyType: text,
   ListenerType: text,
-  InsertOptions: record('InsertOptions', { Location: text, FilterName: text }),
-  Config: record('ExtAuthzConfig', {
+  InsertOptions: lenientStruct('InsertOptions', { Location: text, FilterName: text }),
+  Config: lenientStruct('ExtAuthzConfig', {
     BootstrapMetadataLabelsKey: text,
     ClearRouteCache: lenientBool,
     GrpcService: pointer(GrpcTarget),
     HttpService: pointer(
-      record('HttpService', {
+      lenientStruct('HttpService', {
         Target: ExtensionTarget,
         PathPrefix: text,
-        AuthorizationRequest: record('AuthorizationRequest', {
+        AuthorizationRequest: lenientStruct('AuthorizationRequest', {
           AllowedHeaders: list(TextMatch),
           HeadersToAdd: list(KeyValue),
         }),
-        AuthorizationResponse: record('AuthorizationResponse', {
+        AuthorizationResponse: lenientStruct('AuthorizationResponse', {
           AllowedUpstreamHeaders: list(TextMatch),
           AllowedUpstreamHeadersToAppend: list(TextMatch),
           AllowedClientHeaders: list(TextMatch),
@@ -78,7 +82,7 @@ export const ExtAuthzArguments = record('ext-authz', {
     StatusOnError: lenientInt,
     StatPrefix: text,
     WithRequestBody: pointer(
-      record('BufferSettings', {
+      lenientStruct('BufferSettings', {
         MaxRequestBytes: lenientUint,
         AllowPartialMessage: lenientBool,
         PackAsBytes: lenientBool,
@@ -89,7 +93,7 @@ export const ExtAuthzArguments = record('ext-authz', {
 export type ExtAuthzArguments = ReturnType<typeof ExtAuthzArguments.of>
 
 /** Arguments of the `builtin/http/localratelimit` extension. */
-export const LocalRateLimitArguments = record('localratelimit', {
+export const LocalRateLimitArguments = lenientStruct('localratelimit', {
   ProxyType: text,
   MaxTokens: pointer(lenientUint),
   TokensPerFill: pointer(lenientUint),
@@ -100,33 +104,33 @@ export const LocalRateLimitArguments = record('localratelimit', {
 export type LocalRateLimitArguments = ReturnType<typeof LocalRateLimitArguments.of>
 
 /** Arguments of the `builtin/wasm` extension. */
-export const WasmArguments = record('wasm', {
+export const WasmArguments = lenientStruct('wasm', {
   ProxyType: text,
   Protocol: text,
   ListenerType: text,
-  PluginConfig: record('PluginConfig', {
+  PluginConfig: lenientStruct('PluginConfig', {
     Name: text,
     RootID: text,
-    VmConfig: record('VmConfig', {
+    VmConfig: lenientStruct('VmConfig', {
       VmID: text,
       Runtime: text,
-      Code: record('Code', {
-        Local: pointer(record('Local', { Filename: text })),
+      Code: lenientStruct('Code', {
+        Local: pointer(lenientStruct('Local', { Filename: text })),
         Remote: pointer(
-          record('Remote', { HttpURI: ExtensionTarget, SHA256: text, RetryPolicy: pointer(RetryPolicy) }),
+          lenientStruct('Remote', { HttpURI: ExtensionTarget, SHA256: text, RetryPolicy: pointer(RetryPolicy) }),
         ),
       }),
       Configuration: text,
-      EnvironmentVariables: record('EnvironmentVariables', { HostEnvKeys: list(text), KeyValues: map(text) }),
+      EnvironmentVariables: lenientStruct('EnvironmentVariables', { HostEnvKeys: list(text), KeyValues: map(text) }),
     }),
     Configuration: text,
-    CapabilityRestrictionConfiguration: record('Capabilities', { AllowedCapabilities: opaque }),
+    CapabilityRestrictionConfiguration: lenientStruct('Capabilities', { AllowedCapabilities: opaque }),
   }),
 })
 export type WasmArguments = ReturnType<typeof WasmArguments.of>
 
 /** Arguments of the `builtin/aws/lambda` extension. */
-export const LambdaArguments = record('lambda', {
+export const LambdaArguments = lenientStruct('lambda', {
   ProxyType: text,
   ARN: text,
   Region: text,
@@ -136,10 +140,10 @@ export const LambdaArguments = record('lambda', {
 export type LambdaArguments = ReturnType<typeof LambdaArguments.of>
 
 /** Arguments of the `builtin/otel-access-logging` extension. */
-export const OtelAccessLoggingArguments = record('otel-access-logging', {
+export const OtelAccessLoggingArguments = lenientStruct('otel-access-logging', {
   ProxyType: text,
   ListenerType: text,
-  Config: record('AccessLog', {
+  Config: lenientStruct('AccessLog', {
     LogName: text,
     GrpcService: pointer(GrpcTarget),
     BufferFlushInterval: duration,
@@ -153,11 +157,11 @@ export const OtelAccessLoggingArguments = record('otel-access-logging', {
 })
 export type OtelAccessLoggingArguments = ReturnType<typeof OtelAccessLoggingArguments.of>
 
-const PropertyPatch = record('Patch', {
-  ResourceFilter: record('ResourceFilter', {
+const PropertyPatch = lenientStruct('Patch', {
+  ResourceFilter: lenientStruct('ResourceFilter', {
     ResourceType: text,
     TrafficDirection: text,
-    Services: list(record('ServiceName', { Name: text, Namespace: text, Partition: text })),
+    Services: list(lenientStruct('ServiceName', { Name: text, Namespace: text, Partition: text })),
   }),
   Op: text,
   Path: text,
@@ -166,7 +170,7 @@ const PropertyPatch = record('Patch', {
 /** One patch to the Envoy resources that a filter selects. */
 export type PropertyPatch = ReturnType<typeof PropertyPatch.of>
 /** Arguments of the `builtin/property-override` extension. */
-export const PropertyOverrideArguments = record('property-override', {
+export const PropertyOverrideArguments = lenientStruct('property-override', {
   ProxyType: text,
   Debug: lenientBool,
   Patches: list(PropertyPatch),

@@ -17,7 +17,7 @@ const isGeneral = (entry: ConfigEntry): entry is ServiceIntentions =>
  * Removes the service-intentions entries whose destination is a namespace wildcard, such as `prod_*`. Their
  * restrictions become deny intentions in the entry for the destination `*`.
  */
-export function entriesWithoutNamespaceDestinations(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {
+export function downgradeNamespaceDestinations(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {
   const general = entries.filter(isGeneral)
   const own = general.find(({ Name }) => Name === '*')
   const merged = general.some((entry) => entry !== own) ? mergedEntry(general, own) : own

@@ -134,7 +134,7 @@ export type MultiClusterSettings = ReturnType<typeof MultiClusterSettings.of>
  * The last known ServiceExports of a datacenter whose servers have all left the WAN gossip pool. Endpoints are not
  * included.
  */
-export const AbsentExports = struct('AbsentExports', {
+export const AbsentDatacenterExports = struct('AbsentExports', {
   Datacenter: string,
   /**
    * The datacenter's federation member ID. The exports are dropped when this member is removed from the federation,
@@ -143,7 +143,7 @@ export const AbsentExports = struct('AbsentExports', {
   MemberID: string,
   Exports: list(ServiceExport),
 })
-export type AbsentExports = ReturnType<typeof AbsentExports.of>
+export type AbsentDatacenterExports = ReturnType<typeof AbsentDatacenterExports.of>
 
 /**
  * Updates a datacenter's ServiceExports in one transaction, which applies `Settings`, `Delete` and `Put` in that order.

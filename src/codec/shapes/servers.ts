@@ -19,12 +19,12 @@ import {
   time,
   uint,
   wireOmitEmpty,
-  withJson,
+  withJsonCodec,
 } from '../schema/schema.ts'
 import { durationNs, queryOptions, raftIndex } from './common.ts'
 
 /** A duration: nanoseconds on the wire, and a string such as "10s" in JSON. */
-const durationText: Kind<Nanoseconds> = withJson(durationNs, {
+const durationText: Kind<Nanoseconds> = withJsonCodec(durationNs, {
   toJson: formatDuration,
   fromJson: (json) => {
     if (json === null || json === '') return 0

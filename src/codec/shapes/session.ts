@@ -6,14 +6,14 @@
  */
 import { parseDuration } from '#base'
 import { goJsonError } from '../json/go-json-errors.ts'
-import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../schema/schema.ts'
+import { jsonOmitEmpty, type Kind, list, string, struct, withJsonCodec } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
 
 /** A lock-delay number in JSON input is read as seconds if it is below this threshold, and as nanoseconds otherwise. */
 const MIN_LOCK_DELAY_NS = 1000
 const NS_PER_SECOND = 1_000_000_000
 
-const lockDelay: Kind<number> = withJson(waitNs, {
+const lockDelay: Kind<number> = withJsonCodec(waitNs, {
   toJson: (value) => value,
   fromJson: (json, path, options) => {
     if (typeof json === 'number') {

@@ -9,20 +9,20 @@
  */
 
 import {
-  count,
-  encoded,
-  encodedList,
-  flag,
+  boolField,
+  bytesField,
   int32,
   type MessageOf,
   message,
   messageMap,
-  messages,
   nested,
   optional,
-  text,
-  textMap,
-  texts,
+  repeatedBytes,
+  repeatedMessage,
+  repeatedString,
+  stringMapField,
+  textField,
+  uintField,
 } from '../protobuf/protobuf-message.ts'
 import { structField } from '../protobuf/protobuf-struct.ts'
 import type { CheckServiceNode, HealthCheck, Node, NodeService } from './catalog.ts'
@@ -42,22 +42,27 @@ export const TOPIC_NAMES: readonly string[] = [
   'ServiceDefaults',
 ]
 
-export const NamedSubject = message({ Key: text(1), Namespace: text(2), Partition: text(3), PeerName: text(4) })
+export const NamedSubject = message({
+  Key: textField(1),
+  Namespace: textField(2),
+  Partition: textField(3),
+  PeerName: textField(4),
+})
 
 /**
  * A subscription to one topic. Older servers identify the service to watch with `Key`, `Namespace`, `Partition` and
  * `PeerName`.
  */
 export const SubscribeRequest = message({
-  Topic: count(1),
-  Key: text(2),
-  Token: text(3),
-  Index: count(4),
-  Datacenter: text(5),
-  Namespace: text(6),
-  Partition: text(7),
-  PeerName: text(8),
-  WildcardSubject: flag(9),
+  Topic: uintField(1),
+  Key: textField(2),
+  Token: textField(3),
+  Index: uintField(4),
+  Datacenter: textField(5),
+  Namespace: textField(6),
+  Partition: textField(7),
+  PeerName: textField(8),
+  WildcardSubject: boolField(9),
   NamedSubject: optional(10, NamedSubject),
 })
 export type SubscribeRequest = MessageOf<typeof SubscribeRequest>
@@ -65,10 +70,10 @@ export type SubscribeRequest = MessageOf<typeof SubscribeRequest>
 /** A message that was always empty in the recorded Consul traffic. */
 const EmptyMessage = message({})
 const EMPTY_MESSAGE_VALUE = {}
-const RaftIndexMessage = message({ CreateIndex: count(1), ModifyIndex: count(2) })
+const RaftIndexMessage = message({ CreateIndex: uintField(1), ModifyIndex: uintField(2) })
 const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
-const AddressMessage = message({ Address: text(1), Port: int32(2) })
-const MeshGatewayMessage = message({ Mode: text(1) })
+const AddressMessage = message({ Address: textField(1), Port: int32(2) })
+const MeshGatewayMessage = message({ Mode: textField(1) })
 /**
  * A check definition. Its four nested messages are always present, and were always empty in the recorded Consul
  * traffic.
@@ -87,21 +92,21 @@ const DEFINITION = {
 }
 
 export const NodeMessage = message({
-  ID: text(1),
-  Node: text(2),
-  Address: text(3),
-  Datacenter: text(4),
-  TaggedAddresses: textMap(5),
-  Meta: textMap(6),
+  ID: textField(1),
+  Node: textField(2),
+  Address: textField(3),
+  Datacenter: textField(4),
+  TaggedAddresses: stringMapField(5),
+  Meta: stringMapField(6),
   RaftIndex: nested(7, RaftIndexMessage),
-  Partition: text(8),
-  PeerName: text(9),
+  Partition: textField(8),
+  PeerName: textField(9),
 })
 
 const ProxyMessage = message({
-  DestinationServiceName: text(1),
-  DestinationServiceID: text(2),
-  LocalServiceAddress: text(3),
+  DestinationServiceName: textField(1),
+  DestinationServiceID: textField(2),
+  LocalServiceAddress: textField(3),
   LocalServicePort: int32(4),
   Config: structField(5),
   MeshGateway: nested(7, MeshGatewayMessage),
@@ -111,59 +116,59 @@ const ProxyMessage = message({
 })
 
 export const NodeServiceMessage = message({
-  Kind: text(1),
-  ID: text(2),
-  Service: text(3),
-  Tags: texts(4),
-  Address: text(5),
-  Meta: textMap(6),
+  Kind: textField(1),
+  ID: textField(2),
+  Service: textField(3),
+  Tags: repeatedString(4),
+  Address: textField(5),
+  Meta: stringMapField(6),
   Port: int32(7),
   Weights: optional(8, WeightsMessage),
-  EnableTagOverride: flag(9),
+  EnableTagOverride: boolField(9),
   Proxy: nested(11, ProxyMessage),
   Connect: nested(12, EmptyMessage),
-  LocallyRegisteredAsSidecar: flag(13),
+  LocallyRegisteredAsSidecar: boolField(13),
   RaftIndex: nested(14, RaftIndexMessage),
   TaggedAddresses: messageMap(15, AddressMessage),
   EnterpriseMeta: nested(16, EmptyMessage),
-  SocketPath: text(17),
-  PeerName: text(18),
+  SocketPath: textField(17),
+  PeerName: textField(18),
 })
 
 export const HealthCheckMessage = message({
-  Node: text(1),
-  CheckID: text(2),
-  Name: text(3),
-  Status: text(4),
-  Notes: text(5),
-  Output: text(6),
-  ServiceID: text(7),
-  ServiceName: text(8),
-  ServiceTags: texts(9),
+  Node: textField(1),
+  CheckID: textField(2),
+  Name: textField(3),
+  Status: textField(4),
+  Notes: textField(5),
+  Output: textField(6),
+  ServiceID: textField(7),
+  ServiceName: textField(8),
+  ServiceTags: repeatedString(9),
   Definition: nested(10, DefinitionMessage),
   RaftIndex: nested(11, RaftIndexMessage),
-  Type: text(12),
+  Type: textField(12),
   EnterpriseMeta: nested(13, EmptyMessage),
-  Interval: text(15),
+  Interval: textField(15),
 })
 
 export const CheckServiceNodeMessage = message({
   Node: optional(1, NodeMessage),
   Service: optional(2, NodeServiceMessage),
-  Checks: messages(3, HealthCheckMessage),
+  Checks: repeatedMessage(3, HealthCheckMessage),
 })
 
 export const HEALTH_OP = { register: 0, deregister: 1 } as const
 
 /** An instance that was registered, updated or deregistered, as an encoded CheckServiceNodeMessage. */
-export const ServiceHealthUpdate = message({ Op: count(1), CheckServiceNode: encoded(2) })
+export const ServiceHealthUpdate = message({ Op: uintField(1), CheckServiceNode: bytesField(2) })
 
 /** A subscription event. `Index` and exactly one other field are set. `EventBatch` holds an encoded EventBatch. */
 export const SubscribeEvent = message({
-  Index: count(1),
-  EndOfSnapshot: flag(2),
-  NewSnapshotToFollow: flag(3),
-  EventBatch: encoded(4),
+  Index: uintField(1),
+  EndOfSnapshot: boolField(2),
+  NewSnapshotToFollow: boolField(3),
+  EventBatch: bytesField(4),
   ServiceHealth: optional(10, ServiceHealthUpdate),
 })
 export type SubscribeEvent = MessageOf<typeof SubscribeEvent>
@@ -177,12 +182,12 @@ const NO_EVENT: SubscribeEvent = {
 }
 
 /** Encodes one event, with zero values for omitted fields. */
-export function subscribeEvent(given: Partial<SubscribeEvent>): Buffer {
+export function encodeSubscribeEvent(given: Partial<SubscribeEvent>): Buffer {
   return SubscribeEvent.encode({ ...NO_EVENT, ...given })
 }
 
 /** Events from a single change, each an encoded SubscribeEvent. */
-export const EventBatch = message({ Events: encodedList(1) })
+export const EventBatch = message({ Events: repeatedBytes(1) })
 
 /** Encodes an instance as a CheckServiceNodeMessage. */
 export function encodeInstance({ Node, Service, Checks }: CheckServiceNode): Buffer {

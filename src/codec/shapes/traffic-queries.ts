@@ -3,7 +3,7 @@
  * merged.
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
-import { EdgeTally } from './traffic.ts'
+import { EdgeCounters } from './traffic.ts'
 
 /**
  * The filter fields of a traffic query. A source or destination service matches if it satisfies every non-empty field.
@@ -22,7 +22,7 @@ export const TrafficRequest = struct('TrafficRequest', {
 export type TrafficRequest = ReturnType<typeof TrafficRequest.of>
 
 /** Requests the partial result of a traffic query from one datacenter or one server. */
-export const TrafficPartRequest = struct('TrafficPartRequest', {
+export const PartialTrafficRequest = struct('TrafficPartRequest', {
   Token: string,
   ...filter,
   /**
@@ -32,27 +32,27 @@ export const TrafficPartRequest = struct('TrafficPartRequest', {
   BoundsMs: list(uint),
   MaxTallies: uint,
 })
-export type TrafficPartRequest = ReturnType<typeof TrafficPartRequest.of>
+export type PartialTrafficRequest = ReturnType<typeof PartialTrafficRequest.of>
 
 /** The number of a service's registered proxies that report to one server. */
-export const ReportingService = struct('ReportingService', { Service: string, Proxies: uint })
-export type ReportingService = ReturnType<typeof ReportingService.of>
+export const ReportingProxyCount = struct('ReportingService', { Service: string, Proxies: uint })
+export type ReportingProxyCount = ReturnType<typeof ReportingProxyCount.of>
 
 /** One server's partial result for a traffic query, filtered by the request's ACL token. */
-export const ServerTrafficPart = struct('ServerTrafficPart', {
+export const ServerTrafficResult = struct('ServerTrafficPart', {
   IsDisabled: bool,
   SinceMs: uint,
-  Reporting: list(ReportingService),
-  Tallies: list(EdgeTally),
+  Reporting: list(ReportingProxyCount),
+  Tallies: list(EdgeCounters),
   IsTruncated: bool,
 })
-export type ServerTrafficPart = ReturnType<typeof ServerTrafficPart.of>
+export type ServerTrafficResult = ReturnType<typeof ServerTrafficResult.of>
 
 /**
  * One datacenter's partial result for a traffic query, merged from all its servers. Most fields are documented in
  * `TrafficCoverage`.
  */
-export const DatacenterTrafficPart = struct('DatacenterTrafficPart', {
+export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
   /** `ok`, `partial` or `disabled`. */
   Status: string,
   Detail: string,
@@ -69,6 +69,6 @@ export const DatacenterTrafficPart = struct('DatacenterTrafficPart', {
   IsFiltered: bool,
   /** Whether the datacenter evaluated the query with the anonymous token's permissions. */
   IsAnonymous: bool,
-  Tallies: list(EdgeTally),
+  Tallies: list(EdgeCounters),
 })
-export type DatacenterTrafficPart = ReturnType<typeof DatacenterTrafficPart.of>
+export type DatacenterTrafficResult = ReturnType<typeof DatacenterTrafficResult.of>

@@ -47,7 +47,7 @@ export type TrafficSample = ReturnType<typeof TrafficSample.of>
  * The traffic counters for one edge (a source and destination service) in one time interval of a query. Servers
  * exchange and merge these records.
  */
-export const EdgeTally = struct('EdgeTally', {
+export const EdgeCounters = struct('EdgeTally', {
   Source: string,
   SourceDatacenter: string,
   Destination: string,
@@ -69,14 +69,14 @@ export const EdgeTally = struct('EdgeTally', {
   /** The latency histogram in its binary encoding. */
   Latency: bytes,
 })
-export type EdgeTally = ReturnType<typeof EdgeTally.of>
+export type EdgeCounters = ReturnType<typeof EdgeCounters.of>
 
 /** The body of `PUT /v1/internal/proxy-traffic/:id`: the traffic report of a built-in sidecar. */
 export const TrafficReport = struct('TrafficReport', { Samples: list(TrafficSample) })
 export type TrafficReport = ReturnType<typeof TrafficReport.of>
 
 /** Traffic statistics for a pair of services (an edge), for one service, or for one interval of a time series. */
-export const TrafficFigures = struct('TrafficFigures', {
+export const TrafficStats = struct('TrafficFigures', {
   ...counts,
   /**
    * The length of the period, excluding any time before collection began. Divide a count by this value to get a rate.
@@ -90,7 +90,7 @@ export const TrafficFigures = struct('TrafficFigures', {
   P95Ms: pointer(float),
   P99Ms: pointer(float),
 })
-export type TrafficFigures = ReturnType<typeof TrafficFigures.of>
+export type TrafficStats = ReturnType<typeof TrafficStats.of>
 
 /**
  * The calls from one service to another. Callers that the ACL token may not read are aggregated into an edge with an
@@ -101,12 +101,12 @@ export const TrafficEdge = struct('TrafficEdge', {
   SourceDatacenter: string,
   Destination: string,
   DestinationDatacenter: string,
-  Figures: TrafficFigures,
+  Figures: TrafficStats,
 })
 export type TrafficEdge = ReturnType<typeof TrafficEdge.of>
 
 /** The calls that one service received in one datacenter. */
-export const ServiceTraffic = struct('ServiceTraffic', { Service: string, Datacenter: string, Figures: TrafficFigures })
+export const ServiceTraffic = struct('ServiceTraffic', { Service: string, Datacenter: string, Figures: TrafficStats })
 export type ServiceTraffic = ReturnType<typeof ServiceTraffic.of>
 
 /** Describes how complete the traffic data is for calls that originate in one datacenter. */
@@ -161,7 +161,7 @@ export const TrafficSummary = struct('TrafficSummary', {
 export type TrafficSummary = ReturnType<typeof TrafficSummary.of>
 
 /** The traffic statistics for one interval of a time series. */
-export const TrafficStep = struct('TrafficStep', { StartMs: uint, EndMs: uint, Figures: TrafficFigures })
+export const TrafficStep = struct('TrafficStep', { StartMs: uint, EndMs: uint, Figures: TrafficStats })
 export type TrafficStep = ReturnType<typeof TrafficStep.of>
 
 /**
@@ -173,7 +173,7 @@ export const TrafficSeries = struct('TrafficSeries', {
   Inbound: list(TrafficStep),
   Outbound: list(TrafficStep),
   /** The statistics for the whole window. */
-  InboundTotal: TrafficFigures,
-  OutboundTotal: TrafficFigures,
+  InboundTotal: TrafficStats,
+  OutboundTotal: TrafficStats,
 })
 export type TrafficSeries = ReturnType<typeof TrafficSeries.of>

@@ -3,13 +3,13 @@
  */
 import { list, pointer, string, struct, time } from '../schema/schema.ts'
 import { FederationTrust } from './trust.ts'
-import { memberRequest } from './trust-members.ts'
+import { memberAuthFields } from './trust-members.ts'
 
 /** The HTTP body of `hanse federation invite`. */
 export const InviteBody = struct('InviteBody', { Datacenter: string, TTL: string, ConfigWritePrefixes: list(string) })
 
 /** The HTTP body of `hanse federation grant`. */
-export const GrantBody = struct('GrantBody', { Datacenter: string, ConfigWritePrefixes: list(string) })
+export const GrantConfigWriteBody = struct('GrantBody', { Datacenter: string, ConfigWritePrefixes: list(string) })
 
 /** The HTTP body of `hanse federation join`. */
 export const JoinBody = struct('JoinBody', { Invitation: string })
@@ -38,13 +38,13 @@ export type InviteReply = ReturnType<typeof InviteReply.of>
  * Sets the service name prefixes for which the datacenter `Member` may write config entries, replacing the previous
  * list.
  */
-export const GrantRequest = struct('GrantRequest', {
+export const GrantConfigWriteRequest = struct('GrantRequest', {
   Datacenter: string,
   Token: string,
   Member: string,
   ConfigWritePrefixes: list(string),
 })
-export type GrantRequest = ReturnType<typeof GrantRequest.of>
+export type GrantConfigWriteRequest = ReturnType<typeof GrantConfigWriteRequest.of>
 
 /** Tells a running datacenter to redeem an invitation. */
 export const JoinRequest = struct('JoinRequest', { Token: string, SecretInvitation: string })
@@ -58,7 +58,7 @@ export type JoinReply = ReturnType<typeof JoinReply.of>
  * Redeems an invitation. The joining datacenter sends this request to the primary datacenter without a TLS client
  * certificate.
  */
-export const RedeemRequest = struct('RedeemRequest', {
+export const RedeemInvitationRequest = struct('RedeemRequest', {
   Member: string,
   InvitationID: string,
   Secret: string,
@@ -66,23 +66,23 @@ export const RedeemRequest = struct('RedeemRequest', {
   /** The hash of the member credential, which the joining datacenter has generated. */
   CredentialHash: string,
 })
-export type RedeemRequest = ReturnType<typeof RedeemRequest.of>
+export type RedeemInvitationRequest = ReturnType<typeof RedeemInvitationRequest.of>
 
 /**
- * Response to RedeemRequest: the certificate, trust record and gossip keys that the joining datacenter needs to connect
+ * Response to RedeemInvitationRequest: the certificate, trust record and gossip keys that the joining datacenter needs to connect
  * to the other datacenters.
  */
-export const RedeemReply = struct('RedeemReply', {
+export const RedeemInvitationReply = struct('RedeemReply', {
   CertPEM: string,
   Trust: pointer(FederationTrust),
   /** The keys of the WAN gossip pool, primary key first. */
   SecretGossipKeys: list(string),
 })
-export type RedeemReply = ReturnType<typeof RedeemReply.of>
+export type RedeemInvitationReply = ReturnType<typeof RedeemInvitationReply.of>
 
 /** Requests a new server certificate for a member datacenter from the primary datacenter. */
-export const RenewRequest = struct('RenewRequest', {
-  ...memberRequest,
+export const RenewServerCertRequest = struct('RenewRequest', {
+  ...memberAuthFields,
   CSR: string,
   /** The hash of the next member credential; empty for a member that has no credential. */
   CredentialHash: string,
@@ -92,11 +92,11 @@ export const RenewRequest = struct('RenewRequest', {
    */
   RenewalID: string,
 })
-export type RenewRequest = ReturnType<typeof RenewRequest.of>
+export type RenewServerCertRequest = ReturnType<typeof RenewServerCertRequest.of>
 
 /** The new certificate, followed by its CA's chain. */
-export const RenewReply = struct('RenewReply', { CertPEM: string })
-export type RenewReply = ReturnType<typeof RenewReply.of>
+export const RenewServerCertReply = struct('RenewReply', { CertPEM: string })
+export type RenewServerCertReply = ReturnType<typeof RenewServerCertReply.of>
 
 /** Requests the server TLS CA from the primary datacenter, for inclusion in the federation secret. */
 export const ServerCARequest = struct('ServerCARequest', { Token: string })

@@ -4,13 +4,13 @@
  */
 import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
 import { queryMeta } from './common.ts'
-import { FederationTrust, MemberReport, Rotation, RotationWait } from './trust.ts'
+import { BlockingDatacenter, FederationTrust, MemberReport, Rotation } from './trust.ts'
 
 /**
  * The request fields that authenticate a member datacenter to the primary datacenter. The member must also present its
  * server certificate.
  */
-export const memberRequest = {
+export const memberAuthFields = {
   Datacenter: string,
   /** The calling datacenter. */
   Member: string,
@@ -20,7 +20,7 @@ export const memberRequest = {
 
 /** A blocking query for the primary datacenter's trust record (FederationTrust). */
 export const TrustRecordRequest = struct('TrustRecordRequest', {
-  ...memberRequest,
+  ...memberAuthFields,
   /** The digest of the last reply. The primary responds as soon as its record has another digest. */
   Digest: string,
   /** `Primary`, `Epoch` and `Version` identify the trust record that the calling datacenter currently has. */
@@ -35,7 +35,7 @@ export const TrustRecordReply = struct('TrustRecordReply', { Trust: pointer(Fede
 export type TrustRecordReply = ReturnType<typeof TrustRecordReply.of>
 
 /** Delivers a member's report to the primary. */
-export const MemberReportRequest = struct('MemberReportRequest', { ...memberRequest, Report: MemberReport })
+export const MemberReportRequest = struct('MemberReportRequest', { ...memberAuthFields, Report: MemberReport })
 export type MemberReportRequest = ReturnType<typeof MemberReportRequest.of>
 
 /** The body of `PUT /v1/federation/evict` and `PUT /v1/federation/leave`. */
@@ -55,22 +55,22 @@ export const RemovedMember = struct('RemovedMember', {
   /** The credentials and access that the datacenter has lost, as phrases to show to the operator. */
   Revoked: list(string),
   /** The members that have not applied the change. */
-  NotApplied: list(RotationWait),
+  NotApplied: list(BlockingDatacenter),
   /** The manual follow-up steps, as sentences to show to the operator. */
   Remaining: list(string),
 })
 export type RemovedMember = ReturnType<typeof RemovedMember.of>
 
 /** A security feature of the federation: whether it is in effect and, if not, which datacenters block it. */
-export const Protection = struct('Protection', {
+export const SecurityFeatureStatus = struct('Protection', {
   Name: string,
   Description: string,
   InEffect: bool,
-  PreventedBy: list(RotationWait),
+  PreventedBy: list(BlockingDatacenter),
   /** How to put the protection into effect; empty if it is in effect. */
   Remedy: string,
 })
-export type Protection = ReturnType<typeof Protection.of>
+export type SecurityFeatureStatus = ReturnType<typeof SecurityFeatureStatus.of>
 
 /** A summary of a member's latest report. */
 export const MemberReportSummary = struct('MemberReportSummary', {
@@ -114,7 +114,7 @@ export const FederationMembers = struct('FederationMembers', {
   Rotation: pointer(Rotation),
   ServerCAs: list(struct('ServerCASummary', { ID: string, Source: string, Active: bool, NotAfter: time })),
   Members: list(MemberSummary),
-  Protections: list(Protection),
+  Protections: list(SecurityFeatureStatus),
   ...queryMeta,
 })
 export type FederationMembers = ReturnType<typeof FederationMembers.of>

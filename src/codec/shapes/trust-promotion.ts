@@ -2,7 +2,7 @@
  * Schemas of the RPCs behind `hanse federation promote`.
  */
 import { bool, list, map, pointer, string, struct, uint } from '../schema/schema.ts'
-import { Promotion, RotationWait } from './trust.ts'
+import { BlockingDatacenter, Promotion } from './trust.ts'
 
 /**
  * Announces which datacenter has been promoted to primary. The notice is a signed excerpt of the trust record, so any
@@ -14,17 +14,17 @@ export type PromotionNotice = ReturnType<typeof PromotionNotice.of>
 /**
  * Exchanges promotion notices with another datacenter. `Notice` is the latest promotion known to the sender, or null.
  */
-export const PromotionRequest = struct('PromotionRequest', { Notice: pointer(PromotionNotice) })
-export type PromotionRequest = ReturnType<typeof PromotionRequest.of>
+export const PromotionNoticeRequest = struct('PromotionRequest', { Notice: pointer(PromotionNotice) })
+export type PromotionNoticeRequest = ReturnType<typeof PromotionNoticeRequest.of>
 
 /** A datacenter's response in an exchange of promotion notices. */
-export const PromotionReply = struct('PromotionReply', {
+export const PromotionNoticeReply = struct('PromotionReply', {
   /** The latest promotion known to the responding datacenter, after it has processed the notice in the request. */
   Notice: pointer(PromotionNotice),
   /** The reason for rejecting the request's notice. Set only if that notice was newer but was not accepted. */
   Refusal: string,
 })
-export type PromotionReply = ReturnType<typeof PromotionReply.of>
+export type PromotionNoticeReply = ReturnType<typeof PromotionNoticeReply.of>
 
 /** A secondary datacenter's replication progress for one record type. */
 export const ReplicaProgress = struct('ReplicaProgress', {
@@ -93,6 +93,6 @@ export const PromoteReply = struct('PromoteReply', {
   From: string,
   /** `Following` lists the datacenters that have switched to the new primary, and `Pending` lists the rest. */
   Following: list(string),
-  Pending: list(RotationWait),
+  Pending: list(BlockingDatacenter),
 })
 export type PromoteReply = ReturnType<typeof PromoteReply.of>

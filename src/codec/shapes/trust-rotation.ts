@@ -22,8 +22,8 @@ export const RotationRecipient = struct('RotationRecipient', {
 export type RotationRecipient = ReturnType<typeof RotationRecipient.of>
 
 /** A datacenter that blocks the rotation of one kind of trust material (`Target`), with the reason. */
-export const RotationObstacle = struct('RotationObstacle', { Target: string, Datacenter: string, Reason: string })
-export type RotationObstacle = ReturnType<typeof RotationObstacle.of>
+export const RotationBlocker = struct('RotationObstacle', { Target: string, Datacenter: string, Reason: string })
+export type RotationBlocker = ReturnType<typeof RotationBlocker.of>
 
 /** The result of a dry run of a rotation request: its steps, recipients and blockers. */
 export const RotationPlan = struct('RotationPlan', {
@@ -41,7 +41,7 @@ export const RotationPlan = struct('RotationPlan', {
    * changed since the operator reviewed the plan.
    */
   RecipientsDigest: string,
-  PreventedBy: list(RotationObstacle),
+  PreventedBy: list(RotationBlocker),
   Revokes: list(string),
   /** Whether the request must contain the secret of a new management token. */
   ReplacesManagementToken: bool,

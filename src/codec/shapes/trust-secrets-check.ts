@@ -15,17 +15,17 @@ const check = {
 }
 
 /** The Kubernetes controller's report of which Secrets are outdated at one step of a rotation. */
-export const SecretsCheck = struct('SecretsCheck', check)
-export type SecretsCheck = ReturnType<typeof SecretsCheck.of>
+export const StaleSecretsReport = struct('SecretsCheck', check)
+export type StaleSecretsReport = ReturnType<typeof StaleSecretsReport.of>
 
 /** Stores the Kubernetes controller's report of outdated Secrets on the servers. */
-export const SecretsCheckRequest = struct('SecretsCheckRequest', {
+export const StaleSecretsReportRequest = struct('SecretsCheckRequest', {
   Token: string,
   ...check,
   /** If true, deletes the stored report instead. Used when the datacenter no longer has a controller. */
   Forget: bool,
 })
-export type SecretsCheckRequest = ReturnType<typeof SecretsCheckRequest.of>
+export type StaleSecretsReportRequest = ReturnType<typeof StaleSecretsReportRequest.of>
 
 /** Asks a datacenter for its `SecretsStatus`. */
 export const SecretsStatusRequest = struct('SecretsStatusRequest', { Token: string })
@@ -38,6 +38,6 @@ export const SecretsStatus = struct('SecretsStatus', {
   /** Identifies the current step of the rotation; empty if none is in progress. */
   Step: string,
   /** The controller's latest check; null if no controller has ever sent one. */
-  Check: pointer(SecretsCheck),
+  Check: pointer(StaleSecretsReport),
 })
 export type SecretsStatus = ReturnType<typeof SecretsStatus.of>

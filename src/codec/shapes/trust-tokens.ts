@@ -17,12 +17,12 @@ const ExposedToken = struct('ExposedToken', { AccessorID: string, Description: s
  * A datacenter's tokens and auth methods that may be compromised, because they existed before `rotate -compromised`. An
  * object stays on this list until it is replaced or the operator chooses to keep it.
  */
-export const ExposedObjects = struct('ExposedObjects', {
+export const CompromisedCredentials = struct('ExposedObjects', {
   Datacenter: string,
   Tokens: list(ExposedToken),
   AuthMethods: list(string),
 })
-export type ExposedObjects = ReturnType<typeof ExposedObjects.of>
+export type CompromisedCredentials = ReturnType<typeof CompromisedCredentials.of>
 
 const exposureDecision = {
   DeleteTokens: bool,
@@ -34,7 +34,11 @@ const exposureDecision = {
   Keep: bool,
 }
 /** The body of PUT /v1/federation/exposed. */
-export const ExposureDecision = struct('ExposureDecision', exposureDecision)
+export const CredentialCleanupBody = struct('ExposureDecision', exposureDecision)
 /** Deletes or keeps one datacenter's possibly compromised tokens and auth methods. */
-export const ExposureRequest = struct('ExposureRequest', { Datacenter: string, ...exposureDecision, Token: string })
-export type ExposureRequest = ReturnType<typeof ExposureRequest.of>
+export const CredentialCleanupRequest = struct('ExposureRequest', {
+  Datacenter: string,
+  ...exposureDecision,
+  Token: string,
+})
+export type CredentialCleanupRequest = ReturnType<typeof CredentialCleanupRequest.of>

@@ -130,8 +130,8 @@ export const ServerCA = struct('ServerCA', {
 export type ServerCA = ReturnType<typeof ServerCA.of>
 
 /** A datacenter that blocks a rotation step or another federation-wide change, with the reason. */
-export const RotationWait = struct('RotationWait', { Datacenter: string, Reason: string })
-export type RotationWait = ReturnType<typeof RotationWait.of>
+export const BlockingDatacenter = struct('RotationWait', { Datacenter: string, Reason: string })
+export type BlockingDatacenter = ReturnType<typeof BlockingDatacenter.of>
 
 /** The state of the current or most recent rotation of the federation's keys, CAs and credentials. */
 export const Rotation = struct('Rotation', {
@@ -146,7 +146,7 @@ export const Rotation = struct('Rotation', {
   Steps: list(string),
   /** The number of completed steps. */
   Done: uint,
-  WaitingFor: list(RotationWait),
+  WaitingFor: list(BlockingDatacenter),
 })
 export type Rotation = ReturnType<typeof Rotation.of>
 
@@ -172,8 +172,8 @@ export type Promotion = ReturnType<typeof Promotion.of>
  * Records when `rotate -compromised` started. An attacker may have read or created any token that is older than this
  * time.
  */
-export const TokenExposure = struct('TokenExposure', { ID: string, At: time })
-export type TokenExposure = ReturnType<typeof TokenExposure.of>
+export const TokenCompromiseEvent = struct('TokenExposure', { ID: string, At: time })
+export type TokenCompromiseEvent = ReturnType<typeof TokenCompromiseEvent.of>
 
 /** The federation's members and trust anchors. The record contains no secrets. */
 export const FederationTrust = struct('FederationTrust', {
@@ -194,7 +194,7 @@ export const FederationTrust = struct('FederationTrust', {
    */
   DroppedRoots: list(string),
   Rotation: pointer(Rotation),
-  TokenExposure: pointer(TokenExposure),
+  TokenExposure: pointer(TokenCompromiseEvent),
   ...raftIndex,
 })
 export type FederationTrust = ReturnType<typeof FederationTrust.of>

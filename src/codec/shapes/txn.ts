@@ -17,7 +17,7 @@ import {
   string,
   struct,
   uint64,
-  withJson,
+  withJsonCodec,
 } from '../schema/schema.ts'
 import { HealthCheck, Node, NodeService } from './catalog.ts'
 import { queryOptions, waitNs } from './common.ts'
@@ -61,7 +61,7 @@ export const TxnReadRequest = struct('TxnReadRequest', { Datacenter: string, Ops
 export type TxnReadRequest = ReturnType<typeof TxnReadRequest.of>
 
 /** A check in a transaction result. Its JSON shows nil tags as null, whereas other responses show []. */
-const TxnCheck = withJson(HealthCheck, {
+const TxnCheck = withJsonCodec(HealthCheck, {
   toJson: (check) => Object.assign(Object(HealthCheck.toJson(check)), { ServiceTags: check.ServiceTags }),
   fromJson: HealthCheck.fromJson,
 })
@@ -98,7 +98,7 @@ export type TxnReadResponse = ReturnType<typeof TxnReadResponse.of>
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 
-const base64Value = withJson(bytes, {
+const base64Value = withJsonCodec(bytes, {
   toJson: bytes.toJson,
   fromJson: (json, path, options) => {
     if (typeof json === 'string' && !BASE64.test(json)) {

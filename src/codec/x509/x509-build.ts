@@ -60,7 +60,7 @@ export function distinguishedName(commonName: string, tag: number = DER_TAG.utf8
 }
 
 /** Encodes an extension. A verifier must reject a certificate with a critical extension that it does not recognize. */
-export function extension(oid: string, critical: boolean, value: Buffer): Buffer {
+export function encodeExtension(oid: string, critical: boolean, value: Buffer): Buffer {
   const wrapped = derValue(DER_TAG.octetString, value)
   return critical ? derSequence(derOid(oid), derBoolean(true), wrapped) : derSequence(derOid(oid), wrapped)
 }
@@ -70,7 +70,7 @@ export function extension(oid: string, critical: boolean, value: Buffer): Buffer
  *
  * @throws X509_BAD_ARGUMENT
  */
-export function asciiName(argument: string, value: string): Buffer {
+export function encodeAsciiName(argument: string, value: string): Buffer {
   if (!/^[\x21-\x7e]+$/.test(value)) {
     throw x509Error('X509_BAD_ARGUMENT', {
       argument,
@@ -90,8 +90,8 @@ export interface AlternativeNames {
 
 /** Encodes the value of a subjectAltName extension. Returns undefined if there are no SANs. */
 export function alternativeNames(options: AlternativeNames): Buffer | undefined {
-  const names = (options.dnsNames ?? []).map((dns) => derValue(SAN_TAG.dns, asciiName('DNS name', dns)))
-  for (const uri of options.uris ?? []) names.push(derValue(SAN_TAG.uri, asciiName('URI', uri)))
+  const names = (options.dnsNames ?? []).map((dns) => derValue(SAN_TAG.dns, encodeAsciiName('DNS name', dns)))
+  for (const uri of options.uris ?? []) names.push(derValue(SAN_TAG.uri, encodeAsciiName('URI', uri)))
   for (const ip of options.ipAddresses ?? []) {
     const bytes = ipToBytes(ip)
     if (!bytes)
@@ -112,12 +112,12 @@ export function keyIdentifier(publicKey: KeyObject): Buffer {
 
 /** Encodes the Subject Key Identifier extension. */
 export function subjectKeyIdExtension(id: Buffer): Buffer {
-  return extension(OID.subjectKeyId, false, derValue(DER_TAG.octetString, id))
+  return encodeExtension(OID.subjectKeyId, false, derValue(DER_TAG.octetString, id))
 }
 
 /** Encodes the Authority Key Identifier extension, which identifies the issuer's key. */
 export function authorityKeyIdExtension(id: Buffer): Buffer {
-  return extension(OID.authorityKeyId, false, derSequence(derValue(0x80, id)))
+  return encodeExtension(OID.authorityKeyId, false, derSequence(derValue(0x80, id)))
 }
 
 /** PEM text with lines of 64 characters and a final newline. */

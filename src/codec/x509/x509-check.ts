@@ -20,7 +20,7 @@ export interface PemIdentity {
  * The requirements that a TLS identity must meet, and the labels that error messages use for its CA, certificate and
  * key.
  */
-export interface IdentityCheck {
+export interface TlsIdentityRequirements {
   readonly nowMs: number
   /** Host names that the certificate's SANs must match, such as `server.dc1.consul`. */
   readonly names?: readonly string[]
@@ -68,7 +68,7 @@ export function sanMatchesHost(pattern: string, host: string): boolean {
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_EXPIRED, X509_NOT_YET_VALID, X509_KEY_MISMATCH,
  *   X509_UNKNOWN_CA, X509_MISSING_NAME
  */
-export function checkTlsIdentity(identity: PemIdentity, check: IdentityCheck): CertificateSummary {
+export function checkTlsIdentity(identity: PemIdentity, check: TlsIdentityRequirements): CertificateSummary {
   const sources = check.sources ?? { ca: 'ca_file', cert: 'cert_file', key: 'key_file' }
   const roots = identity.caPem === '' ? undefined : certificatesFromPem(identity.caPem, sources.ca)
   const [leaf, ...chain] = certificatesFromPem(identity.certPem, sources.cert)

@@ -62,7 +62,7 @@ function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | un
  * @param chain - the leaf first, then the intermediates, without the root
  * @throws X509_BAD_DER
  */
-export function chainProblem(chain: readonly X509Certificate[], root: X509Certificate): string | undefined {
+export function findCertChainProblem(chain: readonly X509Certificate[], root: X509Certificate): string | undefined {
   const isSigned = chain.every((certificate, at) => {
     const issuer = chain[at + 1] ?? root
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)

@@ -8,12 +8,12 @@ import { test } from 'node:test'
 import { DER_TAG, derItems } from './der.ts'
 import { distinguishedName, EMPTY_NAME, encodeTbsCertificate, signatureAlgorithm } from './x509-build.ts'
 import {
+  createSigner,
   issueMeshCertificate,
   issueSelfSigned,
   type MeshCertificate,
   meshCertificateBody,
   selfSignatureDigest,
-  signerFrom,
 } from './x509-issue.ts'
 import { rawSubjectAndKeyIds, summarizeCertificate } from './x509-read.ts'
 
@@ -91,7 +91,7 @@ for (const [type, options] of [
     }
     const root = new X509Certificate(issueSelfSigned(rootTemplate, pair.privateKey))
     assert.ok(root.verify(root.publicKey) && root.ca)
-    const signer = signerFrom(root, pair.privateKey, 'root')
+    const signer = createSigner(root, pair.privateKey, 'root')
     const made = new X509Certificate(
       issueMeshCertificate(
         {
@@ -107,7 +107,7 @@ for (const [type, options] of [
     )
     assert.ok(made.checkIssued(root) && made.verify(root.publicKey) && !made.ca)
     assert.equal(made.serialNumber, '012C')
-    assert.throws(() => signerFrom(root, leaf.privateKey, 'root'), { code: 'X509_KEY_MISMATCH' })
-    assert.throws(() => signerFrom(made, leaf.privateKey, 'leaf'), { code: 'X509_NOT_A_CA' })
+    assert.throws(() => createSigner(root, leaf.privateKey, 'root'), { code: 'X509_KEY_MISMATCH' })
+    assert.throws(() => createSigner(made, leaf.privateKey, 'leaf'), { code: 'X509_NOT_A_CA' })
   })
 }

@@ -15,7 +15,7 @@ import {
   authorityKeyIdExtension,
   type CertificateBody,
   distinguishedName,
-  extension,
+  encodeExtension,
   OID,
   type SignatureDigest,
   signCertificate,
@@ -71,7 +71,7 @@ export function meshKeyIdentifier(publicKey: KeyObject): Buffer {
 }
 
 /** Encodes a subject with a common name, as used by mesh roots. @throws X509_BAD_ARGUMENT */
-export function meshName(commonName: string): Buffer {
+export function encodeMeshSubject(commonName: string): Buffer {
   if (!/^[A-Za-z0-9 '()+,\-./:=?]+$/.test(commonName)) {
     const reason = 'it contains characters that a PrintableString does not allow'
     throw x509Error('X509_BAD_ARGUMENT', { argument: 'common name', value: commonName, reason })
@@ -107,14 +107,14 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
     notAfterMs: certificate.notAfterMs,
     publicKey,
     extensions: [
-      extension(OID.keyUsage, true, use.authority ? CA_KEY_USAGE : LEAF_KEY_USAGE),
+      encodeExtension(OID.keyUsage, true, use.authority ? CA_KEY_USAGE : LEAF_KEY_USAGE),
       ...(use.authority
         ? []
-        : [extension(OID.extendedKeyUsage, false, derSequence(derOid(OID.clientAuth), derOid(OID.serverAuth)))]),
-      extension(OID.basicConstraints, true, basicConstraints(use)),
+        : [encodeExtension(OID.extendedKeyUsage, false, derSequence(derOid(OID.clientAuth), derOid(OID.serverAuth)))]),
+      encodeExtension(OID.basicConstraints, true, basicConstraints(use)),
       subjectKeyIdExtension(certificate.keyId ?? meshKeyIdentifier(publicKey)),
       authorityKeyIdExtension(issuer.keyId),
-      ...(names ? [extension(OID.subjectAltName, urisCritical, names)] : []),
+      ...(names ? [encodeExtension(OID.subjectAltName, urisCritical, names)] : []),
     ],
   }
 }
@@ -148,7 +148,7 @@ export function signerFromPem(certPem: string, keyPem: string, source: string): 
   const certificate = certificatesFromPem(certPem, source)[0]
   if (!certificate) throw x509Error('X509_NOT_PEM', { source, label: 'CERTIFICATE' })
   const key = privateKeyFromPem(keyPem, source)
-  return signerFrom(certificate, key, source)
+  return createSigner(certificate, key, source)
 }
 
 /**
@@ -156,7 +156,7 @@ export function signerFromPem(certPem: string, keyPem: string, source: string): 
  *
  * @throws X509_NOT_A_CA, X509_KEY_MISMATCH
  */
-export function signerFrom(certificate: X509Certificate | string, key: KeyObject, source: string): Signer {
+export function createSigner(certificate: X509Certificate | string, key: KeyObject, source: string): Signer {
   const read = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate
   const subject = (read.subject ?? '').replaceAll('\n', ', ')
   if (!read.ca) throw x509Error('X509_NOT_A_CA', { source, subject })

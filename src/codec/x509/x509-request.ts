@@ -13,7 +13,7 @@ import {
   type AlternativeNames,
   alternativeNames,
   EMPTY_NAME,
-  extension,
+  encodeExtension,
   OID,
   SAN_TAG,
   SIGNATURE_OID,
@@ -60,8 +60,8 @@ export interface CertificateRequest {
 export function createCertificateRequest({ key, authority = false, ...wanted }: RequestOptions): string {
   const names = alternativeNames(wanted)
   const extensions = [
-    ...(authority ? [extension(OID.basicConstraints, true, derSequence(derBoolean(true)))] : []),
-    ...(names ? [extension(OID.subjectAltName, true, names)] : []),
+    ...(authority ? [encodeExtension(OID.basicConstraints, true, derSequence(derBoolean(true)))] : []),
+    ...(names ? [encodeExtension(OID.subjectAltName, true, names)] : []),
   ]
   const attribute = derSequence(derOid(OID.extensionRequest), derValue(DER_TAG.set, derSequence(...extensions)))
   const content = derSequence(

@@ -12,10 +12,10 @@ import { type Clock, type Random, systemClock, systemRandom } from '#base'
 import { derBitString, derBoolean, derOid, derSequence, derValue } from './der.ts'
 import {
   alternativeNames,
-  asciiName,
   authorityKeyIdExtension,
   distinguishedName,
-  extension,
+  encodeAsciiName,
+  encodeExtension,
   keyIdentifier,
   OID,
   signCertificate,
@@ -97,8 +97,8 @@ function newKey(): { publicKey: KeyObject; privateKey: KeyObject; keyPem: string
 function nameConstraints(options: CertificateAuthorityOptions): Buffer | undefined {
   if (!options.nameConstraint) return undefined
   const domains = [options.domain ?? 'consul', 'localhost', ...(options.additionalNameConstraints ?? [])]
-  const trees = domains.map((domain) => derSequence(derValue(0x82, asciiName('name constraint', domain))))
-  return extension(OID.nameConstraints, true, derSequence(derValue(0xa0, ...trees)))
+  const trees = domains.map((domain) => derSequence(derValue(0x82, encodeAsciiName('name constraint', domain))))
+  return encodeExtension(OID.nameConstraints, true, derSequence(derValue(0xa0, ...trees)))
 }
 
 /**
@@ -117,11 +117,11 @@ export function createCertificateAuthority(
   const names = options.clusterId ? alternativeNames({ uris: [`spiffe://${options.clusterId}.consul`] }) : undefined
   const constraints = nameConstraints(options)
   const extensions = [
-    extension(OID.keyUsage, true, derBitString(KEY_USAGE.ca, 1)),
-    extension(OID.basicConstraints, true, derSequence(derBoolean(true))),
+    encodeExtension(OID.keyUsage, true, derBitString(KEY_USAGE.ca, 1)),
+    encodeExtension(OID.basicConstraints, true, derSequence(derBoolean(true))),
     subjectKeyIdExtension(id),
     authorityKeyIdExtension(id),
-    ...(names ? [extension(OID.subjectAltName, false, names)] : []),
+    ...(names ? [encodeExtension(OID.subjectAltName, false, names)] : []),
     ...(constraints ? [constraints] : []),
   ]
   const dates = validity(options.days ?? CA_DAYS_DEFAULT, clock)
@@ -163,12 +163,12 @@ export function createCertificate(
   ]
   const names = alternativeNames(options)
   const extensions = [
-    extension(OID.keyUsage, true, derBitString(KEY_USAGE.leaf, 5)),
-    ...(uses.length > 0 ? [extension(OID.extendedKeyUsage, false, derSequence(...uses))] : []),
-    extension(OID.basicConstraints, true, derSequence()),
+    encodeExtension(OID.keyUsage, true, derBitString(KEY_USAGE.leaf, 5)),
+    ...(uses.length > 0 ? [encodeExtension(OID.extendedKeyUsage, false, derSequence(...uses))] : []),
+    encodeExtension(OID.basicConstraints, true, derSequence()),
     subjectKeyIdExtension(keyIdentifier(key.publicKey)),
     authorityKeyIdExtension(issuer.keyId),
-    ...(names ? [extension(OID.subjectAltName, false, names)] : []),
+    ...(names ? [encodeExtension(OID.subjectAltName, false, names)] : []),
   ]
   const body = {
     serial: newSerial(random),

@@ -38,10 +38,10 @@ import { checkCasIndex } from '../check-and-set.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import {
   aclLookupsIn,
-  byName,
   requireAclRead,
   requireAclWrite,
   requireLocalTokens,
+  sortedByName,
   storedAuthMethodName,
 } from './common.ts'
 
@@ -71,7 +71,7 @@ export const authMethodList = readOperation({
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx) =>
     ACLAuthMethodListResponse.of({
-      AuthMethods: byName(tx.aclAuthMethods.all()).map((method) => ACLAuthMethodListStub.of(method)),
+      AuthMethods: sortedByName(tx.aclAuthMethods.all()).map((method) => ACLAuthMethodListStub.of(method)),
     }),
 })
 

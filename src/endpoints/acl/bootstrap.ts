@@ -10,9 +10,9 @@ import {
   BOOTSTRAP_DESCRIPTION,
   builtinPolicies,
   checkBootstrapSecret,
+  formatGoTimestamp,
   INITIAL_MANAGEMENT_DESCRIPTION,
   managementToken,
-  timeText,
 } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import {
@@ -40,7 +40,7 @@ export const bootstrapTokens = writeOperation({
     if (datacenter !== primaryDatacenter) throw aclError('BOOTSTRAP_NOT_PRIMARY', { primaryDatacenter })
     const last = state.read((tx) => tx.aclBootstrapIndex()).value
     const reset = last === undefined ? undefined : await acl.takeBootstrapReset()
-    const createTime = timeText(clock.wallMs())
+    const createTime = formatGoTimestamp(clock.wallMs())
     const { value } = await state.write((tx) => {
       const resetIndex = tx.aclBootstrapIndex()
       if (resetIndex !== undefined && resetIndex !== reset) throw aclError('BOOTSTRAP_DONE', { resetIndex })
@@ -100,7 +100,7 @@ export async function seedAcls(
   dependencies: { clock: Clock; random: Random },
   options: { primary: boolean; initialManagement: string; localManagement?: string },
 ): Promise<readonly string[]> {
-  const createTime = timeText(dependencies.clock.wallMs())
+  const createTime = formatGoTimestamp(dependencies.clock.wallMs())
   const { value } = await state.write((tx) => {
     for (const policy of builtinPolicies) if (tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy(policy)
     const anonymous = anonymousToken(createTime)

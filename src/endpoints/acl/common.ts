@@ -2,7 +2,7 @@
  * Helpers shared by the ACL operations: permission checks, and the table lookups used to validate new objects.
  */
 
-import { type Authorizer, aclError, isExpired, type StoredObjects } from '#acl'
+import { type AclObjectLookup, type Authorizer, aclError, isExpired } from '#acl'
 import {
   type ACLAuthorizationRequest,
   ACLAuthorizationResponse,
@@ -32,7 +32,7 @@ export function requireAclWrite(permissions: AclPermissions, { acl }: Authorizat
 }
 
 /** Returns ACL lookups bound to the write transaction, so that validation and write are atomic. */
-export function aclLookupsIn(tx: ReadTx): StoredObjects {
+export function aclLookupsIn(tx: ReadTx): AclObjectLookup {
   return {
     policyById: (id) => tx.aclPolicies.get(id),
     policyByName: (name) => tx.aclPolicies.byName(name),
@@ -52,7 +52,7 @@ export function aclLookupsIn(tx: ReadTx): StoredObjects {
  * `federation follow-primary` copies this datacenter's policies and roles to the new primary, and the first replication
  * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
  */
-export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
+export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): AclObjectLookup {
   const stored = aclLookupsIn(tx)
   const followed = datacenter === primaryDatacenter ? undefined : tx.followedPrimary()
   if (followed?.Offered !== '' || followed.Copies === null) return stored
@@ -106,7 +106,7 @@ export function evaluateAuthorizations(
   })
 }
 
-export function byName<T extends { readonly Name: string }>(items: readonly T[]): T[] {
+export function sortedByName<T extends { readonly Name: string }>(items: readonly T[]): T[] {
   return [...items].sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }
 

@@ -14,7 +14,7 @@ const BARRED_PREFIX = 'barred-token/'
  * Adds a revoked token to a denylist, so that a server whose configuration still contains the token's secret does not
  * recreate it.
  */
-export function barConfiguredToken(tx: WriteTx, { AccessorID, SecretID, Verifier }: ACLToken): void {
+export function denylistConfiguredToken(tx: WriteTx, { AccessorID, SecretID, Verifier }: ACLToken): void {
   tx.putTrustSecret(BARRED_PREFIX + (Verifier?.LookupHash ?? tokenLookupHash(SecretID)), AccessorID)
 }
 

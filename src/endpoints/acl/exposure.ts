@@ -10,7 +10,7 @@
  */
 import { ANONYMOUS_ACCESSOR, builtinPolicies, builtinPolicyById, parseRules, templatedPolicies } from '#acl'
 import { foldCase } from '#base'
-import type { ACLAuthMethod, ACLPolicy, ACLRole, ACLToken, TokenExposure } from '#codec'
+import type { ACLAuthMethod, ACLPolicy, ACLRole, ACLToken, TokenCompromiseEvent } from '#codec'
 import { type ReadTx, stateError, type WriteTx } from '#state'
 import type { CallState } from '../acl-preconditions.ts'
 
@@ -21,7 +21,7 @@ import type { CallState } from '../acl-preconditions.ts'
 const CUTOFF = 'token-exposure/cutoff'
 const IN_CLUSTER_API = 'https://kubernetes.default.svc'
 
-export interface ExposureCutoff {
+export interface CompromiseCutoff {
   readonly id: string
   readonly index: number
   /** When the compromise was recorded, by the primary datacenter's clock. */
@@ -99,7 +99,7 @@ export function isPrivilegedToken(tx: ReadTx, token: Holder): boolean {
  * Returns a predicate like isPrivilegedToken(), for checking many tokens. It lists all policies and roles once instead
  * of reading each by ID, so in a write transaction they do not become commit preconditions.
  */
-export function privilegeTest(tx: ReadTx): (holder: Holder) => boolean {
+export function createPrivilegedTokenChecker(tx: ReadTx): (holder: Holder) => boolean {
   const byId = <T extends { readonly ID: string }>(records: readonly T[]) => {
     const all = new Map(records.map((record) => [foldCase(record.ID), record]))
     return (id: string) => all.get(foldCase(id))
@@ -117,18 +117,22 @@ const restoreMarker = (tx: ReadTx): string => String(tx.aclTokens.get(ANONYMOUS_
 /**
  * Records the compromise cutoff: all ACL objects that predate this transaction are treated as exposed to the attacker.
  */
-export function markExposure(tx: WriteTx, { ID, At }: TokenExposure, { inPrimary }: { inPrimary: boolean }): void {
-  if (exposureCutoff(tx)?.id === ID) return
+export function recordCompromiseCutoff(
+  tx: WriteTx,
+  { ID, At }: TokenCompromiseEvent,
+  { inPrimary }: { inPrimary: boolean },
+): void {
+  if (readCompromiseCutoff(tx)?.id === ID) return
   tx.putTrustSecret(CUTOFF, [ID, At, inPrimary ? 'primary' : 'secondary', restoreMarker(tx)].join(' '))
 }
 
 /** Deletes this datacenter's compromise cutoff, so that no ACL object is treated as exposed any more. */
-export function clearExposure(tx: WriteTx): void {
+export function clearCompromiseCutoff(tx: WriteTx): void {
   tx.deleteTrustSecret(CUTOFF)
 }
 
 /** Returns this datacenter's compromise cutoff, or undefined if no compromise is recorded. */
-export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
+export function readCompromiseCutoff(tx: ReadTx): CompromiseCutoff | undefined {
   // Read by key before the prefix scan. This makes the cutoff a commit precondition in a write transaction. It also
   // skips the scan if there is no cutoff, so the caller then watches only one key.
   const [stored] = tx.trustSecrets.get(CUTOFF) === undefined ? [] : tx.trustSecrets.withPrefix(CUTOFF)
@@ -138,7 +142,10 @@ export function exposureCutoff(tx: ReadTx): ExposureCutoff | undefined {
 }
 
 /** Whether a token existed before the compromise cutoff, in which case the attacker may have read or created it. */
-export function isExposedToken(token: ACLToken, { index, at, wasPrimary, isRestored }: ExposureCutoff): boolean {
+export function tokenPredatesCompromiseCutoff(
+  token: ACLToken,
+  { index, at, wasPrimary, isRestored }: CompromiseCutoff,
+): boolean {
   // Compare timestamps for a restored or replicated token, because its index shows when it was stored in this
   // datacenter, not when it was created.
   if (isRestored || !(token.Local || wasPrimary)) return Date.parse(token.CreateTime) < Date.parse(at)
@@ -150,14 +157,18 @@ export function isExposedToken(token: ACLToken, { index, at, wasPrimary, isResto
  * Whether an auth method or any of its binding rules predates the compromise cutoff. The auth method is trusted again
  * once it and all of its binding rules have been updated. After a snapshot restore, only later updates count.
  */
-export function isExposedMethod(tx: ReadTx, method: ACLAuthMethod, { index }: ExposureCutoff): boolean {
+export function authMethodPredatesCompromiseCutoff(
+  tx: ReadTx,
+  method: ACLAuthMethod,
+  { index }: CompromiseCutoff,
+): boolean {
   return [method, ...tx.aclBindingRules.ofAuthMethod(method.Name)].some(({ ModifyIndex }) => ModifyIndex <= index)
 }
 
 /** Whether a stored token is invalid because it is privileged and predates the compromise cutoff. */
-export function isRevokedByExposure(tx: ReadTx, token: ACLToken): boolean {
-  const cutoff = exposureCutoff(tx)
-  if (cutoff === undefined || !isExposedToken(token, cutoff)) return false
+export function isRevokedAfterCompromise(tx: ReadTx, token: ACLToken): boolean {
+  const cutoff = readCompromiseCutoff(tx)
+  if (cutoff === undefined || !tokenPredatesCompromiseCutoff(token, cutoff)) return false
   // Trust the anonymous token again once an operator has updated it after the cutoff, because it cannot be replaced and
   // has no secret to steal.
   if (token.AccessorID === ANONYMOUS_ACCESSOR && token.ModifyIndex > cutoff.index) return false
@@ -180,9 +191,15 @@ function subjectOf(jwt: unknown): unknown {
  * cluster are exempt. The ServiceAccount that the auth method uses for TokenReviews is not exempt, because the attacker
  * could have read its JWT.
  */
-export function isExposedLogin(tx: ReadTx, method: ACLAuthMethod, bearerToken: string, token: Holder): boolean {
-  const cutoff = exposureCutoff(tx)
-  if (cutoff === undefined || !isExposedMethod(tx, method, cutoff) || !isPrivilegedToken(tx, token)) return false
+export function isLoginDeniedAfterCompromise(
+  tx: ReadTx,
+  method: ACLAuthMethod,
+  bearerToken: string,
+  token: Holder,
+): boolean {
+  const cutoff = readCompromiseCutoff(tx)
+  if (cutoff === undefined || !authMethodPredatesCompromiseCutoff(tx, method, cutoff) || !isPrivilegedToken(tx, token))
+    return false
   const isInCluster = method.Type === 'kubernetes' && method.Config?.Host === IN_CLUSTER_API
   const [caller, reviewer] = [bearerToken, method.Config?.ServiceAccountJWT].map(subjectOf)
   return !isInCluster || typeof caller !== 'string' || caller === reviewer
@@ -193,7 +210,7 @@ export function isExposedLogin(tx: ReadTx, method: ACLAuthMethod, bearerToken: s
  * authorizing an ACL write. Without it, an attacker's in-flight request could commit just after the cutoff, and the
  * object that it creates would be trusted.
  */
-export function exposureGuard(state: Pick<CallState, 'read'>): (state: CallState) => CallState {
+export function createCompromiseCutoffGuard(state: Pick<CallState, 'read'>): (state: CallState) => CallState {
   const read = (tx: ReadTx) => tx.trustSecrets.get(CUTOFF)
   const before = state.read(read).value
   return (inner) => ({

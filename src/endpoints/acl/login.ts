@@ -10,20 +10,20 @@
 import {
   type AuthMethod,
   aclError,
-  authMethod,
-  bindIdentity,
+  applyBindingRules,
   buildLoginToken,
+  chooseRenewalToken,
+  createAuthMethod,
   httpsTransport,
-  isAccountRule,
   isExpired,
-  isPodRule,
+  isPodBindingRule,
+  isServiceAccountBindingRule,
   type LoginIdentity,
   matchingRules,
   RENEWAL_LOGIN_META,
-  renewalMeta,
-  renewedToken,
+  renewalLoginMeta,
 } from '#acl'
-import { type Clock, networkOf } from '#base'
+import { type Clock, clientNetworkKey } from '#base'
 import {
   type ACLAuthMethod,
   type ACLBindingRule,
@@ -37,7 +37,7 @@ import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
 import { writeOperation } from '../operation.ts'
 import { requireNoWriteFence } from '../write-fence.ts'
 import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
-import { isExposedLogin } from './exposure.ts'
+import { isLoginDeniedAfterCompromise } from './exposure.ts'
 
 /** Limits on running and queued logins per auth method. */
 export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
@@ -57,7 +57,7 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
   const known = authMethodCache.get(stored)
   if (known !== undefined) return known
   const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
-  const method = authMethod(stored, { transport: httpsTransport, clock })
+  const method = createAuthMethod(stored, { transport: httpsTransport, clock })
   const made = { method, turns: new FairSemaphore(LOGIN_LIMITS, refusal) }
   authMethodCache.set(stored, made)
   return made
@@ -71,12 +71,12 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
  */
 function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod }: LoginIdentity) {
   if (pod === undefined) throw aclError('LOGIN_REFUSED', { method, reason: 'it was not issued to a pod' })
-  if (!rules.some(isPodRule)) {
+  if (!rules.some(isPodBindingRule)) {
     const reason =
       'the auth method has no binding rule for pods, which the controller creates if global.enableConsulNamespaces is true'
     throw aclError('LOGIN_REFUSED', { method, reason })
   }
-  return rules.filter((rule) => !isAccountRule(rule))
+  return rules.filter((rule) => !isServiceAccountBindingRule(rule))
 }
 
 export const login = writeOperation({
@@ -93,7 +93,7 @@ export const login = writeOperation({
     if (Auth === null || method === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
     const { method: through, turns } = getOrCreateAuthMethod(method, clock)
     const { schema: shape } = through
-    const identity = await turns.run(networkOf(context.remoteAddress), () =>
+    const identity = await turns.run(clientNetworkKey(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),
     )
     // Catch up with the store first. The commit cannot detect a binding rule that this server has not seen yet, so the
@@ -109,20 +109,20 @@ export const login = writeOperation({
       // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
-      const links = bindIdentity(rules, identity, stored, datacenter)
+      const links = applyBindingRules(rules, identity, stored, datacenter)
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
       // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
       if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
       const isRenewal = Auth.Meta?.[RENEWAL_LOGIN_META] === 'true'
-      const meta = isRenewal ? renewalMeta(Auth.Meta, identity) : Auth.Meta
+      const meta = isRenewal ? renewalLoginMeta(Auth.Meta, identity) : Auth.Meta
       const dependencies = { stored, random, wallMs: clock.wallMs() }
       const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
-      if (isExposedLogin(tx, method, Auth.BearerToken, fresh)) {
+      if (isLoginDeniedAfterCompromise(tx, method, Auth.BearerToken, fresh)) {
         const reason = `the auth method or one of its binding rules predates a compromise, so the auth method cannot issue privileged tokens. Review the auth method and its binding rules, then run \`hanse federation exposed -datacenter ${datacenter} -keep\``
         throw aclError('LOGIN_REFUSED', { method: method.Name, reason })
       }
-      const token = isRenewal ? renewedToken(fresh, identity, dependencies) : fresh
+      const token = isRenewal ? chooseRenewalToken(fresh, identity, dependencies) : fresh
       tx.putAclToken(token)
       return token
     })

@@ -6,7 +6,7 @@
  * registration that grants permissions requires `node:write` on its node (registration-acl.ts). A registration is also
  * ignored unless it is on the node where the pod runs.
  */
-import { isPodRule, podPolicies } from '#acl'
+import { isPodBindingRule, podPolicies } from '#acl'
 import { foldCase } from '#base'
 import type { ACLPolicy, ACLToken, NodeService } from '#codec'
 import { POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META, splitQualifiedName } from '#mesh'
@@ -19,7 +19,9 @@ export function grantsPodPermissions(node: string, meta: NodeService['Meta'] | u
 
 /** Whether this datacenter has pod-bound tokens, or a binding rule that creates them. */
 export function hasPodBindings(tx: ReadTx): boolean {
-  return tx.aclBindingRules.all().some(isPodRule) || tx.aclTokens.all().some((token) => token.KubernetesPod !== null)
+  return (
+    tx.aclBindingRules.all().some(isPodBindingRule) || tx.aclTokens.all().some((token) => token.KubernetesPod !== null)
+  )
 }
 
 const serviceOf = ({ Kind, Service, Proxy: proxy }: NodeService): string =>

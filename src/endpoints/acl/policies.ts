@@ -19,7 +19,7 @@ import {
 } from '#codec'
 import { checkCasIndex } from '../check-and-set.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { aclLookupsIn, byName, requireAclRead, requireAclWrite, resolveTokenLinks } from './common.ts'
+import { aclLookupsIn, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
 
 /** Reads a policy by ID or name. `Policy` is null if it does not exist. */
 export const policyRead = readOperation({
@@ -44,7 +44,9 @@ export const policyList = readOperation({
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx) =>
-    ACLPolicyListResponse.of({ Policies: byName(tx.aclPolicies.all()).map((policy) => ACLPolicyListStub.of(policy)) }),
+    ACLPolicyListResponse.of({
+      Policies: sortedByName(tx.aclPolicies.all()).map((policy) => ACLPolicyListStub.of(policy)),
+    }),
 })
 
 /** Reads policies by ID, omitting unknown IDs. */

@@ -19,7 +19,7 @@ import {
 import type { ReadTx } from '#state'
 import { checkCasIndex } from '../check-and-set.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { aclLookupsIn, byName, requireAclRead, requireAclWrite, resolveTokenLinks } from './common.ts'
+import { aclLookupsIn, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
 
 /** Returns the role with the current names of its policies. */
 function withCurrentLinks(tx: ReadTx, role: ACLRole): ACLRole {
@@ -51,7 +51,7 @@ export const roleList = readOperation({
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, { Policy }) {
     const roles = Policy === '' ? tx.aclRoles.all() : tx.aclRoles.ofPolicy(Policy)
-    return ACLRoleListResponse.of({ Roles: byName(roles).map((role) => withCurrentLinks(tx, role)) })
+    return ACLRoleListResponse.of({ Roles: sortedByName(roles).map((role) => withCurrentLinks(tx, role)) })
   },
 })
 

@@ -19,8 +19,8 @@ import {
   linksWithCurrentNames,
   parseAssertion,
   prepareChangedToken,
-  prepareClone,
   prepareNewToken,
+  prepareTokenClone,
 } from '#acl'
 import { foldCase } from '#base'
 import {
@@ -58,7 +58,7 @@ const BY_SECRET = 'secret'
  * Returns a token as clients see it. A token that was replicated in hashed form has no secret, so its SecretID is shown
  * as `<hidden>`. Its verifier is internal and is removed.
  */
-function shown(tx: ReadTx, token: ACLToken, SecretID = token.SecretID || HIDDEN_SECRET): ACLToken {
+function tokenForResponse(tx: ReadTx, token: ACLToken, SecretID = token.SecretID || HIDDEN_SECRET): ACLToken {
   return { ...withCurrentLinks(tx, token), SecretID, Verifier: null }
 }
 
@@ -112,7 +112,7 @@ export const tokenRead = readOperation({
     }
     const presented = parseAssertion(TokenID) === undefined ? TokenID : HIDDEN_SECRET
     const result = {
-      Token: isBySecret ? shown(tx, found, presented) : shown(tx, found),
+      Token: isBySecret ? tokenForResponse(tx, found, presented) : tokenForResponse(tx, found),
       SourceDatacenter: context.datacenter,
       SourceRoots: readSourceIdentity(tx),
     }
@@ -148,7 +148,7 @@ export const tokenList = readOperation({
       .filter(({ Local }) => both || Local === args.IncludeLocal)
       .filter((token) => matches(token, args) && !isExpired(token, context.wallMs()))
       .sort((a, b) => (a.SecretID < b.SecretID ? -1 : 1))
-    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(shown(tx, token))) })
+    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(tokenForResponse(tx, token))) })
   },
   filter(reply, permissions) {
     if (!permissions.withholdsSecrets) return withoutSecrets(reply, permissions)
@@ -243,7 +243,7 @@ export const tokenClone = writeOperation({
     write(context, (tx, dependencies) => {
       const source = tx.aclTokens.get(AccessorID)
       if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      return prepareClone(source, Description, dependencies)
+      return prepareTokenClone(source, Description, dependencies)
     }),
 })
 
@@ -264,7 +264,7 @@ async function write(
   return (
     state.read((tx) => {
       const token = tx.aclTokens.get(value.AccessorID)
-      return token && shown(tx, token)
+      return token && tokenForResponse(tx, token)
     }).value ?? value
   )
 }

@@ -4,13 +4,19 @@
  */
 import { decode } from '#codec'
 import type { State } from '#state'
-import type { CallOptions, WireContext } from '../endpoints-options.ts'
+import type { CallOptions, RpcCallerContext } from '../endpoints-options.ts'
 import type { AnyOperation, RoutedArgs } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import type { AuditActor, AuditLog } from './audit-log.ts'
-import { changesState, isAuditedOperation, replyTarget, requestTarget, takesNoToken } from './audited-operations.ts'
+import {
+  auditTargetFromReply,
+  auditTargetFromRequest,
+  changesState,
+  isAuditedOperation,
+  isTokenlessOperation,
+} from './audited-operations.ts'
 
-type Caller = CallOptions & Partial<WireContext>
+type Caller = CallOptions & Partial<RpcCallerContext>
 
 export interface AuditedCallsDependencies {
   readonly audit?: AuditLog | undefined
@@ -57,7 +63,7 @@ export class AuditedCalls {
     const isWrite = changesState(operation, args)
     if (!isWrite && caller.remoteAddress === undefined) return run()
     const isAccessor = (id: string) => state.read((tx) => tx.aclTokens.get(id)).value !== undefined
-    const named = requestTarget(operation.name, args, isAccessor)
+    const named = auditTargetFromRequest(operation.name, args, isAccessor)
     const request = {
       operation: operation.name,
       isWrite,
@@ -66,14 +72,17 @@ export class AuditedCalls {
       forwardedTo: forwardingTarget(operation, args),
       actor: () => {
         if (caller.internal) return { internal: true as const }
-        return takesNoToken(operation.name, args) ? {} : auditActorOf(permissionsOf(operation, args, caller))
+        return isTokenlessOperation(operation.name, args) ? {} : auditActorOf(permissionsOf(operation, args, caller))
       },
     }
     return audit.record(request, run, (reply) => {
       const isEncoded = Buffer.isBuffer(reply)
       // Do not decode the reply of a read: it may be a large list, which identifies no single object to log.
       if (reply === undefined || (isEncoded && !isWrite)) return named
-      return { ...named, ...replyTarget(operation.name, isEncoded ? decodedOrNull(operation, reply) : reply, isWrite) }
+      return {
+        ...named,
+        ...auditTargetFromReply(operation.name, isEncoded ? decodedOrNull(operation, reply) : reply, isWrite),
+      }
     })
   }
 }

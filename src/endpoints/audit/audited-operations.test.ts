@@ -5,22 +5,29 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { PromoteReply, PromoteRequest, Promotion, PromotionNotice, RedeemRequest, RotateRequest } from '#codec'
+import {
+  PromoteReply,
+  PromoteRequest,
+  Promotion,
+  PromotionNotice,
+  RedeemInvitationRequest,
+  RotateRequest,
+} from '#codec'
 import { allOperations } from '../operations.ts'
 import {
+  auditTargetFromReply,
+  auditTargetFromRequest,
   changesState,
-  FEDERATION_OPERATIONS,
+  FEDERATION_AUDIT_CATEGORIES,
   isAuditedOperation,
-  replyTarget,
-  requestTarget,
 } from './audited-operations.ts'
 
-test('FEDERATION_OPERATIONS lists exactly the operations of federation trust', () => {
+test('FEDERATION_AUDIT_CATEGORIES lists exactly the operations of federation trust', () => {
   const files = globSync(join(import.meta.dirname, '../../federation/**/*.ts')).filter(
     (name) => !/\.test\.ts$/.test(name),
   )
   const declared = files.flatMap((name) => readFileSync(name, 'utf8').match(/(?<=')Federation\.\w+(?=')/g) ?? [])
-  assert.deepEqual(Object.keys(FEDERATION_OPERATIONS).sort(), [...new Set(declared)].sort())
+  assert.deepEqual(Object.keys(FEDERATION_AUDIT_CATEGORIES).sort(), [...new Set(declared)].sort())
 })
 
 test('of the other calls, those that issue a certificate or change gossip keys are writes', () => {
@@ -40,12 +47,14 @@ test('of the other calls, those that issue a certificate or change gossip keys a
 })
 
 test("a federation command's target names its datacenter or choice, and no secret", () => {
-  const targetOf = (name: string, args: object) => requestTarget(`Federation.${name}`, args, () => true)
-  assert.deepEqual(targetOf('Redeem', RedeemRequest.of({ Member: 'dc3', Secret: 'secret' })), { member: 'dc3' })
+  const targetOf = (name: string, args: object) => auditTargetFromRequest(`Federation.${name}`, args, () => true)
+  assert.deepEqual(targetOf('Redeem', RedeemInvitationRequest.of({ Member: 'dc3', Secret: 'secret' })), {
+    member: 'dc3',
+  })
   const rotate = RotateRequest.of({ Target: 'all', Compromised: true, ManagementSecretID: 'secret', Token: 'secret' })
   assert.deepEqual(targetOf('Rotate', rotate), { rotate: 'all', compromised: true })
   assert.deepEqual(targetOf('Promote', PromoteRequest.of({ PrimaryLost: true })), { primaryLost: true })
-  const promoted = replyTarget('Federation.Promote', PromoteReply.of({ Primary: 'dc2', From: 'dc1' }), true)
+  const promoted = auditTargetFromReply('Federation.Promote', PromoteReply.of({ Primary: 'dc2', From: 'dc1' }), true)
   assert.deepEqual(promoted, { primary: 'dc2', formerPrimary: 'dc1' })
   const Notice = PromotionNotice.of({ Primary: 'dc2', Promotion: Promotion.of({ AccessorID: 'a', Signature: 's' }) })
   assert.deepEqual(targetOf('Handover', { Notice }), { promote: 'dc2', signedBy: 'a' })

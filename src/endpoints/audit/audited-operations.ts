@@ -24,7 +24,7 @@ const ROUTINE: ReadonlySet<string> = new Set([
  * The audit category of each `Federation.*` operation. `routine` operations are not recorded: servers, the controller
  * and progress displays repeat them all the time, and they return no secret.
  */
-export const FEDERATION_OPERATIONS: Readonly<Record<string, 'write' | 'read' | 'routine'>> = {
+export const FEDERATION_AUDIT_CATEGORIES: Readonly<Record<string, 'write' | 'read' | 'routine'>> = {
   'Federation.DecideExposed': 'write',
   'Federation.Evict': 'write',
   'Federation.ExchangePromotion': 'routine',
@@ -108,17 +108,17 @@ const MAX_LIST_ITEMS = 32
 
 /** Whether the audit log records the operation with this RPC method name. */
 export function isAuditedOperation(name: string): boolean {
-  return AUDITED.test(name) && !ROUTINE.has(name) && FEDERATION_OPERATIONS[name] !== 'routine'
+  return AUDITED.test(name) && !ROUTINE.has(name) && FEDERATION_AUDIT_CATEGORIES[name] !== 'routine'
 }
 
 /** Whether an operation is authorized by something other than a token, such as an invitation or a signature. */
-export const takesNoToken = (name: string, args: object): boolean => isFederation(name) && !('Token' in args)
+export const isTokenlessOperation = (name: string, args: object): boolean => isFederation(name) && !('Token' in args)
 
 const isFederation = (name: string): boolean => name.startsWith('Federation.')
 
 /** Whether a call changes or issues something, as opposed to reading. */
 export function changesState(operation: AnyOperation, args: object): boolean {
-  const listed = FEDERATION_OPERATIONS[operation.name]
+  const listed = FEDERATION_AUDIT_CATEGORIES[operation.name]
   if (listed !== undefined) return listed === 'write'
   if (operation.access !== 'call') return operation.access === 'write'
   return operation.hasExternalEffects === true && valueAt(args, 'Operation') !== 'list'
@@ -130,14 +130,18 @@ export function changesState(operation: AnyOperation, args: object): boolean {
  * @param isAccessor - whether a token with this accessor ID exists. An ID that matches no token is not logged, because
  *   it could be a secret that the client has put in the wrong place.
  */
-export function requestTarget(operation: string, args: object, isAccessor: (id: string) => boolean): AuditTarget {
+export function auditTargetFromRequest(
+  operation: string,
+  args: object,
+  isAccessor: (id: string) => boolean,
+): AuditTarget {
   const token = valueAt(args, 'TokenID')
   const fields = isFederation(operation) ? FEDERATION_FIELDS : REQUEST_FIELDS
   return { ...(typeof token === 'string' && isAccessor(token) && { token }), ...pick(args, fields) }
 }
 
 /** Extracts the identifiers to log from a reply. Links to policies and roles are shown only for a write. */
-export function replyTarget(operation: string, reply: unknown, isWrite: boolean): AuditTarget {
+export function auditTargetFromReply(operation: string, reply: unknown, isWrite: boolean): AuditTarget {
   if (isFederation(operation)) return pick(reply, FEDERATION_REPLY_FIELDS)
   return pick(reply, isWrite ? REPLY_FIELDS : { token: REPLY_FIELDS.token ?? [] })
 }

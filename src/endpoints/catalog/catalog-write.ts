@@ -15,7 +15,7 @@ import {
   type NodeService,
   RegisterRequest,
 } from '#codec'
-import { newRegistrationProblem } from '#mesh'
+import { findIntroducedRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
@@ -38,7 +38,7 @@ export const register = writeOperation({
   authorize: (args, permissions, { readState: look }) =>
     look((tx) => authorizeCatalogRegistration(permissions, args, tx)),
   async run(context, args) {
-    checkNode(args)
+    validateNodeRegistration(args)
     const service = args.Service === null ? undefined : normalizeServiceRegistration(args.Service)
     const checks = completeChecks(args)
     await context.state.write((tx) => {
@@ -49,7 +49,7 @@ export const register = writeOperation({
         rejectUnspecifiedAddress(service, before?.Address)
         // Skip validation when the request comes from the agent that runs in this server. That agent syncs services
         // that it has already accepted, possibly under an earlier Hanse version.
-        if (context.remoteAddress !== '') checkProxy(service, before, context.datacenter)
+        if (context.remoteAddress !== '') rejectInvalidProxy(service, before, context.datacenter)
         tx.putService(name, withAllocatedVirtualIps(tx, service))
       }
       for (const check of checks) tx.putCheck({ ...check, Node: name })
@@ -59,7 +59,7 @@ export const register = writeOperation({
 })
 
 /** Rejects a registration with a missing node name or address, or a malformed node ID. */
-export function checkNode(args: RegisterRequest): void {
+export function validateNodeRegistration(args: RegisterRequest): void {
   if (args.Node === '') throw invalid('Must provide node')
   if (args.Address === '' && !args.SkipNodeUpdate) throw invalid('Must provide address if SkipNodeUpdate is not set')
   if (args.ID !== '') checkNodeId(args.ID)
@@ -102,8 +102,8 @@ export function normalizeServiceRegistration(service: NodeService): NodeService 
 /**
  * Rejects a proxy registration that Envoy would reject, unless the existing registration already has the same problem.
  */
-export function checkProxy(service: NodeService, before: NodeService | undefined, datacenter: string): void {
-  const problem = newRegistrationProblem(service, before, datacenter)
+export function rejectInvalidProxy(service: NodeService, before: NodeService | undefined, datacenter: string): void {
+  const problem = findIntroducedRegistrationProblem(service, before, datacenter)
   if (problem !== undefined) throw invalid(`Invalid proxy "${service.ID}": ${problem}`)
 }
 

@@ -33,7 +33,7 @@ import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
 import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { createTagMatcher, filtered, hasMetadata, nearestFirst } from '../selection.ts'
+import { applyFilterExpression, createTagMatcher, hasMetadata, nearestFirst } from '../selection.ts'
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
@@ -66,7 +66,7 @@ export const listNodes = readOperation({
   },
   select(reply, args, context) {
     const nodes = (reply.Nodes ?? []).filter(({ Meta }) => hasMetadata(args.NodeMetaFilters, Meta))
-    const wanted = filtered(nodes, args.Filter, nodeFields)
+    const wanted = applyFilterExpression(nodes, args.Filter, nodeFields)
     return { ...reply, Nodes: nearestFirst(wanted, args.Source, context, ({ Node }) => Node) }
   },
 })
@@ -100,7 +100,11 @@ function namesWithTags(
     .filter(({ node, service }) => canReadInstance(permissions, node.Node, service.Service))
     .filter(({ node }) => hasMetadata(args.NodeMetaFilters, node.Meta))
   const tags = new Map<string, Set<string>>()
-  for (const { ServiceName, ServiceTags } of filtered(instances.map(serviceNodeOf), args.Filter, serviceNodeFields)) {
+  for (const { ServiceName, ServiceTags } of applyFilterExpression(
+    instances.map(serviceNodeOf),
+    args.Filter,
+    serviceNodeFields,
+  )) {
     const known = tags.get(ServiceName) ?? new Set()
     tags.set(ServiceName, known)
     for (const tag of ServiceTags ?? []) known.add(tag)
@@ -155,7 +159,7 @@ export const serviceNodes = readOperation({
       .filter(({ NodeMeta }) => hasMetadata(args.NodeMetaFilters, NodeMeta))
       .filter(({ ServiceTags }) => hasTags(ServiceTags))
       .filter((one) => args.ServiceAddress === '' || (one.ServiceAddress || one.Address) === args.ServiceAddress)
-    const wanted = filtered(instances, args.Filter, serviceNodeFields)
+    const wanted = applyFilterExpression(instances, args.Filter, serviceNodeFields)
     return { ...reply, ServiceNodes: nearestFirst(wanted, args.Source, context, ({ Node }) => Node) }
   },
 })
@@ -233,7 +237,7 @@ export const nodeServices = readOperation({
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found === null || Filter === '') return reply
-    const wanted = filtered(Object.values(found.Services ?? {}), Filter, nodeServiceFields)
+    const wanted = applyFilterExpression(Object.values(found.Services ?? {}), Filter, nodeServiceFields)
     const Services = Object.fromEntries(wanted.map((service) => [service.ID, service]))
     return { ...reply, NodeServices: { ...found, Services } }
   },
@@ -259,7 +263,10 @@ export const nodeServiceList = readOperation({
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found.Services === null || Filter === '') return reply
-    return { ...reply, NodeServices: { ...found, Services: filtered(found.Services, Filter, nodeServiceFields) } }
+    return {
+      ...reply,
+      NodeServices: { ...found, Services: applyFilterExpression(found.Services, Filter, nodeServiceFields) },
+    }
   },
 })
 

@@ -9,15 +9,15 @@ import { entrySource } from '../config/entry-source.ts'
 import { clusterSetService } from './service-imports.ts'
 
 /** A service in one datacenter. */
-export interface AddressOwner {
+export interface ServiceAtAddress {
   readonly service: string
   readonly datacenter: string
 }
 
-type Owners = ReadonlyMap<string, AddressOwner & { readonly isClusterIp: boolean }>
+type Owners = ReadonlyMap<string, ServiceAtAddress & { readonly isClusterIp: boolean }>
 
 function ownersOf(tx: ReadTx, here: string): Owners {
-  const owners = new Map<string, AddressOwner & { isClusterIp: boolean }>()
+  const owners = new Map<string, ServiceAtAddress & { isClusterIp: boolean }>()
   for (const record of tx.kubernetesServices.all()) {
     // Without a virtual IP the service is not in the mesh, and no intention applies to it.
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
@@ -52,7 +52,7 @@ function exporterOf(tx: ReadTx, here: string, service: string): string {
 /**
  * Finds the service behind the destination of a denied connection: a ClusterIP, virtual IP or ServiceImport address.
  */
-export class DeniedAddresses {
+export class DeniedDestinationResolver {
   readonly #state: State
   readonly #defaultAllow: boolean
   #owners: StateReadResult<Owners> | undefined
@@ -63,7 +63,7 @@ export class DeniedAddresses {
   }
 
   /** Returns the service at an address, if intentions deny all calls from `source` to that service. */
-  deniedOwner(source: string, address: string): AddressOwner | undefined {
+  deniedOwner(source: string, address: string): ServiceAtAddress | undefined {
     const here = this.#state.datacenter
     if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
     const owner = this.#owners.value.get(canonicalHost(address))

@@ -5,7 +5,7 @@
  * must not raise the index of a sorted list or wake its blocking queries.
  */
 import type { Coordinate as CoordinateRecord, NodeCoordinate, QuerySource } from '#codec'
-import { type Coordinate, coordinateDistanceS } from '#gossip'
+import { type Coordinate, coordinateDistanceSeconds } from '#gossip'
 import type { State } from '#state'
 
 /** Returns the round-trip time in seconds from the source node to a node, or infinity if the node has no coordinate. */
@@ -41,7 +41,7 @@ export function distancesFrom(state: State, datacenter: string, source: QuerySou
  */
 function between(a: NodeCoordinate, b: NodeCoordinate): number {
   if (a.Segment !== b.Segment || a.Coord === null || b.Coord === null) return Number.POSITIVE_INFINITY
-  return coordinateDistanceS(toGossipCoordinate(a.Coord), toGossipCoordinate(b.Coord))
+  return coordinateDistanceSeconds(toGossipCoordinate(a.Coord), toGossipCoordinate(b.Coord))
 }
 
 /** Converts a stored coordinate to the type that the gossip layer uses. */

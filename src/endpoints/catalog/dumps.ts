@@ -18,8 +18,8 @@ import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { filtered, hasMetadata, nearestFirst } from '../selection.ts'
-import { allGatewayLinks, canReadLink } from './gateway-links.ts'
+import { applyFilterExpression, hasMetadata, nearestFirst } from '../selection.ts'
+import { allGatewayLinks, canReadGatewayLink } from './gateway-links.ts'
 
 /**
  * Lists all instances, or the instances of one kind, with their checks. Other datacenters use this to discover mesh
@@ -36,12 +36,12 @@ export const serviceDump = readOperation({
   },
   filter(reply, permissions) {
     const instances = visibleInstances(reply, permissions)
-    const links = filterVisible(reply.Gateways, (link) => canReadLink(permissions, link))
+    const links = filterVisible(reply.Gateways, (link) => canReadGatewayLink(permissions, link))
     const filtered = instances.filtered || links.filtered
     return { reply: filtered ? { ...instances.reply, Gateways: links.items } : reply, filtered }
   },
   select(reply, args, context) {
-    const kept = filtered(reply.Nodes ?? [], args.Filter, checkServiceNodeFields)
+    const kept = applyFilterExpression(reply.Nodes ?? [], args.Filter, checkServiceNodeFields)
     return { ...reply, Nodes: nearestFirst(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
   },
 })
@@ -70,7 +70,7 @@ export const nodeDump = readOperation({
   filter: visibleNodeInfos,
   select(reply, args) {
     const nodes = (reply.Dump ?? []).filter(({ Meta }) => hasMetadata(args.NodeMetaFilters, Meta))
-    return { ...reply, Dump: filtered(nodes, args.Filter, nodeInfoFields) }
+    return { ...reply, Dump: applyFilterExpression(nodes, args.Filter, nodeInfoFields) }
   },
 })
 

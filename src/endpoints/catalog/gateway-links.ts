@@ -45,7 +45,7 @@ export function allGatewayLinks(tx: ReadTx): readonly GatewayService[] {
 }
 
 /** Returns whether the token may read both the gateway and its linked service. */
-export function canReadLink({ allows }: SharedPermissions, { Gateway, Service }: GatewayService): boolean {
+export function canReadGatewayLink({ allows }: SharedPermissions, { Gateway, Service }: GatewayService): boolean {
   return allows.serviceRead(Gateway.Name) && allows.serviceRead(Service.Name)
 }
 

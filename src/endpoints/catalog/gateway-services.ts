@@ -22,7 +22,7 @@ import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { canReadLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
+import { canReadGatewayLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
 
 function requireGatewayName(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide gateway name' })
@@ -38,7 +38,7 @@ export const gatewayServices = readOperation({
   authorize: requireServiceRead,
   query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: gatewayLinks(tx, ServiceName) }),
   filter(reply, permissions) {
-    const { items: Services, filtered } = filterVisible(reply.Services, (link) => canReadLink(permissions, link))
+    const { items: Services, filtered } = filterVisible(reply.Services, (link) => canReadGatewayLink(permissions, link))
     return { reply: { ...reply, Services }, filtered }
   },
 })

@@ -22,7 +22,7 @@ import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
-import { createTagMatcher, filtered, hasMetadata, nearestFirst } from '../selection.ts'
+import { applyFilterExpression, createTagMatcher, hasMetadata, nearestFirst } from '../selection.ts'
 import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */
@@ -50,7 +50,7 @@ export const serviceNodes = readOperation({
       ({ Node, Service, Checks }) =>
         hasMetadata(args.NodeMetaFilters, Node?.Meta ?? null) && hasTags(Service?.Tags ?? null) && isHealthy(Checks),
     )
-    const kept = filtered(wanted, args.Filter, checkServiceNodeFields)
+    const kept = applyFilterExpression(wanted, args.Filter, checkServiceNodeFields)
     return { ...reply, Nodes: nearestFirst(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
   },
 })
@@ -104,7 +104,7 @@ export const nodeChecks = readOperation({
   reach: aclReadCoverageForNode,
   select: (reply, { Filter }) => ({
     ...reply,
-    HealthChecks: filtered(reply.HealthChecks ?? [], Filter, healthCheckFields),
+    HealthChecks: applyFilterExpression(reply.HealthChecks ?? [], Filter, healthCheckFields),
   }),
 })
 
@@ -128,7 +128,7 @@ function selectChecks(
   context: SelectContext,
 ): IndexedHealthChecks {
   const checks = onNodesWith(context.tx, reply.HealthChecks ?? [], args.NodeMetaFilters)
-  const kept = filtered(checks, args.Filter, healthCheckFields)
+  const kept = applyFilterExpression(checks, args.Filter, healthCheckFields)
   return { ...reply, HealthChecks: nearestFirst(kept, args.Source, context, ({ Node }) => Node) }
 }
 

@@ -20,7 +20,11 @@ import {
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, reconcileVirtualIps } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
-import { hostNamesOf, MAX_HOST_IPS_PER_NAMESPACE, RETENTION_MS } from './kubernetes-virtual-ips.ts'
+import {
+  MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
+  selectPodsForVirtualIps,
+  VIRTUAL_IP_RETENTION_MS,
+} from './kubernetes-virtual-ips.ts'
 
 const port = KubernetesServicePort.of
 const PORTS = [port({ Port: 6379, Default: true }), port({ Port: 9121, Name: 'metrics', Protocol: 'http' })]
@@ -151,7 +155,7 @@ test('a service and a pod keep their virtual IPs across a restart, and the upstr
   await allocated([...REDIS_NAMES, 'web'])
   assert.deepEqual(addresses().slice(0, 3), before)
 
-  clock.advance(RETENTION_MS)
+  clock.advance(VIRTUAL_IP_RETENTION_MS)
   await allocated(['web'])
 })
 
@@ -195,8 +199,8 @@ test("another datacenter's valid records give its pods virtual IPs and its servi
 
 test('a namespace with too many pods displaces neither its running pods nor other namespaces', () => {
   const greedy = ['a', 'b', 'c'].map((Service) => redis({ Namespace: 'greedy', Service, Hosts: numbered(512) }))
-  const { names, overLimit } = hostNamesOf([...greedy, redis()], (name) => name === 'c?host=h511')
-  assert.deepEqual([names.length, overLimit], [MAX_HOST_IPS_PER_NAMESPACE + 1, ['greedy']])
+  const { names, overLimit } = selectPodsForVirtualIps([...greedy, redis()], (name) => name === 'c?host=h511')
+  assert.deepEqual([names.length, overLimit], [MAX_POD_VIRTUAL_IPS_PER_NAMESPACE + 1, ['greedy']])
   assert.ok(names.includes('c?host=h511') && names.includes('prod_redis?host=redis-0'))
 })
 

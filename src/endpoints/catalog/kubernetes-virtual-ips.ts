@@ -18,11 +18,11 @@ import type { ReadTx } from '#state'
  * Maximum pods with a virtual IP in one datacenter. Each such pod adds an Envoy cluster to every sidecar that may call
  * the pod's service.
  */
-export const MAX_HOST_IPS = 8_192
-/** Maximum pods with a virtual IP in one namespace, so that one tenant cannot use up MAX_HOST_IPS. */
-export const MAX_HOST_IPS_PER_NAMESPACE = 1_024
+export const MAX_POD_VIRTUAL_IPS = 8_192
+/** Maximum pods with a virtual IP in one namespace, so that one tenant cannot use up MAX_POD_VIRTUAL_IPS. */
+export const MAX_POD_VIRTUAL_IPS_PER_NAMESPACE = 1_024
 /** How long a Kubernetes Service or pod keeps its virtual IP after its last use. Long enough to cover a pod restart. */
-export const RETENTION_MS = 600_000
+export const VIRTUAL_IP_RETENTION_MS = 600_000
 /**
  * Maximum number of unused virtual IPs whose release is delayed. The limit is needed because Indexed Jobs can create an
  * unbounded number of pod hostnames.
@@ -33,22 +33,24 @@ const MAX_RETAINED = 2_048
  * Returns the KubernetesService record that applies to traffic for a service's virtual IPs. If several records qualify,
  * the lowest ID wins.
  */
-export const recordOfVirtualIps = (records: readonly KubernetesService[] | undefined): KubernetesService | undefined =>
-  records?.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
+export const findKubernetesServiceForVirtualIps = (
+  records: readonly KubernetesService[] | undefined,
+): KubernetesService | undefined => records?.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
 
 /** Groups this datacenter's KubernetesService records by case-folded service name. */
-export const recordsByService = (tx: ReadTx): ReadonlyMap<string, readonly KubernetesService[]> =>
+export const kubernetesServicesByMeshName = (tx: ReadTx): ReadonlyMap<string, readonly KubernetesService[]> =>
   Map.groupBy(tx.kubernetesServices.all(), ({ Service }) => foldCase(Service))
 
 /** Whether the virtual IP that is stored under `name` belongs to a ServiceImport. */
-export const isImportAddress = (name: string): boolean => parseUpstreamId(name, '').datacenter === CLUSTER_SET_DOMAIN
+export const isServiceImportVirtualIpName = (name: string): boolean =>
+  parseUpstreamId(name, '').datacenter === CLUSTER_SET_DOMAIN
 
 /** Returns the upstream IDs of a record's named ports. */
-export const portNamesOf = ({ Service, Ports }: KubernetesService): readonly string[] =>
+export const namedPortUpstreamIds = ({ Service, Ports }: KubernetesService): readonly string[] =>
   (Ports ?? []).flatMap(({ Name }) => (Name === '' ? [] : [servicePortName(Service, Name)]))
 
 /** The upstream IDs of the pods that get a virtual IP, and the namespaces whose pods exceed a limit. */
-export interface HostNames {
+export interface PodVirtualIpSelection {
   readonly names: readonly string[]
   readonly overLimit: readonly string[]
 }
@@ -57,7 +59,10 @@ export interface HostNames {
  * Selects the pods that get a virtual IP. If a limit is reached, pods that already have a virtual IP take priority over
  * new pods.
  */
-export function hostNamesOf(records: readonly KubernetesService[], hasAddress: (name: string) => boolean): HostNames {
+export function selectPodsForVirtualIps(
+  records: readonly KubernetesService[],
+  hasAddress: (name: string) => boolean,
+): PodVirtualIpSelection {
   const pods = records.flatMap(({ Namespace, Service, Hosts }) =>
     (Hosts ?? []).map((host) => ({ Namespace, name: serviceHostName(Service, host) })),
   )
@@ -68,7 +73,7 @@ export function hostNamesOf(records: readonly KubernetesService[], hasAddress: (
   for (const { Namespace, name } of [...held, ...fresh]) {
     const count = (counts.get(Namespace) ?? 0) + 1
     counts.set(Namespace, count)
-    if (count > MAX_HOST_IPS_PER_NAMESPACE || names.length >= MAX_HOST_IPS) overLimit.add(Namespace)
+    if (count > MAX_POD_VIRTUAL_IPS_PER_NAMESPACE || names.length >= MAX_POD_VIRTUAL_IPS) overLimit.add(Namespace)
     else names.push(name)
   }
   return { names, overLimit: [...overLimit] }
@@ -80,7 +85,7 @@ const remoteRecords = new WeakMap<FederationState, ReadonlyMap<string, Kubernete
  * Returns the KubernetesService records that another datacenter has published, by case-folded service name. That
  * datacenter may run any release, so an invalid record is skipped.
  */
-export function remoteRecordsOf(state: FederationState): ReadonlyMap<string, KubernetesService> {
+export function remoteKubernetesServices(state: FederationState): ReadonlyMap<string, KubernetesService> {
   const known = remoteRecords.get(state)
   if (known !== undefined) return known
   const records = new Map<string, KubernetesService>()
@@ -104,10 +109,13 @@ const remoteServices = new WeakMap<FederationState, ReadonlyMap<string, string>>
  * named ports is advertised only through its KubernetesService record, not in `state.Services`. Such a service
  * therefore never appears here before its ports are known.
  */
-export function remoteServicesOf(state: FederationState): ReadonlyMap<string, string> {
+export function remoteServiceNames(state: FederationState): ReadonlyMap<string, string> {
   const known = remoteServices.get(state)
   if (known !== undefined) return known
-  const names = [...(state.Services ?? []), ...Array.from(remoteRecordsOf(state).values(), ({ Service }) => Service)]
+  const names = [
+    ...(state.Services ?? []),
+    ...Array.from(remoteKubernetesServices(state).values(), ({ Service }) => Service),
+  ]
   const services = new Map(names.map((name) => [foldCase(name), name]))
   remoteServices.set(state, services)
   return services
@@ -139,7 +147,7 @@ export class VirtualIpRetention {
     nowMs: number,
   ): ReadonlySet<string> {
     const candidates = unused.filter((name) => {
-      if (isImportAddress(name)) return true
+      if (isServiceImportVirtualIpName(name)) return true
       const { service, port } = parseUpstreamId(name, '')
       return port === '' && records.has(service) && !this.#withoutInstances.has(name)
     })
@@ -151,13 +159,13 @@ export class VirtualIpRetention {
       ...withoutInstances,
       ...unused.filter((name) => this.#withoutInstances.has(name)),
     ])
-    const retained = since.slice(-MAX_RETAINED).filter(([, ms]) => nowMs < ms + RETENTION_MS)
+    const retained = since.slice(-MAX_RETAINED).filter(([, ms]) => nowMs < ms + VIRTUAL_IP_RETENTION_MS)
     return new Set(retained.map(([name]) => name))
   }
 
   /** The time at which the next retained virtual IP is due for release, if there is one. */
   get nextReleaseMs(): number | undefined {
     const [oldest] = this.#unusedSince.values()
-    return oldest === undefined ? undefined : oldest + RETENTION_MS
+    return oldest === undefined ? undefined : oldest + VIRTUAL_IP_RETENTION_MS
   }
 }

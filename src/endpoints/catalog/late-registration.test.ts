@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HealthCheck } from '#codec'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { lagging } from '../../store/testing/lagging-fixture.ts'
 import { catalog } from '../index.ts'
 import { type Federation, federation } from '../testing/fixture.ts'
@@ -16,7 +16,7 @@ function register(server: Federation, statuses: Readonly<Record<string, string>>
 }
 
 test('a check that another server just changed is written, although it looks unchanged locally', async (t) => {
-  const inner = await openMemory()
+  const inner = await openMemoryStore()
   const first = await federation(['dc1'], { engine: inner })
   await register(first, { disk: 'critical', load: 'passing' })
   const { engine, committing, resume: letGo } = lagging(inner)

@@ -18,8 +18,13 @@ import { exportIdOf } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, reconcileVirtualIps } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
-import { RETENTION_MS } from './kubernetes-virtual-ips.ts'
-import { clusterSetService, deleteStateRetainingExports, serviceImport, validExportsOf } from './service-imports.ts'
+import { VIRTUAL_IP_RETENTION_MS } from './kubernetes-virtual-ips.ts'
+import {
+  clusterSetService,
+  deleteFederationStateRetainingExports,
+  indexValidExports,
+  serviceImport,
+} from './service-imports.ts'
 
 const port = (Name: string, Port: number) => ExportedPort.of({ Name, Port, Protocol: 'TCP' })
 function exported(id: string, fields: Partial<ServiceExport> = {}) {
@@ -110,9 +115,9 @@ test('beyond the total size, exports can only shrink', async (t) => {
 })
 
 test("another datacenter's invalid and excess exports are skipped", () => {
-  assert.deepEqual([...validExportsOf([exported('a/B'), exported('a/b')]).keys()], ['a/b'])
-  assert.equal(validExportsOf(many('a', 2_001)).size, 2_000)
-  assert.equal(validExportsOf(many('a', 120, { Annotations: { a: 'x'.repeat(8_000) } })).size, 48)
+  assert.deepEqual([...indexValidExports([exported('a/B'), exported('a/b')]).keys()], ['a/b'])
+  assert.equal(indexValidExports(many('a', 2_001)).size, 2_000)
+  assert.equal(indexValidExports(many('a', 120, { Annotations: { a: 'x'.repeat(8_000) } })).size, 48)
 })
 
 test('an import keeps its virtual IP while exporters change, and for a while after the last has gone', async (t) => {
@@ -128,7 +133,7 @@ test('an import keeps its virtual IP while exporters change, and for a while aft
   await allocated('shop_api 240.0.0.1', 'web 240.0.0.2')
   await publish('dc2', [exported('default/web'), exported('shop/new')])
   await allocated('shop_api 240.0.0.1', 'shop_new 240.0.0.3', 'web 240.0.0.2')
-  clock.advance(RETENTION_MS)
+  clock.advance(VIRTUAL_IP_RETENTION_MS)
   await allocated('shop_new 240.0.0.3', 'web 240.0.0.2')
   await apply({ Settings: { Enabled: false } })
   assert.deepEqual((await list()).Imports, [])
@@ -192,7 +197,7 @@ test('the exports of an absent member count until it returns or its membership e
   await trust('dc1', member('dc1'), member('dc2'), member('dc3'))
   for (const name of ['dc2', 'dc3']) {
     await publish(name, [exported('shop/api')])
-    await state.write((tx) => deleteStateRetainingExports(tx, name))
+    await state.write((tx) => deleteFederationStateRetainingExports(tx, name))
   }
   assert.deepEqual(await sources(), ['shop/api dc2,dc3'])
   await publish('dc2', [])

@@ -19,7 +19,7 @@ import {
 import { exportIdOf, isExportId, qualifiedName, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { exportPermission, serviceImport, serviceImports, validExportsOf } from './service-imports.ts'
+import { createExportPermissionCheck, indexValidExports, serviceImport, serviceImports } from './service-imports.ts'
 
 /**
  * Lists a datacenter's ServiceExports and ServiceImports. Requires `service:read` on all services, because
@@ -38,8 +38,8 @@ export const listMultiClusterServices = readOperation({
   },
   query(tx, _, { datacenter, isFederated }) {
     const trust = tx.federationTrust()
-    const isAccepted = exportPermission(trust, datacenter)
-    const stored = validExportsOf(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
+    const isAccepted = createExportPermissionCheck(trust, datacenter)
+    const stored = indexValidExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
     const Exports = tx.serviceExports.all()
     // Without federation, this datacenter is the whole cluster set.
     const shared = isFederated ? [...stored.values()].filter(isAccepted) : Exports

@@ -36,7 +36,7 @@ export const listLocalProxies = callOperation({
 })
 
 /** Lists the proxies connected to any server in the datacenter. */
-export const listAll = callOperation({
+export const listDatacenterProxies = callOperation({
   name: 'Hanse.Proxies',
   args: ProxiesRequest,
   reply: ProxiesReply,

@@ -6,7 +6,7 @@
 import { foldCase } from '#base'
 import { activeMember, isFormerMember } from '#ca'
 import {
-  AbsentExports,
+  AbsentDatacenterExports,
   type ClusterSetExporter,
   ClusterSetService,
   type ExportedPort,
@@ -16,18 +16,18 @@ import {
   type ServiceImport,
 } from '#codec'
 import {
-  clusterSetAddressName,
+  clusterSetVirtualIpKey,
+  type ExportWithDatacenter,
   exportIdOf,
   isExportId,
   mergeExports,
   qualifiedName,
   SERVICE_EXPORT_LIMITS,
-  type SourcedExport,
   serviceExportProblem,
   splitQualifiedName,
 } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
-import { recordOfVirtualIps, remoteRecordsOf } from './kubernetes-virtual-ips.ts'
+import { findKubernetesServiceForVirtualIps, remoteKubernetesServices } from './kubernetes-virtual-ips.ts'
 
 type ExportsById = ReadonlyMap<string, ServiceExport>
 
@@ -41,7 +41,7 @@ const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
  * Indexes another datacenter's ServiceExports by ID. That datacenter is not trusted, so records that are invalid or
  * exceed the limits are skipped.
  */
-export function validExportsOf(published: readonly ServiceExport[] | null): ExportsById {
+export function indexValidExports(published: readonly ServiceExport[] | null): ExportsById {
   if (published === null) return NONE
   const known = validated.get(published)
   if (known !== undefined) return known
@@ -63,7 +63,7 @@ export function validExportsOf(published: readonly ServiceExport[] | null): Expo
  * Every importing datacenter runs this check, not just the primary. A new grant therefore applies immediately, and an
  * evicted datacenter's exports stay blocked even if the primary has lost its record of the eviction.
  */
-export function exportPermission(
+export function createExportPermissionCheck(
   trust: FederationTrust | undefined,
   datacenter: string,
 ): (record: ServiceExport) => boolean {
@@ -78,7 +78,7 @@ export function exportPermission(
  * Whether the exports that were retained for an absent datacenter are obsolete, because that datacenter has a
  * federation state again or has been evicted.
  */
-export const isObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentExports): boolean =>
+export const areRetainedExportsObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentDatacenterExports): boolean =>
   tx.federationStates.get(Datacenter) !== undefined || activeMember(tx.federationTrust(), Datacenter)?.ID !== MemberID
 
 /**
@@ -88,13 +88,13 @@ export const isObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentExports):
  *
  * @returns whether the state existed
  */
-export function deleteStateRetainingExports(tx: WriteTx, datacenter: string): boolean {
+export function deleteFederationStateRetainingExports(tx: WriteTx, datacenter: string): boolean {
   const state = tx.federationStates.get(datacenter)
   if (state === undefined) return false
   const member = activeMember(tx.federationTrust(), datacenter)
-  const Exports = Array.from(validExportsOf(state.ServiceExports).values(), (each) => ({ ...each, Slices: null }))
+  const Exports = Array.from(indexValidExports(state.ServiceExports).values(), (each) => ({ ...each, Slices: null }))
   if (member === undefined || Exports.length === 0) tx.deleteAbsentExports(datacenter)
-  else tx.putAbsentExports(AbsentExports.of({ Datacenter: datacenter, MemberID: member.ID, Exports }))
+  else tx.putAbsentExports(AbsentDatacenterExports.of({ Datacenter: datacenter, MemberID: member.ID, Exports }))
   return tx.deleteFederationState(datacenter)
 }
 
@@ -105,11 +105,13 @@ function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, Ex
   const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
   const absent = tx
     .absentExports()
-    .flatMap((each) => (isObsolete(tx, each) ? [] : [[each.Datacenter, each.Exports] as const]))
-  return [...present, ...absent].flatMap(([name, exports]) => (name === here ? [] : [[name, validExportsOf(exports)]]))
+    .flatMap((each) => (areRetainedExportsObsolete(tx, each) ? [] : [[each.Datacenter, each.Exports] as const]))
+  return [...present, ...absent].flatMap(([name, exports]) =>
+    name === here ? [] : [[name, indexValidExports(exports)]],
+  )
 }
 
-type ExportGroups = readonly (readonly SourcedExport[])[]
+type ExportGroups = readonly (readonly ExportWithDatacenter[])[]
 
 /**
  * Memoizes allExports(), because after each change it is called once for every service that has a transparent proxy.
@@ -129,7 +131,9 @@ function allExports(tx: ReadTx, here: string): ExportGroups {
   const all = [
     ...own.map((record) => ({ datacenter: here, record })),
     ...remote.flatMap(([datacenter, byId]) =>
-      [...byId.values()].filter(exportPermission(trust, datacenter)).map((record) => ({ datacenter, record })),
+      [...byId.values()]
+        .filter(createExportPermissionCheck(trust, datacenter))
+        .map((record) => ({ datacenter, record })),
     ),
   ]
   const byId = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
@@ -138,20 +142,20 @@ function allExports(tx: ReadTx, here: string): ExportGroups {
   return groups
 }
 
-const merges = new WeakMap<readonly SourcedExport[], ServiceImport | undefined>()
+const merges = new WeakMap<readonly ExportWithDatacenter[], ServiceImport | undefined>()
 
-function mergedOnce(exports: readonly SourcedExport[]): ServiceImport | undefined {
+function mergedOnce(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   if (!merges.has(exports)) merges.set(exports, mergeExports(exports))
   return merges.get(exports)
 }
 
-function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedExport[] {
+function exportsOf(tx: ReadTx, here: string, service: string): readonly ExportWithDatacenter[] {
   const { namespace, name } = splitQualifiedName(foldCase(service))
   const id = exportIdOf({ Namespace: namespace, Name: name })
   if (!tx.isMultiClusterEnabled() || !isExportId(id)) return []
   const found = remoteExports(tx, here).map(([datacenter, byId]) => {
     const record = byId.get(id)
-    const isAccepted = record !== undefined && exportPermission(tx.federationTrust(), datacenter)(record)
+    const isAccepted = record !== undefined && createExportPermissionCheck(tx.federationTrust(), datacenter)(record)
     return [datacenter, isAccepted ? record : undefined] as const
   })
   return [[here, tx.serviceExports.get(id)] as const, ...found].flatMap(([datacenter, record]) =>
@@ -159,10 +163,10 @@ function exportsOf(tx: ReadTx, here: string, service: string): readonly SourcedE
   )
 }
 
-function importOf(tx: ReadTx, exports: readonly SourcedExport[]): ServiceImport | undefined {
+function importOf(tx: ReadTx, exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   const merged = mergedOnce(exports)
   if (merged === undefined || merged.Headless) return merged
-  return { ...merged, Address: tx.virtualAddresses.get(clusterSetAddressName(serviceOf(merged)))?.Address ?? '' }
+  return { ...merged, Address: tx.virtualAddresses.get(clusterSetVirtualIpKey(serviceOf(merged)))?.Address ?? '' }
 }
 
 /** Returns all imports of the datacenter `here`, sorted by namespace and name. */
@@ -174,10 +178,10 @@ export const serviceImport = (tx: ReadTx, here: string, service: string): Servic
   importOf(tx, exportsOf(tx, here, service))
 
 /** Returns the names under which virtual IPs must be allocated, one for each ServiceImport that is not headless. */
-export const importAddressNames = (tx: ReadTx, here: string): readonly string[] =>
+export const serviceImportVirtualIpNames = (tx: ReadTx, here: string): readonly string[] =>
   allExports(tx, here).flatMap((exports) => {
     const merged = mergedOnce(exports)
-    return merged === undefined || merged.Headless ? [] : [clusterSetAddressName(serviceOf(merged))]
+    return merged === undefined || merged.Headless ? [] : [clusterSetVirtualIpKey(serviceOf(merged))]
   })
 
 const tcpPortsOf = (ports: readonly ExportedPort[] | null): readonly ExportedPort[] =>
@@ -187,14 +191,19 @@ const tcpPortsOf = (ports: readonly ExportedPort[] | null): readonly ExportedPor
  * Maps an export's ports to the named ports of the exporting datacenter's sidecars, using that datacenter's
  * KubernetesService record.
  */
-function exporterOf(tx: ReadTx, here: string, source: SourcedExport, ports: readonly number[]): ClusterSetExporter {
+function exporterOf(
+  tx: ReadTx,
+  here: string,
+  source: ExportWithDatacenter,
+  ports: readonly number[],
+): ClusterSetExporter {
   const { datacenter, record } = source
   const service = qualifiedName(record.Namespace, record.Name)
   const state = datacenter === here ? undefined : tx.federationStates.get(datacenter)
   const known =
     datacenter === here
-      ? recordOfVirtualIps(tx.kubernetesServices.ofService(service))
-      : state && remoteRecordsOf(state).get(service)
+      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
+      : state && remoteKubernetesServices(state).get(service)
   const Ports = tcpPortsOf(record.Ports).flatMap(({ Name, Port }) => {
     // The record of a headless Service lists the pods' ports instead of the Service's.
     const targets = record.Headless ? (record.Slices ?? []).flatMap((slice) => tcpPortsOf(slice.Ports)) : []
@@ -208,7 +217,7 @@ function exporterOf(tx: ReadTx, here: string, source: SourcedExport, ports: read
 function clusterSetServiceOf(
   tx: ReadTx,
   here: string,
-  exports: readonly SourcedExport[],
+  exports: readonly ExportWithDatacenter[],
 ): ClusterSetService | undefined {
   const merged = importOf(tx, exports)
   if (merged === undefined) return undefined

@@ -16,7 +16,7 @@ import {
 } from '#codec'
 import { allowedDestinationPredicate, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
-import { aclReadCoverageForCatalog, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
+import { aclReadCoverageForCatalog, canReadCheckServiceNode, requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
@@ -73,7 +73,7 @@ export const serviceTopology = readOperation({
   filter(reply, permissions) {
     const found = reply.ServiceTopology
     if (found === null) return { reply, filtered: false }
-    const sees = (instance: CheckServiceNode) => canReadCheckedInstance(permissions, instance)
+    const sees = (instance: CheckServiceNode) => canReadCheckServiceNode(permissions, instance)
     const upstreams = filterVisible(found.Upstreams, sees)
     const downstreams = filterVisible(found.Downstreams, sees)
     const visible = <T>(byName: Readonly<Record<string, T>> | null) =>

@@ -17,11 +17,11 @@ import {
   type codecError,
   EventBatch,
   encodeInstance,
+  encodeSubscribeEvent,
   HEALTH_OP,
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
   SubscribeRequest,
-  subscribeEvent,
   TOPIC,
   TOPIC_NAMES,
 } from '#codec'
@@ -82,10 +82,10 @@ async function* subscription(
   const args = readArgs(request)
   const rightsKey = await localPermissionsKey(endpoints, args)
   let result = await endpoints.call(serviceNodes, args, caller)
-  if (request.Index > 0) yield subscribeEvent({ Index: result.Index, NewSnapshotToFollow: true })
+  if (request.Index > 0) yield encodeSubscribeEvent({ Index: result.Index, NewSnapshotToFollow: true })
   let known = instancesOf(result)
   for (const instance of known.values()) yield eventOf(result.Index, HEALTH_OP.register, instance)
-  yield subscribeEvent({ Index: result.Index, EndOfSnapshot: true })
+  yield encodeSubscribeEvent({ Index: result.Index, EndOfSnapshot: true })
 
   while (!signal.aborted) {
     const blockingArgs = { ...args, MinQueryIndex: result.Index, MaxQueryTime: RECHECK_NS }
@@ -211,7 +211,7 @@ function* changes(index: number, before: Instances, after: Instances): Generator
 }
 
 function eventOf(Index: number, Op: number, instance: CheckServiceNode): Buffer {
-  return subscribeEvent({ Index, ServiceHealth: { Op, CheckServiceNode: bytesOf(instance) } })
+  return encodeSubscribeEvent({ Index, ServiceHealth: { Op, CheckServiceNode: bytesOf(instance) } })
 }
 
 /**
@@ -235,5 +235,5 @@ function* updates(before: number, index: number, events: Iterable<Buffer>): Gene
 }
 
 function batchOf(Index: number, events: readonly Buffer[]): Buffer {
-  return subscribeEvent({ Index, EventBatch: EventBatch.encode({ Events: events }) })
+  return encodeSubscribeEvent({ Index, EventBatch: EventBatch.encode({ Events: events }) })
 }

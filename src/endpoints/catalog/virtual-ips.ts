@@ -16,18 +16,18 @@ import { requireServiceRead } from '../acl-filters.ts'
 import { callOperation } from '../operation.ts'
 import { gatewayLinks } from './gateway-links.ts'
 import {
-  hostNamesOf,
-  isImportAddress,
-  MAX_HOST_IPS,
-  MAX_HOST_IPS_PER_NAMESPACE,
-  portNamesOf,
-  recordOfVirtualIps,
-  recordsByService,
-  remoteRecordsOf,
-  remoteServicesOf,
+  findKubernetesServiceForVirtualIps,
+  isServiceImportVirtualIpName,
+  kubernetesServicesByMeshName,
+  MAX_POD_VIRTUAL_IPS,
+  MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
+  namedPortUpstreamIds,
+  remoteKubernetesServices,
+  remoteServiceNames,
+  selectPodsForVirtualIps,
   VirtualIpRetention,
 } from './kubernetes-virtual-ips.ts'
-import { importAddressNames, isObsolete } from './service-imports.ts'
+import { areRetainedExportsObsolete, serviceImportVirtualIpNames } from './service-imports.ts'
 import { logicalServiceName } from './service-topology.ts'
 import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
 
@@ -88,7 +88,9 @@ function pendingChanges(tx: ReadTx, datacenter: string, retention: Retention): P
   const staleTags = tx.services.ofMesh().some(hasStaleTags)
     ? tx.services.all().filter(({ service }) => hasStaleTags(service))
     : []
-  const obsoleteExports = tx.absentExports().flatMap((each) => (isObsolete(tx, each) ? [each.Datacenter] : []))
+  const obsoleteExports = tx
+    .absentExports()
+    .flatMap((each) => (areRetainedExportsObsolete(tx, each) ? [each.Datacenter] : []))
   return { missing: [...wanted.values()], unused, staleTags, obsoleteExports, overLimit }
 }
 
@@ -117,13 +119,13 @@ function namesWithAddresses(
   want(configured)
   for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
   want(namesOfAbsentMembers(tx, held))
-  want(importAddressNames(tx, here))
+  want(serviceImportVirtualIpNames(tx, here))
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
-  const records = recordsByService(tx)
+  const records = kubernetesServicesByMeshName(tx)
   const listed = new Set(
     [...records].flatMap(([service, own]) =>
-      (recordOfVirtualIps(own)?.Hosts ?? []).map((host) => serviceHostName(service, host)),
+      (findKubernetesServiceForVirtualIps(own)?.Hosts ?? []).map((host) => serviceHostName(service, host)),
     ),
   )
   const unused = [...held.keys()].filter(
@@ -134,12 +136,12 @@ function namesWithAddresses(
   // A KubernetesService's ports and pods get virtual IPs only while the service itself has a virtual IP.
   const isKnown = (service: string) => wanted.has(service) || kept.has(service)
   const known = [...records].flatMap(([service, own]) => (isKnown(service) ? [own] : []))
-  const hosts = hostNamesOf(
-    known.flatMap((own) => recordOfVirtualIps(own) ?? []),
+  const hosts = selectPodsForVirtualIps(
+    known.flatMap((own) => findKubernetesServiceForVirtualIps(own) ?? []),
     (name) => held.has(foldCase(name)),
   )
-  want([...kept].filter((key) => isImportAddress(key) || isKnown(parseUpstreamId(key, '').service)))
-  want([...known.flat().flatMap(portNamesOf), ...hosts.names])
+  want([...kept].filter((key) => isServiceImportVirtualIpName(key) || isKnown(parseUpstreamId(key, '').service)))
+  want([...known.flat().flatMap(namedPortUpstreamIds), ...hosts.names])
   return { wanted, overLimit: hosts.overLimit }
 }
 
@@ -158,10 +160,10 @@ function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): re
 /** Returns the upstream IDs of another datacenter's services, named ports and pods. */
 function remoteNames(state: FederationState, here: string): readonly string[] {
   const idOf = (name: string) => upstreamId(name, state.Datacenter, here)
-  const hosts = [...remoteRecordsOf(state).values()].flatMap(({ Service, Hosts }) =>
+  const hosts = [...remoteKubernetesServices(state).values()].flatMap(({ Service, Hosts }) =>
     (Hosts ?? []).map((host) => serviceHostName(Service, host)),
   )
-  return [...remoteServicesOf(state).values(), ...hosts.slice(0, MAX_HOST_IPS)].map(idOf)
+  return [...remoteServiceNames(state).values(), ...hosts.slice(0, MAX_POD_VIRTUAL_IPS)].map(idOf)
 }
 
 /**
@@ -206,7 +208,7 @@ async function applyPendingChanges(state: State, retention: Retention): Promise<
   await state.write((tx) => {
     for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
     for (const each of due.obsoleteExports.length === 0 ? [] : tx.absentExports())
-      if (isObsolete(tx, each)) tx.deleteAbsentExports(each.Datacenter)
+      if (areRetainedExportsObsolete(tx, each)) tx.deleteAbsentExports(each.Datacenter)
     // A registration may have allocated the address in the meantime.
     const missing = due.missing.slice(0, BATCH_SIZE).filter((name) => tx.virtualAddresses.get(name) === undefined)
     allocate(tx, missing)
@@ -269,7 +271,7 @@ export function reconcileVirtualIps(
       const namespaces = settled.overLimit.join(', ')
       if (namespaces !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'pod_virtual_ips' })
       if (namespaces !== '' && namespaces !== reported) {
-        const limits = { perNamespace: MAX_HOST_IPS_PER_NAMESPACE, perDatacenter: MAX_HOST_IPS }
+        const limits = { perNamespace: MAX_POD_VIRTUAL_IPS_PER_NAMESPACE, perDatacenter: MAX_POD_VIRTUAL_IPS }
         log.warn('too many pods with host names: some get no virtual IP', { namespaces, ...limits })
       }
       reported = namespaces

@@ -11,7 +11,12 @@ import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { recordOfVirtualIps, recordsByService, remoteRecordsOf, remoteServicesOf } from './kubernetes-virtual-ips.ts'
+import {
+  findKubernetesServiceForVirtualIps,
+  kubernetesServicesByMeshName,
+  remoteKubernetesServices,
+  remoteServiceNames,
+} from './kubernetes-virtual-ips.ts'
 import { clusterSetServices } from './service-imports.ts'
 
 /**
@@ -82,7 +87,7 @@ function announcementLookup(tx: ReadTx): (service: string, datacenter: string) =
   return (service, datacenter) => {
     if (!offered.has(datacenter)) {
       const state = tx.federationStates.get(datacenter)
-      offered.set(datacenter, state && remoteServicesOf(state))
+      offered.set(datacenter, state && remoteServiceNames(state))
     }
     return offered.get(datacenter)?.has(foldCase(service)) ?? false
   }
@@ -106,16 +111,18 @@ function kubernetesLookup(
   tx: ReadTx,
   here: string,
 ): (target: ReturnType<typeof parseUpstreamId>) => readonly KubernetesService[] | null {
-  const local = recordsByService(tx)
+  const local = kubernetesServicesByMeshName(tx)
   const remote = new Map<string, ReadonlyMap<string, KubernetesService> | undefined>()
   return ({ service, host, port, datacenter }) => {
     if (datacenter === here) {
       const records = local.get(foldCase(service))
-      return host === '' && port === '' ? (records ?? null) : withoutAddresses(recordOfVirtualIps(records))
+      return host === '' && port === ''
+        ? (records ?? null)
+        : withoutAddresses(findKubernetesServiceForVirtualIps(records))
     }
     if (!remote.has(datacenter)) {
       const state = tx.federationStates.get(datacenter)
-      remote.set(datacenter, state && remoteRecordsOf(state))
+      remote.set(datacenter, state && remoteKubernetesServices(state))
     }
     return withoutAddresses(remote.get(datacenter)?.get(foldCase(service)))
   }

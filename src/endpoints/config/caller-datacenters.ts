@@ -12,8 +12,8 @@ import { activeMember } from '#ca'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import type { FederatedServer, IntentionFeature, Ports, SourceDatacenterSupport } from '../ports.ts'
-import { addedNamespaceWildcard } from './namespace-wildcards.ts'
+import type { FederatedServer, IntentionFeature, IntentionFeatureSupport, Ports } from '../ports.ts'
+import { describeAddedNamespaceWildcard } from './namespace-wildcards.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
@@ -24,7 +24,7 @@ const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string
  */
 function rejectIfUnsupported(
   { callers, intention }: { readonly callers: string | undefined; readonly intention: string | undefined },
-  support: (feature: IntentionFeature) => SourceDatacenterSupport,
+  support: (feature: IntentionFeature) => IntentionFeatureSupport,
 ): void {
   const lacking = (feature: IntentionFeature) => {
     const { unaware, unheard } = support(feature)
@@ -76,7 +76,7 @@ export function requireEnforceableIntentions(
     tx.federationStates
       .all()
       .flatMap(({ Datacenter }) => (activeMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter]))
-  rejectIfUnsupported({ callers: added?.[1], intention: addedNamespaceWildcard(entry, before) }, (feature) =>
+  rejectIfUnsupported({ callers: added?.[1], intention: describeAddedNamespaceWildcard(entry, before) }, (feature) =>
     callerDatacenters(datacenters(), feature),
   )
 }
@@ -86,14 +86,14 @@ export function requireEnforceableIntentions(
  * source datacenter or namespace wildcard.
  * @throws HanseError CALLER_DATACENTER_UNKNOWN, NAMESPACE_WILDCARD_UNSUPPORTED
  */
-export function requirePrimarySupport(
+export function requirePrimarySupportsIntention(
   { callerDatacenters }: Ports,
   primary: string,
   about: ConfigEntry | Intention | null,
 ): void {
   if (about === null || callerDatacenters === undefined) return
   const callers = 'Kind' in about ? entryCallers(about) : intentionCallers(about)
-  rejectIfUnsupported({ callers, intention: addedNamespaceWildcard(about) }, (feature) => {
+  rejectIfUnsupported({ callers, intention: describeAddedNamespaceWildcard(about) }, (feature) => {
     const { unaware, unheard } = callerDatacenters([primary], feature)
     return { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard }
   })

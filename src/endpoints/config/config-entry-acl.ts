@@ -23,7 +23,7 @@ export function canReadEntry(kind: ConfigEntryKind, name: string, permissions: S
 }
 
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
-export function requireRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
+export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
   const { read } = entryKind(kind)
   if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
 }
@@ -32,7 +32,7 @@ export function requireRead(kind: ConfigEntryKind, name: string, permissions: Ac
  * Requires write permission on an entry and read permission on the services that it routes to. @throws HanseError
  * PERMISSION_DENIED
  */
-export function requireWrite(entry: ConfigEntry, permissions: AclPermissions): void {
+export function requireConfigEntryWrite(entry: ConfigEntry, permissions: AclPermissions): void {
   const { write, referencedServices: leadsTo } = entryKind(entry.Kind)
   const name = configEntryName(entry)
   permissions.need(WRITE[write](name, permissions), `${write}:write`, write === 'mesh' ? '' : name)

@@ -33,7 +33,7 @@ import {
 } from '#codec'
 import { AclPermissions, allOperations, configEntry, discoveryChain, intention } from '../index.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
-import { canReadEntry, requireRead, requireWrite } from './config-entry-acl.ts'
+import { canReadEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
 
 let all: Federation
 let dc1: Datacenter
@@ -297,19 +297,28 @@ function rightsOf(rules: string): AclPermissions {
 
 test('service permissions cover the entries of a service, mesh permissions cover global entries, and a redirect requires read on its target', () => {
   const service = rightsOf('service "web" { policy = "write" intentions = "read" }')
-  requireWrite(web(), service)
-  requireRead('service-defaults', 'web', service)
-  requireRead('proxy-defaults', 'global', service)
+  requireConfigEntryWrite(web(), service)
+  requireConfigEntryRead('service-defaults', 'web', service)
+  requireConfigEntryRead('proxy-defaults', 'global', service)
   assert.equal(canReadEntry('service-defaults', 'api', service), false)
   assert.equal(canReadEntry('service-intentions', 'web', service), true)
-  assert.throws(() => requireRead('service-defaults', 'api', service), /lacks permission 'service:read' on "api"/)
-  assert.throws(() => requireWrite(ProxyDefaults.of({ Name: 'global' }), service), /lacks permission 'mesh:write'/)
-  assert.throws(() => requireWrite(ServiceIntentions.of({ Name: 'web' }), service), /'intention:write' on "web"/)
+  assert.throws(
+    () => requireConfigEntryRead('service-defaults', 'api', service),
+    /lacks permission 'service:read' on "api"/,
+  )
+  assert.throws(
+    () => requireConfigEntryWrite(ProxyDefaults.of({ Name: 'global' }), service),
+    /lacks permission 'mesh:write'/,
+  )
+  assert.throws(
+    () => requireConfigEntryWrite(ServiceIntentions.of({ Name: 'web' }), service),
+    /'intention:write' on "web"/,
+  )
   const redirect = ServiceResolver.of({ Name: 'web', Redirect: redirectTo('api') })
-  assert.throws(() => requireWrite(redirect, service), /lacks permission 'service:read' on "api"/)
-  requireWrite(Mesh.of({}), rightsOf('mesh = "write"'))
+  assert.throws(() => requireConfigEntryWrite(redirect, service), /lacks permission 'service:read' on "api"/)
+  requireConfigEntryWrite(Mesh.of({}), rightsOf('mesh = "write"'))
   const intentions = ServiceIntentions.of({ Name: 'web', Sources: [SourceIntention.of({ Name: 'api' })] })
-  requireWrite(intentions, rightsOf('service "web" { policy = "read" intentions = "write" }'))
+  requireConfigEntryWrite(intentions, rightsOf('service "web" { policy = "read" intentions = "write" }'))
 })
 
 interface Call {

@@ -15,7 +15,7 @@ import {
   ConfigEntryResponse,
   compileFilter,
   configEntryName,
-  entriesWithoutNamespaceDestinations,
+  downgradeNamespaceDestinations,
   IndexedConfigEntries,
   IndexedGenericConfigEntries,
   isConfigEntryKind,
@@ -30,18 +30,24 @@ import {
   resolveServiceConfig as resolve,
   validateEntry,
 } from '#mesh'
-import { encodedAs, META_FIELDS } from '../encoded-body.ts'
+import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
 import { configEntryFields } from '../filter-fields.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
-import { requireEnforceableIntentions, requirePrimarySupport } from './caller-datacenters.ts'
-import { canReadEntry, requireRead, requireWrite } from './config-entry-acl.ts'
+import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
+import { canReadEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 import { checkSubsets } from './subset-checks.ts'
 
-const request = encodedAs(ConfigEntryRequest, { Kind: true, Op: true, Datacenter: true, Entry: true, Token: true })
+const request = structWithCustomEncoding(ConfigEntryRequest, {
+  Kind: true,
+  Op: true,
+  Datacenter: true,
+  Entry: true,
+  Token: true,
+})
 
 /** The kinds returned to clients that do not list the kinds they support. */
 const LEGACY_KINDS: readonly ConfigEntryKind[] = [
@@ -75,8 +81,8 @@ export const apply = writeOperation({
   args: request,
   reply: bool,
   scope: 'primary',
-  authorize: (args, permissions) => requireWrite(entryOf(args), permissions),
-  checkSent: ({ Entry }, datacenter, ports) => requirePrimarySupport(ports, datacenter, Entry),
+  authorize: (args, permissions) => requireConfigEntryWrite(entryOf(args), permissions),
+  checkSent: ({ Entry }, datacenter, ports) => requirePrimarySupportsIntention(ports, datacenter, Entry),
   async run(context, args) {
     const given = entryOf(args)
     if (args.Op === 'delete' || args.Op === 'delete-cas') return remove(context, given, args.Op === 'delete-cas')
@@ -129,7 +135,7 @@ export const destroy = writeOperation({
   args: request,
   reply: ConfigEntryDeleteResponse,
   scope: 'primary',
-  authorize: (args, permissions) => requireWrite(entryOf(args), permissions),
+  authorize: (args, permissions) => requireConfigEntryWrite(entryOf(args), permissions),
   async run(context, args) {
     return { Deleted: await remove(context, entryOf(args), args.Op === 'delete-cas') }
   },
@@ -138,10 +144,10 @@ export const destroy = writeOperation({
 export const get = readOperation({
   name: 'ConfigEntry.Get',
   args: ConfigEntryQuery,
-  reply: encodedAs(ConfigEntryResponse, { Entry: true, ...META_FIELDS }),
+  reply: structWithCustomEncoding(ConfigEntryResponse, { Entry: true, ...QUERY_META_FIELDS }),
   scope: 'datacenter',
   check: ({ Kind }) => void kindOf(Kind),
-  authorize: ({ Kind, Name }, permissions) => requireRead(kindOf(Kind), Name, permissions),
+  authorize: ({ Kind, Name }, permissions) => requireConfigEntryRead(kindOf(Kind), Name, permissions),
   query: (tx, { Kind, Name }) => {
     const Entry = tx.configEntries.get(kindOf(Kind), Name) ?? null
     return { ...ConfigEntryResponse.zero(), Entry }
@@ -151,7 +157,7 @@ export const get = readOperation({
 export const list = readOperation({
   name: 'ConfigEntry.List',
   args: ConfigEntryQuery,
-  reply: encodedAs(IndexedConfigEntries, { Kind: true, Entries: true, ...META_FIELDS }),
+  reply: structWithCustomEncoding(IndexedConfigEntries, { Kind: true, Entries: true, ...QUERY_META_FIELDS }),
   scope: 'datacenter',
   check: ({ Kind }) => void kindOf(Kind),
   query: (tx, { Kind }) => {
@@ -182,12 +188,12 @@ function withoutLocality(entry: ConfigEntry): ConfigEntry {
 export const listAll = readOperation({
   name: 'ConfigEntry.ListAll',
   args: ConfigEntryListAllRequest,
-  reply: encodedAs(IndexedGenericConfigEntries, { Entries: true, ...META_FIELDS }),
+  reply: structWithCustomEncoding(IndexedGenericConfigEntries, { Entries: true, ...QUERY_META_FIELDS }),
   scope: 'datacenter',
   query: (tx, { Kinds, NamespaceWildcards }) => {
     const known: ReadonlySet<string> = new Set(Kinds?.length ? Kinds : LEGACY_KINDS)
     const all = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
-    const Entries = NamespaceWildcards ? all : entriesWithoutNamespaceDestinations(all).map(withoutLocality)
+    const Entries = NamespaceWildcards ? all : downgradeNamespaceDestinations(all).map(withoutLocality)
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
   filter(reply, permissions) {
@@ -210,7 +216,7 @@ function applyFilter(entries: readonly ConfigEntry[], filter: string): readonly 
 export const resolveServiceConfig = readOperation({
   name: 'ConfigEntry.ResolveServiceConfig',
   args: ServiceConfigRequest,
-  reply: encodedAs(ServiceConfigResponse, {
+  reply: structWithCustomEncoding(ServiceConfigResponse, {
     ProxyConfig: true,
     UpstreamConfigs: true,
     MeshGateway: true,
@@ -223,7 +229,7 @@ export const resolveServiceConfig = readOperation({
     RateLimits: true,
     Meta: true,
     EnvoyExtensions: true,
-    ...META_FIELDS,
+    ...QUERY_META_FIELDS,
   }),
   scope: 'datacenter',
   authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),

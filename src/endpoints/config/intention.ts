@@ -41,8 +41,8 @@ import { endpointError } from '../errors.ts'
 import { intentionFields } from '../filter-fields.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { filtered } from '../selection.ts'
-import { requireEnforceableIntentions, requirePrimarySupport } from './caller-datacenters.ts'
+import { applyFilterExpression } from '../selection.ts'
+import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
@@ -76,7 +76,7 @@ export const apply = writeOperation({
   reply: string,
   scope: 'primary',
   authorize: (args, permissions, { readState: look }) => look((tx) => requireWrite(permissions, args, entrySource(tx))),
-  checkSent: ({ Intention: given }, datacenter, ports) => requirePrimarySupport(ports, datacenter, given),
+  checkSent: ({ Intention: given }, datacenter, ports) => requirePrimarySupportsIntention(ports, datacenter, given),
   async run({ state, datacenter, clock, random, permissions, ports }, args) {
     const given = intentionOf(args)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
@@ -223,7 +223,10 @@ export const list = readOperation({
     const { items, filtered: left } = filterVisible(reply.Intentions, isVisible(permissions))
     return { reply: { ...reply, Intentions: items }, filtered: left }
   },
-  select: (reply, { Filter }) => ({ ...reply, Intentions: filtered(reply.Intentions ?? [], Filter, intentionFields) }),
+  select: (reply, { Filter }) => ({
+    ...reply,
+    Intentions: applyFilterExpression(reply.Intentions ?? [], Filter, intentionFields),
+  }),
 })
 
 /** Lists the intentions that match each requested name, in evaluation order. */

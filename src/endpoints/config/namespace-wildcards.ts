@@ -22,7 +22,7 @@ function wildcardPairs(about: ConfigEntry | Intention | undefined): readonly Wil
  * Finds the first intention with a namespace wildcard that is in `now` but not in `before`, and describes it for an
  * error message. Returns undefined if there is none.
  */
-export function addedNamespaceWildcard(now: ConfigEntry | Intention, before?: ConfigEntry): string | undefined {
+export function describeAddedNamespaceWildcard(now: ConfigEntry | Intention, before?: ConfigEntry): string | undefined {
   const known = new Set(wildcardPairs(before).map(({ SourceName }) => foldCase(SourceName)))
   const added = wildcardPairs(now).find(({ SourceName }) => !known.has(foldCase(SourceName)))
   return added && `from "${added.SourceName}" to "${added.DestinationName}"`

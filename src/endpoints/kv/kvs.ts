@@ -75,9 +75,9 @@ export const apply = writeOperation({
     else permissions.need(permissions.allows.keyWrite(Key), 'key:write', Key)
   },
   async run({ state, maxValueBytes }, { Op, DirEnt }) {
-    const work = kvWrite(Op)
+    const work = findKvWriteHandler(Op)
     if (work === undefined) throw invalid(`Invalid KVS operation "${Op}"`)
-    checkEntry(Op, DirEnt, maxValueBytes)
+    validateKvEntry(Op, DirEnt, maxValueBytes)
     if (isPrefixOp(Op)) await state.consistent()
     try {
       return (await state.write((tx) => work(tx, DirEnt))).value
@@ -100,7 +100,7 @@ function isSessionError(error: unknown): boolean {
 }
 
 /** Returns the handler for a write `Op`, or undefined if there is none. */
-export function kvWrite(op: string): ((tx: WriteTx, entry: DirEntry) => boolean) | undefined {
+export function findKvWriteHandler(op: string): ((tx: WriteTx, entry: DirEntry) => boolean) | undefined {
   return Object.hasOwn(OPERATIONS, op) ? OPERATIONS[op] : undefined
 }
 
@@ -109,7 +109,7 @@ export function kvWrite(op: string): ((tx: WriteTx, entry: DirEntry) => boolean)
  *
  * @throws HanseError if the key is missing or too long, or the value is too large
  */
-export function checkEntry(op: string, { Key, Value }: DirEntry, maxValueBytes: number): void {
+export function validateKvEntry(op: string, { Key, Value }: DirEntry, maxValueBytes: number): void {
   if (Key === '' && op !== 'delete-tree') throw invalid('Must provide key')
   const keyBytes = Buffer.byteLength(Key)
   if (keyBytes > MAX_KEY_BYTES) throw endpointError('KEY_TOO_LONG', { keyBytes, limitBytes: MAX_KEY_BYTES })

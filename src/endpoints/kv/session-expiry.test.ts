@@ -7,9 +7,9 @@ import { type TestContext, test } from 'node:test'
 import { type Logger, ManualClock, Metrics, silentLogger } from '#base'
 import { DirEntry, encode, HealthCheck, Node, Session } from '#codec'
 import { State } from '#state'
-import { type Engine, openMemory, storeError } from '#store'
+import { type Engine, openMemoryStore, storeError } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
-import { Deadlines } from '../deadlines.ts'
+import { ExpiryTracker } from '../deadlines.ts'
 import { expireSessions } from './session-expiry.ts'
 
 const ID = '11111111-0000-4000-8000-000000000001'
@@ -22,7 +22,7 @@ interface Servers {
 }
 
 async function servers(t: TestContext): Promise<Servers> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const open = () =>
     State.open({ engine, clock: new ManualClock(), log: silentLogger, metrics: new Metrics(), datacenter: 'dc1' })
   const states = [await open(), await open()] as const
@@ -221,7 +221,7 @@ test('data from a server without session support is repaired: sessions with crit
 })
 
 test('Deadlines.due() restarts on a new version, forgets removed items, and reports expired items until they are removed', () => {
-  const deadlines = new Deadlines()
+  const deadlines = new ExpiryTracker()
   const a = { key: 'a', version: 1, durationMs: 10 }
   assert.deepEqual(deadlines.due([a], 100), [])
   assert.deepEqual(deadlines.due([a], 109), [])

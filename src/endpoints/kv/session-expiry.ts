@@ -14,7 +14,7 @@
 import { type Clock, type Logger, messageOf, parseDuration, type Timer } from '#base'
 import type { Session } from '#codec'
 import { checksOfSession, isStoreOutage, type ReadTx, type State, type WriteTx } from '#state'
-import { Deadlines, type ExpiringItem } from '../deadlines.ts'
+import { type ExpiringItem, ExpiryTracker } from '../deadlines.ts'
 
 const TICK_MS = 250
 /**
@@ -42,8 +42,8 @@ export function expireSessions(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
 ): () => void {
-  const ttls = new Deadlines()
-  const delays = new Deadlines()
+  const ttls = new ExpiryTracker()
+  const delays = new ExpiryTracker()
   let repairAtMs = clock.nowMs()
   let stopped = false
   let timer: Timer

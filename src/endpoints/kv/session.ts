@@ -23,8 +23,8 @@ import { type AclPermissions, type FilteredReply, filterVisible, type SharedPerm
  * Minimum and maximum session TTL. A session never expires before its full TTL. The minimum is the default of
  * `session_ttl_min`.
  */
-export const DEFAULT_MIN_TTL_MS = 10_000
-export const MAX_TTL_MS = 86_400_000
+export const DEFAULT_MIN_SESSION_TTL_MS = 10_000
+export const MAX_SESSION_TTL_MS = 86_400_000
 const NS_PER_MS = 1_000_000
 /** Cap on a session's lock-delay. A longer delay would only keep every client from acquiring the lock. */
 const MAX_LOCK_DELAY_NS = 60_000_000_000
@@ -97,7 +97,7 @@ function ttlOf(text: string, minTtlMs: number): string {
   const ns = parseDuration(text)
   if (ns === undefined) throw invalid(`Session TTL '${text}' invalid: time: invalid duration ${JSON.stringify(text)}`)
   if (ns === 0) return ''
-  const [min, max] = [minTtlMs * NS_PER_MS, MAX_TTL_MS * NS_PER_MS]
+  const [min, max] = [minTtlMs * NS_PER_MS, MAX_SESSION_TTL_MS * NS_PER_MS]
   if (ns >= min && ns <= max) return text
   throw invalid(`Invalid Session TTL '${ns}', must be between [${formatDuration(min)}=${formatDuration(max)}]`)
 }

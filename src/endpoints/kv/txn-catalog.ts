@@ -5,10 +5,10 @@
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import {
-  checkNode,
-  checkProxy,
   normalizeCheckRegistration,
   normalizeServiceRegistration,
+  rejectInvalidProxy,
+  validateNodeRegistration,
   writeNode,
 } from '../catalog/catalog-write.ts'
 import {
@@ -69,7 +69,7 @@ export function writeNodeOp(tx: WriteTx, op: TxnNodeOp, { permissions, datacente
   }
   const { ID, Node, Address, TaggedAddresses, Meta, Locality } = op.Node
   const args = RegisterRequest.of({ ID, Node, Address, TaggedAddresses, NodeMeta: Meta, Locality })
-  checkNode(args)
+  validateNodeRegistration(args)
   const written = tx.nodes.get(writeNode(tx, args, datacenter))
   return written === undefined ? [] : [{ Node: written }]
 }
@@ -105,7 +105,7 @@ export function writeService(tx: WriteTx, op: TxnServiceOp, { permissions, datac
     return []
   }
   const service = normalizeServiceRegistration(op.Service)
-  checkProxy(service, known, datacenter)
+  rejectInvalidProxy(service, known, datacenter)
   tx.putService(op.Node, withAllocatedVirtualIps(tx, service))
   const written = tx.services.get(op.Node, id)
   return written === undefined ? [] : [{ Service: written }]

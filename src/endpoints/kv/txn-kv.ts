@@ -6,7 +6,7 @@
  */
 import type { DirEntry, TxnKVOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { checkEntry, kvWrite } from './kvs.ts'
+import { findKvWriteHandler, validateKvEntry } from './kvs.ts'
 import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-context.ts'
 
 type Read = (tx: ReadTx, entry: DirEntry, txnContext: TxnContext) => readonly DirEntry[]
@@ -61,7 +61,7 @@ const CONDITION_ERRORS: Readonly<Record<string, (tx: ReadTx, key: string) => str
 
 /** Returns whether a verb changes keys. */
 export function writesKv({ Verb }: TxnKVOp): boolean {
-  return kvWrite(Verb) !== undefined
+  return findKvWriteHandler(Verb) !== undefined
 }
 
 /** Reads or checks a key, or reads all keys under a prefix. @throws HanseError if the operation is denied or fails */
@@ -88,8 +88,8 @@ export function writeKv(
   // Deleting a prefix requires write permission on every key under it.
   if (Verb === 'delete-tree') permissions.need(permissions.allows.keyWritePrefix(Key), 'key:write', Key)
   else permissions.need(permissions.allows.keyWrite(Key), 'key:write', Key)
-  checkEntry(Verb, DirEnt, maxValueBytes)
-  const met = kvWrite(Verb)?.(tx, DirEnt)
+  validateKvEntry(Verb, DirEnt, maxValueBytes)
+  const met = findKvWriteHandler(Verb)?.(tx, DirEnt)
   const conditionError = Object.hasOwn(CONDITION_ERRORS, Verb) ? CONDITION_ERRORS[Verb] : undefined
   if (!met && conditionError !== undefined) throw txnOpError(conditionError(tx, Key))
   const left = Verb === 'delete-tree' ? undefined : tx.kv.get(Key)

@@ -9,7 +9,7 @@ import { HanseError, messageOf } from '#base'
 import { type TxnError, type TxnOp, TxnReadRequest, TxnReadResponse, TxnRequest, TxnResponse, TxnResult } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
+import { catchUpWithStore, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
 import { isPrefixOp } from './kvs.ts'
 import {
@@ -164,7 +164,7 @@ export const read = callOperation({
     let txnContext = txnContextOf(context)
     const { freshness } = context.ports
     if (!freshEnough(freshness, args)) {
-      await catchUp({ ...context, freshness }, args)
+      await catchUpWithStore({ ...context, freshness }, args)
       txnContext = txnContextOf({ ...context, permissions: await context.currentPermissions() })
     }
     try {

@@ -12,25 +12,25 @@ import { entrySource } from '../config/entry-source.ts'
 import type { ReadArgs, ReadOperation } from '../operation.ts'
 import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
 import { unfilteredArgsOf } from '../query-key.ts'
-import { isDelegated } from './member-rights.ts'
-import { MEMBER_CREDENTIAL } from './member-secrets.ts'
+import { isDelegatedOperation } from './member-rights.ts'
+import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
 /**
  * Returns the member credential to send in place of a local token when a request is forwarded to the primary. Returns
  * undefined if the request cannot be delegated, or if this datacenter has no member credential.
  */
-export function delegatingCredential(
+export function memberCredentialForForwarding(
   operation: string,
   args: object,
   { readState }: AuthorizationContext,
 ): string | undefined {
-  if (!isDelegated(operation)) return undefined
+  if (!isDelegatedOperation(operation)) return undefined
   return readState((tx) => {
     // Do not delegate a write by ID if that intention has not been replicated to this datacenter yet. The ACL check
     // needs the intention's destination, which is still unknown here.
     const id = operation === 'Intention.Apply' ? (args as IntentionRequest).Intention?.ID : undefined
     if (id && intentionById(entrySource(tx), id) === undefined) return undefined
-    return tx.trustSecrets.get(MEMBER_CREDENTIAL)
+    return tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)
   })
 }
 

@@ -3,13 +3,13 @@
  * datacenters). Decides which operations a member datacenter may call, which permissions its credential grants, and
  * which secrets it may receive.
  */
-import { ANONYMOUS_SECRET, aclError, assertionExpiry, assertToken, HIDDEN_SECRET, parseAssertion } from '#acl'
+import { ANONYMOUS_SECRET, aclError, assertionExpiry, createTokenAssertion, HIDDEN_SECRET, parseAssertion } from '#acl'
 import { type Clock, credentialHash, foldCase } from '#base'
 import { activeMember } from '#ca'
 import type { State } from '#state'
 import { AclPermissions } from '../permissions.ts'
-import { credentialRights, isOpenToInvitedMembers } from './member-rights.ts'
-import { MEMBER_CREDENTIAL } from './member-secrets.ts'
+import { isOpenToInvitedMembers, memberCredentialAuthorizer } from './member-rights.ts'
+import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
 /** Maximum cached token assertions. Signing takes too long to repeat for every forwarded call. */
 const MAX_CACHED_ASSERTIONS = 4096
@@ -33,7 +33,7 @@ export interface MemberAccessOptions {
   readonly site: { readonly datacenter: string; readonly primaryDatacenter: string }
 }
 
-export class MemberAccess {
+export class MemberAccessControl {
   readonly #options: MemberAccessOptions
   readonly #assertions = new Map<string, string>()
   #assertionsExpireWallMs = 0
@@ -58,7 +58,7 @@ export class MemberAccess {
       // `IssuerBinding` is set when the first invitation is issued, so it shows that invitations are in use even before
       // the invited datacenter appears in `Members`.
       const hasInvited = trust?.IssuerBinding || trust?.Members?.some(({ JoinedBy }) => JoinedBy === 'invitation')
-      return Boolean(hasInvited) || tx.trustSecrets.get(MEMBER_CREDENTIAL) !== undefined
+      return Boolean(hasInvited) || tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) !== undefined
     }).value
   }
 
@@ -85,7 +85,7 @@ export class MemberAccess {
     if (!member?.CredentialHashes?.includes(credentialHash(token))) return undefined
     const { Datacenter: datacenter } = member
     const key = `member ${datacenter} ${operation}`
-    return new AclPermissions(`member:${datacenter}`, credentialRights(operation), key, true, undefined, {
+    return new AclPermissions(`member:${datacenter}`, memberCredentialAuthorizer(operation), key, true, undefined, {
       member: datacenter,
     })
   }
@@ -121,7 +121,7 @@ export class MemberAccess {
    * Returns the credential to forward for a token: a signed assertion if the target datacenter joined by invitation,
    * otherwise the token itself.
    */
-  presentable(token: string, datacenter: string): string {
+  tokenOrAssertionFor(token: string, datacenter: string): string {
     if (token === '' || token === ANONYMOUS_SECRET || !this.isRestricted(datacenter)) return token
     if (parseAssertion(token) !== undefined) return token
     const wallMs = this.#options.clock.wallMs()
@@ -130,7 +130,7 @@ export class MemberAccess {
       this.#assertionsExpireWallMs = assertionExpiry(wallMs)
     }
     const key = `${datacenter} ${credentialHash(token)}`
-    const assertion = this.#assertions.get(key) ?? assertToken(token, datacenter, wallMs)
+    const assertion = this.#assertions.get(key) ?? createTokenAssertion(token, datacenter, wallMs)
     this.#assertions.set(key, assertion)
     return assertion
   }

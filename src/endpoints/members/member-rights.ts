@@ -9,7 +9,7 @@
  */
 import { type Authorizer, compileAuthorizer, parseRules } from '#acl'
 import type { TxnRequest } from '#codec'
-import { serviceOf } from '../addressing.ts'
+import { rpcServiceName } from '../addressing.ts'
 
 const names = (text: string): readonly string[] => text.trim().split(/\s+/)
 const granting = (rules: string): Authorizer => compileAuthorizer([parseRules(rules)], { defaultPolicy: 'deny' })
@@ -83,10 +83,10 @@ const FORWARDED: ReadonlySet<string> = new Set(
 /**
  * Whether this is a `Federation.*` operation. Those operations do their own authorization of the calling datacenter.
  */
-const isTrustOperation = (operation: string): boolean => serviceOf(operation) === 'Federation'
+const isTrustOperation = (operation: string): boolean => rpcServiceName(operation) === 'Federation'
 
 /** Returns the ACL authorizer that applies when a datacenter calls this operation with its member credential. */
-export function credentialRights(operation: string): Authorizer {
+export function memberCredentialAuthorizer(operation: string): Authorizer {
   return CREDENTIAL_RIGHTS.get(operation) ?? NO_RIGHTS
 }
 
@@ -94,7 +94,7 @@ export function credentialRights(operation: string): Authorizer {
  * Whether a member datacenter replaces a client's local token with its member credential when it forwards this
  * operation to the primary.
  */
-export function isDelegated(operation: string): boolean {
+export function isDelegatedOperation(operation: string): boolean {
   return DELEGATED_READS.includes(operation) || isDelegatedWrite(operation)
 }
 

@@ -4,13 +4,13 @@
 import type { ReadTx } from '#state'
 
 /** The key of this datacenter's member credential in the trust secrets table. */
-export const MEMBER_CREDENTIAL = 'member-credential'
+export const MEMBER_CREDENTIAL_SECRET_NAME = 'member-credential'
 /**
  * The key of this datacenter's replication token in the trust secrets table. Set only after the token has been rotated.
  */
-export const REPLICATION_TOKEN = 'replication-token'
+export const REPLICATION_TOKEN_SECRET_NAME = 'replication-token'
 
 /** Returns the stored secret that overrides the configured replication token. */
 export function storedReplicationSecret(tx: ReadTx): string | undefined {
-  return tx.trustSecrets.get(MEMBER_CREDENTIAL) ?? tx.trustSecrets.get(REPLICATION_TOKEN)
+  return tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) ?? tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME)
 }

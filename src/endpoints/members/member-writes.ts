@@ -7,7 +7,7 @@
  * request, such as an intention write by ID. A write that changes nothing always succeeds.
  */
 import { aclError } from '#acl'
-import { foldCase, isWildcardName, wildcardNamespace } from '#base'
+import { foldCase, isWildcardName, parseNamespaceWildcard } from '#base'
 import { activeMember, activeMembers } from '#ca'
 import { type ACLPolicy, type ACLRole, type ConfigEntry, configEntryName } from '#codec'
 import { entryKind } from '#mesh'
@@ -28,7 +28,7 @@ export const MAX_MEMBER_CONFIG_ENTRIES = 8192
 const refusal = (reason: string) => aclError('PERMISSION_REFUSED', { reason })
 
 /** Wraps the state so that a transaction fails if it changes a record that the member datacenter may not write. */
-export function limitedToMember(state: CallState, member: string): CallState {
+export function withMemberWriteLimits(state: CallState, member: string): CallState {
   return {
     read: (query) => state.read(query),
     write: (work, options) => state.write((tx) => work(limitedTransaction(tx, member)), options),
@@ -136,7 +136,7 @@ const ROLES: Limits<ACLRole> = {
  * `default_*` is treated like `*`, because service names in the default namespace have no prefix.
  */
 function isGranted(tx: ReadTx, member: string, name: string): boolean {
-  const isUnbounded = name === '*' || wildcardNamespace(name) === 'default'
+  const isUnbounded = name === '*' || parseNamespaceWildcard(name) === 'default'
   const start = isUnbounded ? '' : foldCase(isWildcardName(name) ? name.slice(0, -1) : name)
   const prefixes = activeMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
   return prefixes.some((prefix) => start.startsWith(foldCase(prefix)))

@@ -7,17 +7,17 @@ import { authorizingToken, type TokenSelector } from '../addressing.ts'
 import type { CallOptions } from '../endpoints-options.ts'
 import { type AclPermissions, ALL_PERMISSIONS } from '../permissions.ts'
 import type { TokenResolver } from '../token-resolver.ts'
-import type { MemberAccess } from './member-access.ts'
+import type { MemberAccessControl } from './member-access.ts'
 
 type NamedOperation<A> = TokenSelector<A> & { readonly name: string }
 type Caller = Pick<CallOptions, 'internal' | 'remoteAddress' | 'callerDatacenter'>
 
-export class RequestPermissions {
+export class RequestPermissionResolver {
   readonly #tokens: TokenResolver
-  readonly #members: MemberAccess
+  readonly #members: MemberAccessControl
   readonly #datacenter: string
 
-  constructor(tokens: TokenResolver, members: MemberAccess, datacenter: string) {
+  constructor(tokens: TokenResolver, members: MemberAccessControl, datacenter: string) {
     this.#tokens = tokens
     this.#members = members
     this.#datacenter = foldCase(datacenter)

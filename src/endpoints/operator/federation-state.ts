@@ -18,8 +18,8 @@ import {
   type ReportingServer,
   ZERO_TIME,
 } from '#codec'
-import { canReadCheckedInstance } from '../acl-filters.ts'
-import { deleteStateRetainingExports } from '../catalog/service-imports.ts'
+import { canReadCheckServiceNode } from '../acl-filters.ts'
+import { deleteFederationStateRetainingExports } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible } from '../permissions.ts'
@@ -36,7 +36,7 @@ export const apply = writeOperation({
   async run(context, { Op, State }) {
     if (State === null || State.Datacenter === '') throw invalid('Must provide a federation state with a datacenter')
     if (Op === 'delete') {
-      await context.state.write((tx) => deleteStateRetainingExports(tx, State.Datacenter))
+      await context.state.write((tx) => deleteFederationStateRetainingExports(tx, State.Datacenter))
       return true
     }
     if (Op !== 'upsert') throw invalid(`Invalid federation state operation "${Op}"`)
@@ -141,7 +141,7 @@ export const listMeshGateways = readOperation({
   filter(reply, permissions) {
     let filtered = false
     const entries = Object.entries(reply.DatacenterNodes ?? {}).flatMap(([datacenter, gateways]) => {
-      const seen = filterVisible(gateways, (gateway) => canReadCheckedInstance(permissions, gateway))
+      const seen = filterVisible(gateways, (gateway) => canReadCheckServiceNode(permissions, gateway))
       filtered ||= seen.filtered
       return seen.items === null || seen.items.length === 0 ? [] : [[datacenter, seen.items] as const]
     })

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { ACLPolicy, ACLToken, CopiedAclIds, FollowedPrimary } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { federation } from '../testing/datacenters-fixture.ts'
 import { relinkToMigratedAclObjects } from './kept-copies.ts'
 import { createDenyRuleLossDetector } from './lost-denials.ts'
@@ -59,7 +59,7 @@ test('tokens are linked to more policies than one transaction can read', async (
 })
 
 test('a token that another server commits just before the decision is linked, too', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const dependencies = { engine, clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const open = () => State.open({ ...dependencies, datacenter: 'dc2', indexFloor: 0 })
   const [state, other] = [await open(), await open()]

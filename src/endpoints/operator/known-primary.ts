@@ -45,7 +45,7 @@ export function matchesPrimary(found: PrimaryFingerprint, clusterId: string, ori
  * Returns whether this datacenter has replicated from the recorded primary, as opposed to only having detected it. The
  * data origin is checked too, because a primary without a CA has no cluster ID.
  */
-export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
+export function hasReplicatedFromPrimary({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
   return ClusterID !== '' || DataOrigin !== ''
 }
 
@@ -117,7 +117,7 @@ export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | 
  */
 export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryRoots): boolean {
   const known = knownPrimary(tx, datacenter)
-  if (known !== undefined && wasReplicated(known)) return isSamePrimaryAsBefore(tx, known, roots)
+  if (known !== undefined && hasReplicatedFromPrimary(known)) return isSamePrimaryAsBefore(tx, known, roots)
   return describeDataAtRisk(tx, datacenter, clusterIdOf(roots)) === ''
 }
 
@@ -131,7 +131,7 @@ export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string
 
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {
   const followed = followedPrimaryRecord(tx)
-  if (followed) return followed.Datacenter !== '' && (wasReplicated(followed) || followed.Offered === '')
+  if (followed) return followed.Datacenter !== '' && (hasReplicatedFromPrimary(followed) || followed.Offered === '')
   // The data come from an earlier Hanse version, which did not record the primary. The cluster ID cannot distinguish a
   // former primary from a secondary, but only a former primary signs certificates with its own root.
   if (signsWithRoot(tx)) return false

@@ -6,7 +6,7 @@
 import {
   builtinPolicyById,
   expandToken,
-  type LinkedObjects,
+  type PolicyAndRoleLookup,
   parseRules,
   policiesForDatacenter,
   policyRemovalGrantsAccess,
@@ -43,16 +43,16 @@ export function createDenyRuleLossDetector(
 ): (tx: ReadTx, token: ACLToken) => boolean {
   // Memoized, because logins create many tokens with the same links.
   const known = new Map<string, boolean>()
-  const rulesOf = (token: ACLToken, stored: LinkedObjects) =>
+  const rulesOf = (token: ACLToken, stored: PolicyAndRoleLookup) =>
     new Set(policiesForDatacenter(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
   const ofCopies = new Set(copies.values())
   const later = (id: string) => copies.get(id) ?? id
-  const inPrimary: LinkedObjects = {
+  const inPrimary: PolicyAndRoleLookup = {
     policy: (id) => primaryObjects?.policies.get(later(id)) ?? builtinPolicyById(id),
     role: (id) => primaryObjects?.roles.get(later(id)),
   }
   const isLosing = (tx: ReadTx, token: ACLToken): boolean => {
-    const here: LinkedObjects = {
+    const here: PolicyAndRoleLookup = {
       policy: (id) => tx.aclPolicies.get(id) ?? builtinPolicyById(id),
       role: (id) => tx.aclRoles.get(id),
     }
@@ -60,7 +60,7 @@ export function createDenyRuleLossDetector(
     // Until the first replication round, the token uses locally stored policies and roles. Check both versions of the
     // objects copied from the primary: the version that an earlier attempt stored (`here`), and the version that the
     // switch to the new primary will store (`renewed`).
-    const renewed: LinkedObjects = {
+    const renewed: PolicyAndRoleLookup = {
       policy: (id) => (ofCopies.has(id) ? primaryObjects?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? primaryObjects?.roles.get(id) : undefined) ?? here.role(id),
     }

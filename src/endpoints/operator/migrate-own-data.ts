@@ -16,7 +16,7 @@ import {
   roleHash,
   tokenHash,
 } from '#acl'
-import { foldCase, messageOf, nameBreadth } from '#base'
+import { foldCase, messageOf, wildcardRank } from '#base'
 import {
   type ACLPolicy,
   ACLPolicyListRequest,
@@ -40,9 +40,9 @@ import { roleList, roleSet } from '../acl/roles.ts'
 import { tokenBatchRead, tokenList, tokenSet } from '../acl/tokens.ts'
 import { apply, get } from '../config/config-entry.ts'
 import { endpointError } from '../errors.ts'
-import type { CallContext, WireCall } from '../operation.ts'
+import type { CallContext, RpcMethodSchema } from '../operation.ts'
 import type { LocallyCreatedData } from './own-data.ts'
-import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './primary-copy.ts'
+import { type AclObjectIndex, findOrCreateInPrimary, indexAclObjects, type NamedAclObject } from './primary-copy.ts'
 
 const RPC_TIMEOUT_MS = 10_000
 /** Tokens that expire sooner are not copied, because the primary rejects tokens that live for less than a minute. */
@@ -51,7 +51,7 @@ const MIN_REMAINING_TTL_MS = 120_000
 const MAX_ATTEMPTS = 8
 
 /** Makes an RPC call to the primary. */
-type CallPrimary = <A extends object, R>(wire: WireCall<A, R>, args: A) => Promise<R>
+type CallPrimary = <A extends object, R>(wire: RpcMethodSchema<A, R>, args: A) => Promise<R>
 
 /** Maps local policy or role IDs to their IDs in the primary. */
 type Ids = ReadonlyMap<string, string>
@@ -110,7 +110,7 @@ export async function migrateLocalDataToPrimary(
   const joiningRoles = idsOf(joining.map(({ Roles }) => Roles))
 
   const ownPolicies = [...own.policies, ...scopedBuiltinPolicies(own, datacenter)]
-  const policies = indexObjects(
+  const policies = indexAclObjects(
     isNeeded('policy', ownPolicies) ? (await callPrimary(policyList, ACLPolicyListRequest.of())).Policies : [],
   )
   for (const policy of ownPolicies) {
@@ -131,7 +131,7 @@ export async function migrateLocalDataToPrimary(
     if (appliesHere) links.policies.set(policy.ID, there.id)
   }
   const namesakes = new Map(own.policies.map(({ ID, Name }) => [ID, policies.byName.get(foldCase(Name))?.ID ?? '']))
-  const roles = indexObjects(
+  const roles = indexAclObjects(
     isNeeded('role', own.roles) ? (await callPrimary(roleList, ACLRoleListRequest.of())).Roles : [],
   )
   for (const role of own.roles) {
@@ -270,7 +270,7 @@ function scopedBuiltinPolicies({ roles, tokens }: LocallyCreatedData, datacenter
  * Maps the ID of each local policy or role to the ID of the copy that replaces it. Objects that are built in or have
  * the same ID in the primary survive replication and are excluded.
  */
-function replacementIds(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
+function replacementIds(ids: Ids, { byId }: AclObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
   return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
 }
 
@@ -292,7 +292,7 @@ async function migrateEntries(callPrimary: CallPrimary, entries: readonly Config
   const left: string[] = []
   // Write the most specific destinations first: single services, then namespace wildcards, then `*`.
   for (const breadth of [0, 1, 2]) {
-    const alike = entries.filter((entry) => isIntention(entry) && nameBreadth(configEntryName(entry)) === breadth)
+    const alike = entries.filter((entry) => isIntention(entry) && wildcardRank(configEntryName(entry)) === breadth)
     const unsafe = left.length === 0 ? [] : alike.filter((entry) => !isDenial(entry))
     left.push(
       ...(await migrateInAnyOrder(

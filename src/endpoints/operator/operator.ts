@@ -67,7 +67,7 @@ export interface DatacenterHealth {
 }
 
 /** Collects the health of every server. A server is healthy if it is alive in gossip and responds. */
-export async function healthOf(port: ServersPort): Promise<DatacenterHealth> {
+export async function collectServerHealth(port: ServersPort): Promise<DatacenterHealth> {
   const servers = await Promise.all(
     (await port.list()).map(async (server) => {
       const stats = server.status === 'alive' ? await port.stats(server) : undefined
@@ -96,7 +96,7 @@ export const raftGetConfiguration = callOperation({
   scope: 'datacenter',
   authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
-    const { servers } = await healthOf(serversOf(context))
+    const { servers } = await collectServerHealth(serversOf(context))
     return RaftConfigurationResponse.of({
       Index: context.state.index,
       Servers: servers.map(({ server, lastIndex }) =>
@@ -252,7 +252,7 @@ export const serverHealth = callOperation({
   scope: 'datacenter',
   authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
-    const { servers, healthy, failureTolerance } = await healthOf(serversOf(context))
+    const { servers, healthy, failureTolerance } = await collectServerHealth(serversOf(context))
     return AutopilotHealthReply.of({
       Healthy: healthy,
       FailureTolerance: failureTolerance,
@@ -283,7 +283,7 @@ export const autopilotState = callOperation({
   scope: 'datacenter',
   authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
-    const { servers, healthy, failureTolerance } = await healthOf(serversOf(context))
+    const { servers, healthy, failureTolerance } = await collectServerHealth(serversOf(context))
     const states = servers.map(({ server, ...stats }): [string, AutopilotServerState] => [
       server.id,
       AutopilotServerState.of({

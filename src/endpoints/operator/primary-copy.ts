@@ -13,14 +13,14 @@ interface Hashed extends NamedAclObject {
 }
 
 /** An index of the primary's policies or roles. Names are case-insensitive. */
-export interface ObjectIndex<S> {
+export interface AclObjectIndex<S> {
   /** The primary's objects by ID, as they were before any local object was copied there. */
   readonly byId: ReadonlyMap<string, S>
   /** The primary's objects by name, including those that this migration has written. */
   readonly byName: Map<string, S>
 }
 
-export function indexObjects<S extends NamedAclObject>(objects: readonly S[] | null): ObjectIndex<S> {
+export function indexAclObjects<S extends NamedAclObject>(objects: readonly S[] | null): AclObjectIndex<S> {
   return {
     byId: new Map(objects?.map((object) => [object.ID, object])),
     byName: new Map(objects?.map((object) => [foldCase(object.Name), object])),
@@ -30,7 +30,7 @@ export function indexObjects<S extends NamedAclObject>(objects: readonly S[] | n
 /** Options for copying a policy or role to the primary. */
 interface CopyOptions<T, S> {
   readonly datacenter: string
-  readonly all: ObjectIndex<S>
+  readonly all: AclObjectIndex<S>
   /** The object as it should be in the primary, without an ID. */
   readonly made: T
   readonly hashOf: (object: T) => Buffer

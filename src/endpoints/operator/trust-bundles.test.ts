@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { REPEATED_REQUEST_DELAY_MS, TrustBundles } from './trust-bundles.ts'
+import { TRUST_BUNDLE_REPEAT_DELAY_MS, TrustBundles } from './trust-bundles.ts'
 
 test('TrustBundles responds to a first request immediately, and delays a repeated request', async () => {
   const clock = new ManualClock()
@@ -16,7 +16,7 @@ test('TrustBundles responds to a first request immediately, and delays a repeate
   const again = ask('mesh-gateway')
   const later = new Promise((resolve) => setImmediate(resolve, 'later'))
   assert.equal(await Promise.race([again, later]), 'later')
-  clock.advance(REPEATED_REQUEST_DELAY_MS)
+  clock.advance(TRUST_BUNDLE_REPEAT_DELAY_MS)
   assert.equal((await again).done, false)
   const cancelled = ask('web')
   ended.abort()

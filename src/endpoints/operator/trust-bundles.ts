@@ -11,7 +11,7 @@ import type { GrpcCall } from '#net'
 
 export const TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
 /** Delay before responding to a repeated request. */
-export const REPEATED_REQUEST_DELAY_MS = 15_000
+export const TRUST_BUNDLE_REPEAT_DELAY_MS = 15_000
 /**
  * Maximum number of requests that are remembered per connection to detect repeats. At the limit, all remembered
  * requests are forgotten, so their next repeat is served without delay.
@@ -30,7 +30,7 @@ export class TrustBundles {
   /** Responds with an empty list, which encodes as zero bytes. */
   async *serve({ message, signal }: Pick<GrpcCall, 'message' | 'signal'>): AsyncGenerator<Buffer> {
     const request = message.toString('base64')
-    if (this.#served.has(request)) await sleep(this.#clock, REPEATED_REQUEST_DELAY_MS, signal)
+    if (this.#served.has(request)) await sleep(this.#clock, TRUST_BUNDLE_REPEAT_DELAY_MS, signal)
     if (this.#served.size >= MAX_REMEMBERED) this.#served.clear()
     this.#served.add(request)
     yield Buffer.alloc(0)

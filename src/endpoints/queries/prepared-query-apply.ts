@@ -9,15 +9,15 @@
  */
 import { parseDuration, uuid } from '#base'
 import { encode, PreparedQuery, PreparedQueryRequest, string } from '#codec'
-import { hasName, type WriteTx } from '#state'
+import { isNamedQueryOrTemplate, type WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { isQueryId, MAX_QUERY_NAME } from './query-lookup.ts'
+import { isQueryId, MAX_QUERY_NAME_LENGTH } from './query-lookup.ts'
 import { checkTemplate } from './query-template.ts'
 
 /** Maximum encoded size of a query. */
-export const MAX_QUERY_BYTES = 64 * 1024
+export const MAX_PREPARED_QUERY_BYTES = 64 * 1024
 /** Placeholder for a redacted token. */
 export const HIDDEN_TOKEN = '<hidden>'
 
@@ -26,7 +26,8 @@ function invalid(text: string): Error {
 }
 
 function requireWrite(permissions: AclPermissions, query: PreparedQuery): void {
-  if (hasName(query)) permissions.need(permissions.allows.queryWrite(query.Name), 'query:write', query.Name)
+  if (isNamedQueryOrTemplate(query))
+    permissions.need(permissions.allows.queryWrite(query.Name), 'query:write', query.Name)
 }
 
 export const apply = writeOperation({
@@ -51,7 +52,8 @@ export const apply = writeOperation({
       else if (Op !== 'create') throw invalid(`Cannot modify non-existent prepared query: '${query.ID}'`)
       if (Op === 'delete') tx.deletePreparedQuery(query.ID)
       else {
-        if (!hasName(query) && query.Session !== known?.Session) requireSessionWrite(tx, permissions, query)
+        if (!isNamedQueryOrTemplate(query) && query.Session !== known?.Session)
+          requireSessionWrite(tx, permissions, query)
         tx.putPreparedQuery(query)
       }
     })
@@ -73,13 +75,13 @@ function bad(problem: string): Error {
 function checkQuery(query: PreparedQuery): void {
   const { Name, Session, Token, Service, DNS } = query
   const { Failover } = Service
-  if (encode(PreparedQuery, query).length > MAX_QUERY_BYTES) {
-    throw bad(`it has more than ${MAX_QUERY_BYTES} bytes`)
+  if (encode(PreparedQuery, query).length > MAX_PREPARED_QUERY_BYTES) {
+    throw bad(`it has more than ${MAX_PREPARED_QUERY_BYTES} bytes`)
   }
   if (Service.Service === '') throw bad('Must provide a Service name to query')
-  if (!hasName(query) && Session === '') throw bad('Must be bound to a session')
+  if (!isNamedQueryOrTemplate(query) && Session === '') throw bad('Must be bound to a session')
   if (isQueryId(Name)) throw bad(`Bad name '${Name}': it looks like the ID of a query`)
-  if (Name.length > MAX_QUERY_NAME) throw bad(`Bad name: it has more than ${MAX_QUERY_NAME} characters`)
+  if (Name.length > MAX_QUERY_NAME_LENGTH) throw bad(`Bad name: it has more than ${MAX_QUERY_NAME_LENGTH} characters`)
   if (Token === HIDDEN_TOKEN) {
     throw bad(
       `Bad Token '${HIDDEN_TOKEN}': this is the placeholder for a redacted token; provide the actual token, or none`,

@@ -20,8 +20,8 @@ import {
 import type { ReadTx } from '#state'
 import { visibleInstances } from '../acl-filters.ts'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
-import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
-import { type CallContext, callOperation, type ReadArgs, type WireCall } from '../operation.ts'
+import { catchUpWithStore, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
+import { type CallContext, callOperation, type ReadArgs, type RpcMethodSchema } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { hasMetadata } from '../selection.ts'
 import { findQuery } from './query-lookup.ts'
@@ -29,7 +29,7 @@ import { findQuery } from './query-lookup.ts'
 /** Timeout per failover datacenter. DNS clients wait only five seconds in total. */
 export const FAILOVER_TIMEOUT_MS = 1_500
 
-const EXECUTE_REMOTE_CALL: WireCall<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
+const EXECUTE_REMOTE_CALL: RpcMethodSchema<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
   name: 'PreparedQuery.ExecuteRemote',
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
@@ -77,7 +77,7 @@ async function permissionsWhenFresh(context: CallContext, args: ReadArgs): Promi
   const { state, clock, ports, permissions } = context
   const { freshness } = ports
   if (freshEnough(freshness, args)) return permissions
-  await catchUp({ state, clock, freshness }, args)
+  await catchUpWithStore({ state, clock, freshness }, args)
   return context.currentPermissions()
 }
 

@@ -10,7 +10,7 @@ import {
   PreparedQueryExplainResponse,
   PreparedQuerySpecificRequest,
 } from '#codec'
-import { hasName } from '#state'
+import { isNamedQueryOrTemplate } from '#state'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
@@ -26,7 +26,8 @@ function withoutToken(query: PreparedQuery, { allows }: SharedPermissions): Prep
  * HanseError PERMISSION_DENIED
  */
 function requireRead(permissions: AclPermissions, query: PreparedQuery | undefined): void {
-  if (query && hasName(query)) permissions.need(permissions.allows.queryRead(query.Name), 'query:read', query.Name)
+  if (query && isNamedQueryOrTemplate(query))
+    permissions.need(permissions.allows.queryRead(query.Name), 'query:read', query.Name)
 }
 
 export const get = readOperation({
@@ -59,7 +60,7 @@ export const list = readOperation({
   filter(reply, permissions) {
     const { allows } = permissions
     const seen = filterVisible(reply.Queries, (query) =>
-      hasName(query) ? allows.queryRead(query.Name) : allows.aclWrite(),
+      isNamedQueryOrTemplate(query) ? allows.queryRead(query.Name) : allows.aclWrite(),
     )
     const Queries = seen.items?.map((query) => withoutToken(query, permissions)) ?? null
     return { reply: { ...reply, Queries }, filtered: seen.filtered }

@@ -7,7 +7,7 @@ import { endpointError } from '../errors.ts'
 import { renderTemplate } from './query-template.ts'
 
 /** Maximum length of a stored or requested query name, in characters, as in DNS. */
-export const MAX_QUERY_NAME = 253
+export const MAX_QUERY_NAME_LENGTH = 253
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 /**
@@ -31,7 +31,7 @@ export function findQuery(tx: ReadTx, idOrName: string): PreparedQuery {
 }
 
 function byName(tx: ReadTx, name: string): PreparedQuery | undefined {
-  if (name.length > MAX_QUERY_NAME) return undefined
+  if (name.length > MAX_QUERY_NAME_LENGTH) return undefined
   const exact = tx.preparedQueries.byName(name)
   if (exact !== undefined) return exact
   for (let length = name.length - 1; length >= 0; length--) {

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { PreparedQuery, QueryTemplateOptions, ServiceQuery } from '#codec'
-import { checkTemplate, MAX_EXPRESSIONS, renderTemplate } from './query-template.ts'
+import { checkTemplate, MAX_TEMPLATE_EXPRESSIONS, renderTemplate } from './query-template.ts'
 
 const template = (Name: string, service: Partial<ServiceQuery>, more: Partial<QueryTemplateOptions> = {}) =>
   PreparedQuery.of({
@@ -44,7 +44,7 @@ test('checkTemplate() rejects templates that could never be rendered', () => {
     [template('a', { Service: 'x' }, { Regexp: 'a{900}b{900}' }), /Regexp: expression too large/],
     [template('a', { Service: 'x' }, { Type: 'other' }), /unknown Template\.Type "other"/],
     [template('a', { Service: 'x' }, { Type: '', Regexp: 'a' }), /Template\.Type is missing/],
-    [template('a', { Service: '\x24{name.full}'.repeat(MAX_EXPRESSIONS + 1) }), /more than 256 expressions/],
+    [template('a', { Service: '\x24{name.full}'.repeat(MAX_TEMPLATE_EXPRESSIONS + 1) }), /more than 256 expressions/],
   ]
   for (const [query, message] of cases) assert.throws(() => checkTemplate(query), message)
 })

@@ -9,7 +9,7 @@ import { endpointError } from '../errors.ts'
 
 export const TEMPLATE_TYPE = 'name_prefix_match'
 /** Maximum `${…}` expressions per query, since each can expand to a whole name. */
-export const MAX_EXPRESSIONS = 256
+export const MAX_TEMPLATE_EXPRESSIONS = 256
 /** `$${` is the escape for a literal `${`. */
 const EXPRESSION = /\$\$\{|\$\{([^}]*)\}?/g
 const MATCH = /^match\(\s*(\d{1,4})\s*\)$/
@@ -36,7 +36,7 @@ export function checkTemplate({ Name, Template, Service }: PreparedQuery): void 
   groupsOf(Template.Regexp)
   let expressions = 0
   interpolate(Service, (expression) => {
-    if (++expressions > MAX_EXPRESSIONS) throw bad(`it has more than ${MAX_EXPRESSIONS} expressions`)
+    if (++expressions > MAX_TEMPLATE_EXPRESSIONS) throw bad(`it has more than ${MAX_TEMPLATE_EXPRESSIONS} expressions`)
     return evaluate(expression, { full: Name, prefix: Name, groups: [] })
   })
 }

@@ -2,18 +2,18 @@
  * A snapshot operation in progress: its spool file, its concurrency slot and its idle timeout.
  */
 import type { Clock } from '#base'
-import type { Spool } from '#snapshot'
+import type { SpoolFile } from '#snapshot'
 
 /** A transfer is aborted after this long without progress. */
 export const SNAPSHOT_IDLE_TIMEOUT_MS = 60_000
 
 /** A snapshot that is being saved or restored. `end()` must always be called. */
 export class SnapshotRun {
-  readonly spool: Spool
+  readonly spool: SpoolFile
   readonly #onEnd: () => void
   #ended = false
 
-  constructor(spool: Spool, onEnd: () => void) {
+  constructor(spool: SpoolFile, onEnd: () => void) {
     this.spool = spool
     this.#onEnd = onEnd
   }

@@ -11,7 +11,14 @@ import { globalManagementPolicy } from '#acl'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, DirEntry, decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
 import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
-import { encodeRecords, metaOf, readArchive, type SnapshotMeta, type SnapshotRecord, writeArchive } from '#snapshot'
+import {
+  buildSnapshotMeta,
+  encodeRecords,
+  readArchive,
+  type SnapshotMeta,
+  type SnapshotRecord,
+  writeArchive,
+} from '#snapshot'
 import { eventually } from '../../../test/support/eventually.ts'
 import { seedAcls } from '../acl/bootstrap.ts'
 import { type Federation, federation } from '../testing/fixture.ts'
@@ -61,7 +68,7 @@ function archiveOf(records: readonly SnapshotRecord[], change: Partial<SnapshotM
   const chunks = async function* () {
     yield state
   }
-  return buffer(writeArchive({ ...metaOf(facts, 0), ...change }, { chunks, sum }, 0, () => {}))
+  return buffer(writeArchive({ ...buildSnapshotMeta(facts, 0), ...change }, { chunks, sum }, 0, () => {}))
 }
 
 test('save() and restore() roll a datacenter back while its index keeps increasing', async () => {

@@ -10,14 +10,14 @@ import { tmpdir } from 'node:os'
 import { type Clock, type Logger, type Metrics, messageOf } from '#base'
 import { SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import {
+  buildSnapshotMeta,
   encodeRecords,
   MAX_STATE_BYTES,
-  metaOf,
   RecordReader,
   readArchive,
   type SnapshotMeta,
   type SnapshotRecord,
-  Spool,
+  SpoolFile,
   snapshotError,
   writeArchive,
 } from '#snapshot'
@@ -109,7 +109,12 @@ export class Snapshots {
       const facts = { Index: index, Size: spool.bytes, Schema: schema, Datacenter: datacenter, Records }
       const wallMs = clock.wallMs()
       const chunks = () => withIdleTimeout(clock, spool.read(), () => archive.destroy(idle('reader')))
-      const archive = writeArchive(metaOf(facts, wallMs), { chunks, sum: sum.digest('hex') }, wallMs, run.end)
+      const archive = writeArchive(
+        buildSnapshotMeta(facts, wallMs),
+        { chunks, sum: sum.digest('hex') },
+        wallMs,
+        run.end,
+      )
       log.info('snapshot saved', { index, records: Records, bytes: spool.bytes })
       return { index, archive }
     } catch (error) {
@@ -205,7 +210,7 @@ export class Snapshots {
       throw snapshotError('SNAPSHOT_BUSY', { limit: MAX_CONCURRENT_SNAPSHOTS })
     this.#running++
     try {
-      const spool = await Spool.open(this.#dependencies.directory ?? tmpdir())
+      const spool = await SpoolFile.open(this.#dependencies.directory ?? tmpdir())
       return new SnapshotRun(spool, () => {
         this.#running--
       })
@@ -227,7 +232,7 @@ function checkRecord(check: RestoredRecordValidator, record: SnapshotRecord): vo
   }
 }
 
-async function* recordsOf(spool: Spool): AsyncGenerator<readonly SnapshotRecord[]> {
+async function* recordsOf(spool: SpoolFile): AsyncGenerator<readonly SnapshotRecord[]> {
   const reader = new RecordReader()
   for await (const chunk of spool.read()) {
     const records = reader.push(chunk)

@@ -7,7 +7,7 @@ import { type Clock, type Logger, Metrics, messageOf, seededRandom, silentLogger
 import type { KeyOperations, KeyringResult } from '#gossip'
 import { netError } from '#net'
 import { State } from '#state'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { type AclPort, NO_ACLS } from '../acl-port.ts'
 import { Endpoints } from '../endpoints.ts'
 import type { EndpointsOptions } from '../endpoints-options.ts'
@@ -92,7 +92,7 @@ export async function federation(names: readonly string[], options: FederationOp
   const clock = options.clock ?? systemClock
   for (const name of names) {
     const given = options.engines?.[name] ?? options.engine
-    const engine = given ?? (await openMemory())
+    const engine = given ?? (await openMemoryStore())
     if (given === undefined) engines.push(engine)
     const metrics = new Metrics()
     const log = options.log ?? silentLogger

@@ -4,7 +4,7 @@
  *
  * Servers exchange only a proxy count per service, because sending proxy IDs would add thousands of IDs to every query.
  */
-import type { ReportingService } from '#codec'
+import type { ReportingProxyCount } from '#codec'
 import type { ReadTx } from '#state'
 import { proxyKey, type TrafficReporter } from '#traffic'
 import { logicalServiceName } from '../catalog/service-topology.ts'
@@ -23,7 +23,10 @@ function addTo(counts: Map<string, number>, service: string, count: number): voi
  * Counts, per service, the registered proxies that send traffic reports to this server. Recently deregistered proxies
  * are excluded, because counting them could mask a registered proxy that is not reporting.
  */
-export function reportingServices(tx: ReadTx, reporters: readonly TrafficReporter[]): ReportingService[] {
+export function countReportingProxiesByService(
+  tx: ReadTx,
+  reporters: readonly TrafficReporter[],
+): ReportingProxyCount[] {
   const reporting = new Set(reporters.map(({ proxy }) => proxy))
   const counts = new Map<string, number>()
   for (const { node, service } of CALLER_KINDS.flatMap((kind) => tx.services.ofKind(kind))) {
@@ -38,9 +41,9 @@ export function reportingServices(tx: ReadTx, reporters: readonly TrafficReporte
  *
  * @param reporting - the per-service proxy counts from all servers that responded
  */
-export function proxyCoverage(
+export function computeTrafficReportCoverage(
   tx: ReadTx,
-  reporting: readonly ReportingService[],
+  reporting: readonly ReportingProxyCount[],
   canRead: (service: string) => boolean,
 ): { readonly proxies: number; readonly silent: readonly string[] } {
   const registered = new Map<string, number>()

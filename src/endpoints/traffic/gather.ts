@@ -6,14 +6,14 @@
  * list reports the failure.
  */
 import { messageOf } from '#base'
-import { type DatacenterTrafficPart, type EdgeTally, TrafficCoverage, TrafficPartRequest } from '#codec'
-import { isValidEnd, talliesOfDatacenter } from '#traffic'
+import { type DatacenterTrafficResult, type EdgeCounters, PartialTrafficRequest, TrafficCoverage } from '#codec'
+import { isValidTrafficPeer, sanitizeDatacenterCounters } from '#traffic'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
-import { datacenterPart, datacenterTraffic, SERVER_TIMEOUT_MS } from './parts.ts'
-import { asDetail, isUnknownOperation, queriesOf, within } from './queries.ts'
-import { MAX_SILENT_SERVICES, MAX_TALLIES_PER_PART } from './query-limits.ts'
-import { HIDDEN_SOURCE, type TrafficFilter, Visibility } from './visibility.ts'
+import { collectDatacenterTraffic, datacenterTraffic, SERVER_TIMEOUT_MS } from './parts.ts'
+import { isUnknownOperation, requireTrafficQueryState, runWithTimeout, sanitizeRemoteMessage } from './queries.ts'
+import { MAX_NON_REPORTING_SERVICES, MAX_TALLIES_PER_RESPONSE } from './query-limits.ts'
+import { HIDDEN_SOURCE, TrafficEdgeFilter, type TrafficFilter } from './visibility.ts'
 
 /**
  * Timeout for one datacenter's response. It exceeds the per-server timeout, so that the datacenter can still return a
@@ -27,10 +27,10 @@ export const DATACENTER_TIMEOUT_MS = SERVER_TIMEOUT_MS + 1_500
 const RPC_TIMEOUT_MS = 30_000
 /**
  * Maximum tallies (per-edge traffic counts) in one query. The budget is split equally among the datacenters, but each
- * datacenter gets at least MIN_TALLIES_PER_PART.
+ * datacenter gets at least MIN_TALLIES_PER_DATACENTER.
  */
 const MAX_TALLIES = 100_000
-const MIN_TALLIES_PER_PART = 2_000
+const MIN_TALLIES_PER_DATACENTER = 2_000
 /**
  * Decoding budget per reply record, where each field is one msgpack value. It leaves room for fields that later
  * releases may add.
@@ -42,16 +42,16 @@ const NOT_ACCEPTED =
 
 interface Contribution {
   readonly coverage: TrafficCoverage
-  readonly tallies: readonly EdgeTally[]
+  readonly tallies: readonly EdgeCounters[]
   readonly firstSinceMs?: number
 }
 
 /** The merged traffic data from all datacenters, filtered by the token's ACLs. */
-export interface Gathered {
+export interface MergedTraffic {
   readonly coverage: readonly TrafficCoverage[]
   /** The traffic counts, one per source-destination edge and time step. */
-  readonly tallies: readonly EdgeTally[]
-  readonly view: Visibility
+  readonly tallies: readonly EdgeCounters[]
+  readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
 }
@@ -60,27 +60,27 @@ export interface Gathered {
  * Queries every datacenter for its traffic data and merges the results.
  * @throws HanseError TOO_MANY_TRAFFIC_QUERIES; ACL_NOT_FOUND if the token was deleted meanwhile
  */
-export async function gather(
+export async function queryTrafficInAllDatacenters(
   context: CallContext,
   query: TrafficFilter & { readonly Token: string },
   bounds: readonly number[],
-): Promise<Gathered> {
+): Promise<MergedTraffic> {
   const { Token, Service, Namespace, InDatacenter } = query
   const datacenters = knownDatacenters(context)
   const share = Math.floor(MAX_TALLIES / datacenters.length)
-  const MaxTallies = Math.min(Math.max(share, MIN_TALLIES_PER_PART), MAX_TALLIES_PER_PART)
-  const args = TrafficPartRequest.of({ Token, Service, Namespace, InDatacenter, BoundsMs: bounds, MaxTallies })
+  const MaxTallies = Math.min(Math.max(share, MIN_TALLIES_PER_DATACENTER), MAX_TALLIES_PER_RESPONSE)
+  const args = PartialTrafficRequest.of({ Token, Service, Namespace, InDatacenter, BoundsMs: bounds, MaxTallies })
   const contributions = await Promise.all(
     datacenters.map(async (datacenter) =>
       datacenter === context.datacenter
-        ? accepted(context, datacenter, args, await datacenterPart(context, args))
-        : askDatacenter(context, datacenter, args),
+        ? validatedContribution(context, datacenter, args, await collectDatacenterTraffic(context, args))
+        : queryDatacenter(context, datacenter, args),
     ),
   )
   // Filter the merged result with the token's current local permissions. The token may have more permissions in another
   // datacenter, or may have lost permissions during the query.
   const permissions = await context.currentPermissions()
-  const view = new Visibility(permissions, query)
+  const view = new TrafficEdgeFilter(permissions, query)
   const coverage = contributions.map(({ coverage: each }) => ({
     ...each,
     IsFiltered: each.IsFiltered || !permissions.allows.serviceReadAll(),
@@ -100,50 +100,56 @@ function knownDatacenters({ router, state, datacenter, primaryDatacenter, isFede
   return [...new Set(names)].sort()
 }
 
-function marked(Datacenter: string, Status: string, detail: string): Contribution {
+function failedContribution(Datacenter: string, Status: string, detail: string): Contribution {
   return {
-    coverage: TrafficCoverage.of({ Datacenter, Status, Detail: asDetail(detail), SilentServices: [] }),
+    coverage: TrafficCoverage.of({ Datacenter, Status, Detail: sanitizeRemoteMessage(detail), SilentServices: [] }),
     tallies: [],
   }
 }
 
-async function askDatacenter(
+async function queryDatacenter(
   context: CallContext,
   datacenter: string,
-  args: TrafficPartRequest,
+  args: PartialTrafficRequest,
 ): Promise<Contribution> {
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
-  if (queriesOf(context).runsConsul(datacenter)) return marked(datacenter, 'unsupported', 'its servers run Consul')
+  if (requireTrafficQueryState(context).runsConsul(datacenter))
+    return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
   const records = args.MaxTallies + 1
-  const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_SILENT_SERVICES }
+  const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
-    const part = await within(context.clock, DATACENTER_TIMEOUT_MS, (signal) =>
+    const part = await runWithTimeout(context.clock, DATACENTER_TIMEOUT_MS, (signal) =>
       context.callRemote(datacenterTraffic, args, { ...to, signal }),
     )
-    return accepted(context, datacenter, args, part)
+    return validatedContribution(context, datacenter, args, part)
   } catch (error) {
-    if (isUnknownOperation(error)) return marked(datacenter, 'unsupported', 'it runs an earlier release of Hanse')
-    return marked(datacenter, endpointError.is(error, 'REMOTE_REFUSED') ? 'forbidden' : 'unreachable', messageOf(error))
+    if (isUnknownOperation(error))
+      return failedContribution(datacenter, 'unsupported', 'it runs an earlier release of Hanse')
+    return failedContribution(
+      datacenter,
+      endpointError.is(error, 'REMOTE_REFUSED') ? 'forbidden' : 'unreachable',
+      messageOf(error),
+    )
   }
 }
 
-function accepted(
+function validatedContribution(
   { datacenter: here, permissions, wallMs }: CallContext,
   datacenter: string,
-  { BoundsMs }: TrafficPartRequest,
-  part: DatacenterTrafficPart,
+  { BoundsMs }: PartialTrafficRequest,
+  part: DatacenterTrafficResult,
 ): Contribution {
   const isForbidden = part.IsFiltered && part.IsAnonymous && permissions.authenticated
   const status = STATUSES.includes(part.Status) ? part.Status : 'partial'
-  const silent = (part.SilentServices ?? []).filter((service) => isValidEnd(service, datacenter))
+  const silent = (part.SilentServices ?? []).filter((service) => isValidTrafficPeer(service, datacenter))
   const coverage = TrafficCoverage.of({
     Datacenter: datacenter,
     Status: isForbidden ? 'forbidden' : status,
-    Detail: isForbidden ? NOT_ACCEPTED : asDetail(part.Detail),
+    Detail: isForbidden ? NOT_ACCEPTED : sanitizeRemoteMessage(part.Detail),
     SinceMs: Math.min(part.SinceMs, Math.floor(wallMs())),
     Proxies: part.Proxies,
-    SilentServices: silent.slice(0, MAX_SILENT_SERVICES),
+    SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),
     IsTruncated: part.IsTruncated,
     IsFiltered: part.IsFiltered,
     IsLocal: datacenter === here,
@@ -157,12 +163,12 @@ function accepted(
  * Returns the valid tallies that `datacenter` could have observed. Tallies for callers hidden by ACLs have no source
  * name, so they get a placeholder name during validation.
  */
-function ownTallies(tallies: readonly EdgeTally[], datacenter: string, steps: number): EdgeTally[] {
-  const withSource = (Source: string) => (tally: EdgeTally) => ({ ...tally, Source })
+function ownTallies(tallies: readonly EdgeCounters[], datacenter: string, steps: number): EdgeCounters[] {
+  const withSource = (Source: string) => (tally: EdgeCounters) => ({ ...tally, Source })
   const named = tallies.filter(({ Source }) => Source !== HIDDEN_SOURCE)
   const hidden = tallies.filter(({ Source }) => Source === HIDDEN_SOURCE).map(withSource('hidden'))
   return [
-    ...talliesOfDatacenter(named, datacenter, steps),
-    ...talliesOfDatacenter(hidden, datacenter, steps).map(withSource(HIDDEN_SOURCE)),
+    ...sanitizeDatacenterCounters(named, datacenter, steps),
+    ...sanitizeDatacenterCounters(hidden, datacenter, steps).map(withSource(HIDDEN_SOURCE)),
   ]
 }

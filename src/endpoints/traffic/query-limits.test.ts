@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
-import { PacedReads, RESULT_TTL_MS, SharedQueries } from './query-limits.ts'
+import { CoalescingQueryQueue, RESULT_TTL_MS, ThrottledReadQueue } from './query-limits.ts'
 
 test('a result is shared for a second, and a failure is not kept', async () => {
   const clock = new ManualClock()
-  const queries = new SharedQueries<number>({ clock, metrics: new Metrics() })
+  const queries = new CoalescingQueryQueue<number>({ clock, metrics: new Metrics() })
   await assert.rejects(queries.run('key', 'client', () => Promise.reject(new Error('failed'))))
   let runs = 0
   const run = () => queries.run('key', 'client', async () => ++runs)
@@ -19,7 +19,7 @@ test('a result is shared for a second, and a failure is not kept', async () => {
 })
 
 test('a client that floods the queue is rejected, and another client is served', async () => {
-  const queries = new SharedQueries<string>({ clock: new ManualClock(), metrics: new Metrics() })
+  const queries = new CoalescingQueryQueue<string>({ clock: new ManualClock(), metrics: new Metrics() })
   const flood = Array.from({ length: 100 }, (_, at) => queries.run(`${at}`, 'greedy', async () => 'served'))
   const other = queries.run('other', 'modest', async () => 'served')
   const rejected = (await Promise.allSettled(flood)).filter((each) => each.status === 'rejected')
@@ -30,7 +30,7 @@ test('a client that floods the queue is rejected, and another client is served',
 
 test('after an expensive read, the next one waits twice as long', async () => {
   const clock = new ManualClock()
-  const reads = new PacedReads({ clock, metrics: new Metrics() })
+  const reads = new ThrottledReadQueue({ clock, metrics: new Metrics() })
   await reads.run('client', () => clock.advance(100))
   const next = reads.run('client', () => clock.nowMs())
   for (let step = 0; step < 3; step++) {

@@ -10,12 +10,12 @@ import { trafficError } from './errors.ts'
  * Maximum tallies that one server or datacenter returns for a query. A tally holds the counts for one
  * source-destination edge in one time step.
  */
-export const MAX_TALLIES_PER_PART = 50_000
+export const MAX_TALLIES_PER_RESPONSE = 50_000
 /**
  * Maximum length of a datacenter's list of silent services, which are services with instances that send no traffic
  * reports.
  */
-export const MAX_SILENT_SERVICES = 2_000
+export const MAX_NON_REPORTING_SERVICES = 2_000
 
 /** Maximum concurrent queries per queue. Several run at once, because a query mostly waits for other servers. */
 const MAX_RUNNING = 16
@@ -41,7 +41,7 @@ function queue(running: number, metrics: Metrics): FairSemaphore {
  * A fair queue for one kind of traffic query. Queries with the same key share one execution and its briefly cached
  * result.
  */
-export class SharedQueries<R> {
+export class CoalescingQueryQueue<R> {
   readonly #clock: Clock
   readonly #queue: FairSemaphore
   readonly #results = new Map<string, Promise<R>>()
@@ -71,7 +71,7 @@ export class SharedQueries<R> {
 }
 
 /** Runs reads of the traffic store one at a time, and pauses between them to leave the server time for other work. */
-export class PacedReads {
+export class ThrottledReadQueue {
   readonly #clock: Clock
   readonly #queue: FairSemaphore
   #restsUntilMs = 0

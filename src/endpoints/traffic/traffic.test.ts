@@ -9,14 +9,14 @@ import {
   ACLPolicy,
   ACLToken,
   ConnectProxyConfig,
-  DatacenterTrafficPart,
-  EdgeTally,
+  DatacenterTrafficResult,
+  EdgeCounters,
   encode,
   FederationState,
   Node,
   NodeService,
-  ServerTrafficPart,
-  TrafficPartRequest,
+  PartialTrafficRequest,
+  ServerTrafficResult,
   TrafficRequest,
   TrafficSample,
   type TrafficSummary,
@@ -26,7 +26,7 @@ import { callOperation } from '../operation.ts'
 import type { DatacenterServer, ServersPort } from '../ports.ts'
 import { type FederationOptions, federation } from '../testing/fixture.ts'
 import { DATACENTER_TIMEOUT_MS } from './gather.ts'
-import { TrafficQueries } from './query-state.ts'
+import { TrafficQueryState } from './query-state.ts'
 import { datacenterTraffic, series, summary } from './traffic.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
@@ -45,7 +45,7 @@ async function world(context: TestContext, names: readonly string[], options: Fe
     const runsConsul = (name: string) => name === 'consul'
     return {
       traffic: stores.get(datacenter),
-      trafficQueries: new TrafficQueries({ clock, metrics: new Metrics(), runsConsul }),
+      trafficQueries: new TrafficQueryState({ clock, metrics: new Metrics(), runsConsul }),
       ...options.ports?.(datacenter),
     }
   }
@@ -151,8 +151,8 @@ test('a series has every step, and its totals count open connections once', asyn
 test('a rate omits the time before the datacenters that saw the calls began to collect', async (context) => {
   const restarted = responding(async () => {
     const ends = { Source: 'job', SourceDatacenter: 'dc2', DestinationDatacenter: 'dc1', Requests: 100 }
-    const Tallies = ['api', 'vault'].map((Destination) => EdgeTally.of({ ...ends, Destination }))
-    return DatacenterTrafficPart.of({ Status: 'ok', FirstSinceMs: mesh.clock.wallMs() - 9_000, Tallies })
+    const Tallies = ['api', 'vault'].map((Destination) => EdgeCounters.of({ ...ends, Destination }))
+    return DatacenterTrafficResult.of({ Status: 'ok', FirstSinceMs: mesh.clock.wallMs() - 9_000, Tallies })
   })
   const mesh: World = await world(context, ['dc1', 'dc2'], restarted)
   mesh.clock.advance(120_000)
@@ -274,7 +274,7 @@ test('datacenters that cannot answer are marked, and the rest is shown', async (
 })
 
 /** Makes the other datacenters respond with `run`. */
-const responding = (run: () => Promise<DatacenterTrafficPart>): FederationOptions => ({
+const responding = (run: () => Promise<DatacenterTrafficResult>): FederationOptions => ({
   operations: [callOperation({ ...datacenterTraffic, run })],
 })
 
@@ -295,8 +295,8 @@ test('a slow datacenter is cancelled before its call times out, and identical qu
 })
 
 test('a datacenter may speak only for its own services, within limits', async (context) => {
-  const tally = (SourceDatacenter: string, DestinationDatacenter: string, more: Partial<EdgeTally> = {}) =>
-    EdgeTally.of({ Source: 'a', SourceDatacenter, Destination: 'b', DestinationDatacenter, Requests: 5, ...more })
+  const tally = (SourceDatacenter: string, DestinationDatacenter: string, more: Partial<EdgeCounters> = {}) =>
+    EdgeCounters.of({ Source: 'a', SourceDatacenter, Destination: 'b', DestinationDatacenter, Requests: 5, ...more })
   let Tallies = [
     tally('dc2', 'dc1', { DeniedAtCallee: 9 }),
     tally('dc1', 'dc2', { DeniedAtCallee: 2 }),
@@ -306,7 +306,7 @@ test('a datacenter may speak only for its own services, within limits', async (c
     tally('dc2', 'dc2', { Source: '\u001b[2J' }),
   ]
   const lies = { Status: 'fine', Detail: `\u001b${'x'.repeat(9_000)}`, SilentServices: ['\u001b', 'a'] }
-  const lying = responding(async () => DatacenterTrafficPart.of({ ...lies, Tallies }))
+  const lying = responding(async () => DatacenterTrafficResult.of({ ...lies, Tallies }))
   const mesh = await world(context, ['dc1', 'dc2'], lying)
   const seen = await mesh.summary()
   assert.deepEqual(edgesOf(seen), ['a@dc1 b@dc2 0/2', 'a@dc2 b@dc1 5/0'])
@@ -327,10 +327,10 @@ test('a request of another datacenter is bounded', async (context) => {
   const mesh = await world(context, ['dc1', 'dc2'])
   reportShop(mesh)
   const { endpoints } = mesh.all.of('dc1')
-  const ask = (BoundsMs: readonly number[]) => TrafficPartRequest.of({ BoundsMs, MaxTallies: 1 })
+  const ask = (BoundsMs: readonly number[]) => PartialTrafficRequest.of({ BoundsMs, MaxTallies: 1 })
   const caller = { remote: 'test', callerDatacenter: 'dc2', isServerOf: () => true }
   for (const bounds of [[], [1], [2, 1], Array.from({ length: 100 }, (_, at) => at)]) {
-    const body = encode(TrafficPartRequest, ask(bounds))
+    const body = encode(PartialTrafficRequest, ask(bounds))
     await assert.rejects(endpoints.handle(datacenterTraffic.name, body, caller), /ascending steps/)
   }
   const { Tallies, IsTruncated } = await endpoints.call(datacenterTraffic, ask([0, mesh.clock.wallMs()]))
@@ -346,12 +346,12 @@ test('a limit drops the same edges, whichever server of the datacenter is asked'
       now: () => known,
       isOwn: (server) => server === own,
       call: async ({ name }) =>
-        encode(ServerTrafficPart, ServerTrafficPart.of({ Tallies: [EdgeTally.of({ ...ends, Source: name })] })),
+        encode(ServerTrafficResult, ServerTrafficResult.of({ Tallies: [EdgeCounters.of({ ...ends, Source: name })] })),
     }
     const mesh = await world(context, ['dc1'], { ports: () => ({ servers: servers as ServersPort }) })
     mesh.report('dc1', own.name, [{ Peer: 'db', Requests: 1 }])
     mesh.clock.advance(1_000)
-    const request = TrafficPartRequest.of({ BoundsMs: [0, mesh.clock.wallMs()], MaxTallies: 1 })
+    const request = PartialTrafficRequest.of({ BoundsMs: [0, mesh.clock.wallMs()], MaxTallies: 1 })
     const { Tallies, IsTruncated } = await mesh.all.of('dc1').endpoints.call(datacenterTraffic, request)
     assert.deepEqual([Tallies?.map(({ Source }) => Source), IsTruncated], [['s1'], true])
   }

@@ -6,21 +6,28 @@
  * total does not depend on which servers coordinated the query.
  */
 import {
-  type EdgeTally,
-  type TrafficFigures,
+  type EdgeCounters,
   TrafficRequest,
   TrafficSeries,
+  type TrafficStats,
   type TrafficStep,
   TrafficSummary,
 } from '#codec'
-import { figuresOf, MAX_WINDOW_MS, mergeTallies, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from '#traffic'
+import {
+  computeTrafficStats,
+  MAX_WINDOW_MS,
+  mergeEdgeCounters,
+  REPORT_INTERVAL_MS,
+  seriesBounds,
+  windowBounds,
+} from '#traffic'
 import { type CallContext, callOperation } from '../operation.ts'
 import { trafficError } from './errors.ts'
-import { type Gathered, gather } from './gather.ts'
-import { clientOf } from './parts.ts'
-import { queriesOf, resultKey } from './queries.ts'
-import { RESULT_TTL_MS, type SharedQueries } from './query-limits.ts'
-import { checkFilter, requireFilteredService } from './visibility.ts'
+import { type MergedTraffic, queryTrafficInAllDatacenters } from './gather.ts'
+import { fairQueueClientKey } from './parts.ts'
+import { requireTrafficQueryState, trafficQueryCacheKey } from './queries.ts'
+import { type CoalescingQueryQueue, RESULT_TTL_MS } from './query-limits.ts'
+import { authorizeServiceFilter, validateTrafficFilter } from './visibility.ts'
 
 export { datacenterTraffic, serverTraffic } from './parts.ts'
 
@@ -34,12 +41,15 @@ export const summary = callOperation({
   args: TrafficRequest,
   reply: TrafficSummary,
   scope: 'here',
-  authorize: (args: TrafficRequest, permissions) => requireFilteredService(args, permissions),
+  authorize: (args: TrafficRequest, permissions) => authorizeServiceFilter(args, permissions),
   run: (context, args) =>
-    shared(queriesOf(context).summaries, context, args, async () => {
+    shared(requireTrafficQueryState(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = windowBounds(...periodOf(context, args))
-      const { coverage, tallies, view, firstSinceMs } = await gather(context, args, [StartMs, EndMs])
-      const figures = (edges: readonly EdgeTally[]) => figuresOver(edges, StartMs, EndMs, firstSinceMs)
+      const { coverage, tallies, view, firstSinceMs } = await queryTrafficInAllDatacenters(context, args, [
+        StartMs,
+        EndMs,
+      ])
+      const figures = (edges: readonly EdgeCounters[]) => figuresOver(edges, StartMs, EndMs, firstSinceMs)
       const { IsGroupedByDatacenter } = args
       const received = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
       const services = sums(IsGroupedByDatacenter ? [] : received, figures, (edge) => ({
@@ -62,12 +72,12 @@ export const series = callOperation({
   args: TrafficRequest,
   reply: TrafficSeries,
   scope: 'here',
-  authorize: (args: TrafficRequest, permissions) => requireFilteredService(args, permissions),
+  authorize: (args: TrafficRequest, permissions) => authorizeServiceFilter(args, permissions),
   run: (context, args) =>
-    shared(queriesOf(context).series, context, args, async () => {
+    shared(requireTrafficQueryState(context).series, context, args, async () => {
       if (args.Service === '') throw invalid('a time series query must specify a service')
       const bounds = seriesBounds(...periodOf(context, args))
-      const { coverage, tallies, view, firstSinceMs } = await gather(context, args, bounds)
+      const { coverage, tallies, view, firstSinceMs } = await queryTrafficInAllDatacenters(context, args, bounds)
       const inbound = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
       const outbound = tallies.filter((edge) => view.matches(edge.Source, edge.SourceDatacenter))
       return TrafficSeries.of({
@@ -81,14 +91,14 @@ export const series = callOperation({
 })
 
 async function shared<R>(
-  queries: SharedQueries<R>,
+  queries: CoalescingQueryQueue<R>,
   context: CallContext,
   args: TrafficRequest,
   query: () => Promise<R>,
 ): Promise<R> {
-  checkFilter(args)
+  validateTrafficFilter(args)
   const second = Math.floor(context.wallMs() / RESULT_TTL_MS)
-  return queries.run(`${second} ${resultKey(context, args)}`, clientOf(context), query)
+  return queries.run(`${second} ${trafficQueryCacheKey(context, args)}`, fairQueueClientKey(context), query)
 }
 
 /**
@@ -111,13 +121,13 @@ function periodOf(context: CallContext, args: TrafficRequest): [nowMs: number, w
   return [nowMs, Math.min(windowMs, keptMs), endMs]
 }
 
-type Starts = Gathered['firstSinceMs']
+type Starts = MergedTraffic['firstSinceMs']
 
 /**
  * Computes traffic statistics for a set of edges over a time range. Rates exclude any time before the reporting
  * datacenters started collecting, because traffic during that time is unknown, not zero.
  */
-function figuresOver(edges: readonly EdgeTally[], startMs: number, endMs: number, starts: Starts): TrafficFigures {
+function figuresOver(edges: readonly EdgeCounters[], startMs: number, endMs: number, starts: Starts): TrafficStats {
   let sinceMs = endMs
   for (const { SourceDatacenter, DestinationDatacenter, DeniedAtCallee } of edges) {
     const calleeMs = DeniedAtCallee > 0 ? starts.get(DestinationDatacenter) : undefined
@@ -126,10 +136,10 @@ function figuresOver(edges: readonly EdgeTally[], startMs: number, endMs: number
   // Round up to whole report intervals, because a report covers a full interval even if it arrives just after the
   // server started.
   const observedMs = Math.ceil((endMs - sinceMs) / REPORT_INTERVAL_MS) * REPORT_INTERVAL_MS
-  return figuresOf(edges, observedMs > 0 ? Math.min(observedMs, endMs - startMs) : endMs - startMs)
+  return computeTrafficStats(edges, observedMs > 0 ? Math.min(observedMs, endMs - startMs) : endMs - startMs)
 }
 
-function stepsOf(tallies: readonly EdgeTally[], bounds: readonly number[], starts: Starts): TrafficStep[] {
+function stepsOf(tallies: readonly EdgeCounters[], bounds: readonly number[], starts: Starts): TrafficStep[] {
   const byStep = Map.groupBy(tallies, ({ Step }) => Step)
   return bounds.slice(1).map((EndMs, step) => {
     const StartMs = bounds[step] ?? EndMs
@@ -141,26 +151,26 @@ function stepsOf(tallies: readonly EdgeTally[], bounds: readonly number[], start
  * Sums the tallies of all time steps. Open connections are taken from the last step only, because a long-lived
  * connection appears in every step.
  */
-function totalOf(tallies: readonly EdgeTally[], bounds: readonly number[], starts: Starts): TrafficFigures {
+function totalOf(tallies: readonly EdgeCounters[], bounds: readonly number[], starts: Starts): TrafficStats {
   const lastStep = bounds.length - 2
   const inOneStep = tallies.map((each) => ({
     ...each,
     Step: 0,
     OpenConnections: each.Step === lastStep ? each.OpenConnections : 0,
   }))
-  return figuresOver(mergeTallies(inOneStep), Math.min(...bounds), Math.max(...bounds), starts)
+  return figuresOver(mergeEdgeCounters(inOneStep), Math.min(...bounds), Math.max(...bounds), starts)
 }
 
 /**
  * Groups edges by the names that `namesOf` returns, and computes each group's statistics. The result is sorted by name.
  */
 function sums<Names extends Record<string, string>>(
-  tallies: readonly EdgeTally[],
-  figures: (edges: readonly EdgeTally[]) => TrafficFigures,
-  namesOf: (edge: EdgeTally) => Names,
-): (Names & { readonly Figures: TrafficFigures })[] {
+  tallies: readonly EdgeCounters[],
+  figures: (edges: readonly EdgeCounters[]) => TrafficStats,
+  namesOf: (edge: EdgeCounters) => Names,
+): (Names & { readonly Figures: TrafficStats })[] {
   const groups = Map.groupBy(tallies, (edge) => Object.values(namesOf(edge)).join('\0'))
   return [...groups]
     .sort(([one], [other]) => (one < other ? -1 : 1))
-    .map(([, edges]) => ({ ...namesOf(edges[0] as EdgeTally), Figures: figures(edges) }))
+    .map(([, edges]) => ({ ...namesOf(edges[0] as EdgeCounters), Figures: figures(edges) }))
 }

@@ -7,8 +7,8 @@
  * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
-import type { EdgeTally, TrafficRequest } from '#codec'
-import { type EdgeEnds, MAX_PEER_NAME_LENGTH, mergeTallies } from '#traffic'
+import type { EdgeCounters, TrafficRequest } from '#codec'
+import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters } from '#traffic'
 import type { AclPermissions, SharedPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
 
@@ -18,12 +18,12 @@ export type TrafficFilter = Pick<TrafficRequest, 'Service' | 'Namespace' | 'InDa
 export const HIDDEN_SOURCE = ''
 
 /** Requires `service:read` on the service in the query's filter, if any. @throws HanseError PERMISSION_DENIED */
-export function requireFilteredService({ Service }: TrafficFilter, permissions: AclPermissions): void {
+export function authorizeServiceFilter({ Service }: TrafficFilter, permissions: AclPermissions): void {
   if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
 }
 
 /** Validates a traffic query's filter. @throws HanseError TRAFFIC_QUERY_INVALID */
-export function checkFilter({ Service, Namespace, InDatacenter }: TrafficFilter): void {
+export function validateTrafficFilter({ Service, Namespace, InDatacenter }: TrafficFilter): void {
   if (Math.max(Service.length, InDatacenter.length) > MAX_PEER_NAME_LENGTH) {
     throw trafficError('TRAFFIC_QUERY_INVALID', {
       problem: `the service or datacenter name is longer than ${MAX_PEER_NAME_LENGTH} characters`,
@@ -40,7 +40,7 @@ export function checkFilter({ Service, Namespace, InDatacenter }: TrafficFilter)
  * Applies one query's ACLs and filter to traffic edges. Decisions are memoized per service name, because thousands of
  * edges share few names.
  */
-export class Visibility {
+export class TrafficEdgeFilter {
   readonly #permissions: SharedPermissions
   readonly #filter: TrafficFilter
   readonly #names = new Map<string, { readonly isReadable: boolean; readonly matches: boolean }>()
@@ -75,7 +75,7 @@ export class Visibility {
     return this.#name(service).matches && (InDatacenter === '' || foldCase(datacenter) === InDatacenter)
   }
 
-  shows({ Source, SourceDatacenter, Destination, DestinationDatacenter }: EdgeEnds): boolean {
+  shows({ Source, SourceDatacenter, Destination, DestinationDatacenter }: EdgeServicePair): boolean {
     if (!this.canRead(Destination)) return false
     return this.matches(Destination, DestinationDatacenter) || this.matches(Source, SourceDatacenter)
   }
@@ -84,9 +84,9 @@ export class Visibility {
    * Returns one tally for each visible edge and time step. Sources that the token may not read are merged into one
    * unnamed source per datacenter.
    */
-  apply(tallies: readonly EdgeTally[]): EdgeTally[] {
+  apply(tallies: readonly EdgeCounters[]): EdgeCounters[] {
     const shown = tallies.filter((tally) => this.shows(tally))
-    return mergeTallies(
+    return mergeEdgeCounters(
       shown.map((tally) => (this.canRead(tally.Source) ? tally : { ...tally, Source: HIDDEN_SOURCE })),
     )
   }

@@ -6,12 +6,12 @@ import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
 import { FederationState } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { DATACENTER_RETENTION_MS, POOL_POLL_INTERVAL_MS, startDatacenterReaper } from './datacenter-reaper.ts'
 
 test('a datacenter that left is removed, but one not seen since startup is removed only after days', async (context) => {
   const clock = new ManualClock()
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ clock, log: silentLogger, metrics: new Metrics(), engine, datacenter: 'dc1' })
   await state.write((tx) => {
     for (const Datacenter of ['dc1', 'leaves', 'silent']) tx.putFederationState(FederationState.of({ Datacenter }))

@@ -6,12 +6,12 @@ import { test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, sleep, systemClock } from '#base'
 import { ConnectProxyConfig, type FederationState, Node, NodeService } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { FederationStateAntiEntropy } from './federation-states.ts'
 
 async function openState() {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({
     engine,
     clock: systemClock,

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import { FederationState, Node, NodeService, ServiceConnect } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
 
 const remote = (datacenter: string, index: number) => FederationState.of({ Datacenter: datacenter, ModifyIndex: index })
@@ -33,7 +33,7 @@ test('compareFederationStates() also upserts the lower indexes of a reinitialize
 
 test('the federation state is republished until it comes back through replication', async (t) => {
   const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom }
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
   const told: (FederationState | null)[] = []
   const telling = new FederationStateAntiEntropy('dc2', {

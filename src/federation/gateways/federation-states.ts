@@ -12,28 +12,28 @@ import {
   type BackoffLimits,
   type Clock,
   foldCase,
+  InterruptibleSleep,
   type Logger,
   type Metrics,
   messageOf,
-  Pause,
   type Random,
+  raceWithAbort,
   sleep,
-  untilAborted,
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
-import { deleteStateRetainingExports, servicesInMesh } from '#endpoints'
+import { deleteFederationStateRetainingExports, servicesInMesh } from '#endpoints'
 import { parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
-import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
+import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
 import {
-  comparableRecords,
   MAX_PUBLISHED_BYTES,
   type PublishedKubernetesServices,
   publishedKubernetesServices,
+  serializeRecordsForComparison,
 } from './published-kubernetes-services.ts'
-import { comparableExports, ExportPublisher } from './published-service-exports.ts'
+import { ExportPublisher, serializeExportsForComparison } from './published-service-exports.ts'
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -119,7 +119,7 @@ export class FederationStateAntiEntropy {
   readonly #datacenter: string
   readonly #dependencies: AntiEntropyDependencies
   readonly #stop = new AbortController()
-  readonly #pause: Pause
+  readonly #pause: InterruptibleSleep
   /**
    * The service lists that were last published, and the ModifyIndex of the locally replicated federation state before
    * that write. The lists are remembered here because a Consul primary does not store them.
@@ -139,7 +139,7 @@ export class FederationStateAntiEntropy {
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
-    this.#pause = new Pause(dependencies.clock)
+    this.#pause = new InterruptibleSleep(dependencies.clock)
     this.#exports = new ExportPublisher(dependencies)
   }
 
@@ -170,14 +170,14 @@ export class FederationStateAntiEntropy {
       }))
       this.#reportOmittedNames(value.omitted)
       const services = value.services.join()
-      const records = comparableRecords(kubernetes.records)
+      const records = serializeRecordsForComparison(kubernetes.records)
       const gateways = comparableForm(value.ours)
       // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
       // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
       const otherBytes =
         gateways.length + services.length + 2 * value.services.length + Math.min(records.length, MAX_PUBLISHED_BYTES)
       const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
-      const exports = comparableExports(exported.records)
+      const exports = serializeExportsForComparison(exported.records)
       const watches = [watch, kubernetesWatch, exportWatch]
       const copied = value.stored?.ModifyIndex
       const last = this.#published
@@ -187,9 +187,9 @@ export class FederationStateAntiEntropy {
       const arrived = last?.before === copied || isOlder ? undefined : last
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
       const storedRecords = value.stored?.KubernetesServices
-      const knownRecords = storedRecords ? comparableRecords(storedRecords) : (arrived?.records ?? '')
+      const knownRecords = storedRecords ? serializeRecordsForComparison(storedRecords) : (arrived?.records ?? '')
       const storedExports = value.stored?.ServiceExports
-      const knownExports = storedExports ? comparableExports(storedExports) : (arrived?.exports ?? '')
+      const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
       const same =
         value.stored !== undefined &&
         comparableForm(value.stored.MeshGateways) === gateways &&
@@ -275,7 +275,7 @@ export class FederationStateAntiEntropy {
     const cancels = watches.map((watch) => watch.onFire(resolve))
     const timer = timeoutMs === undefined ? undefined : this.#dependencies.clock.after(timeoutMs, resolve)
     try {
-      await untilAborted(promise, signal)
+      await raceWithAbort(promise, signal)
     } finally {
       for (const cancel of cancels) cancel()
       timer?.cancel()
@@ -318,7 +318,8 @@ export function replicatedFederationStates(
     keyOf: (record) => stringField(record, 'Datacenter'),
     compare: compareFederationStates,
     apply: async ({ deletions, upserts }, round) => {
-      const remove = (tx: WriteTx, { Datacenter }: FederationState) => deleteStateRetainingExports(tx, Datacenter)
+      const remove = (tx: WriteTx, { Datacenter }: FederationState) =>
+        deleteFederationStateRetainingExports(tx, Datacenter)
       const put = (tx: WriteTx, entry: FederationState) =>
         tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
       await writeReplicas(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)

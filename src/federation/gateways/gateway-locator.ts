@@ -11,7 +11,7 @@
  */
 import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
-import { type RouteOutcome, sortByOutcome } from './gateway-order.ts'
+import { type GatewayDialResult, sortByLastDialResult } from './gateway-order.ts'
 
 export interface Gateway {
   readonly host: string
@@ -137,14 +137,14 @@ export class GatewayLocator {
   candidates(
     datacenter: string,
     random: Random,
-    outcomeOf: (address: string) => RouteOutcome | undefined = () => undefined,
+    outcomeOf: (address: string) => GatewayDialResult | undefined = () => undefined,
   ): readonly Gateway[] {
-    const local = sortByOutcome(shuffled(this.local(), random), outcomeOf)
+    const local = sortByLastDialResult(shuffled(this.local(), random), outcomeOf)
     const { datacenter: own, primaryDatacenter } = this.#options
     if (own === primaryDatacenter || datacenter !== primaryDatacenter) return local
-    const primary = sortByOutcome(shuffled(this.of(datacenter), random), outcomeOf)
+    const primary = sortByLastDialResult(shuffled(this.of(datacenter), random), outcomeOf)
     const hasFailed = ({ host, port }: Gateway) => outcomeOf(formatHostPort(host, port))?.answered === false
     const all = distinct(this.dialsThroughLocal ? [...local, ...primary] : [...primary, ...local])
-    return [...all.filter((gateway) => !hasFailed(gateway)), ...sortByOutcome(all.filter(hasFailed), outcomeOf)]
+    return [...all.filter((gateway) => !hasFailed(gateway)), ...sortByLastDialResult(all.filter(hasFailed), outcomeOf)]
   }
 }

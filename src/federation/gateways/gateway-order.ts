@@ -8,7 +8,7 @@
 import { formatHostPort } from '#base'
 
 /** The result of the last dial to a datacenter through one gateway. */
-export interface RouteOutcome {
+export interface GatewayDialResult {
   readonly answered: boolean
   /** When the dial finished, on the monotonic clock. */
   readonly atMs: number
@@ -36,9 +36,9 @@ function interleaveBySource<G extends Candidate>(gateways: readonly G[]): readon
 }
 
 /** Sorts gateways: working ones first, then untried ones, then failed ones with the oldest failure first. */
-export function sortByOutcome<G extends Candidate>(
+export function sortByLastDialResult<G extends Candidate>(
   gateways: readonly G[],
-  outcomeOf: (address: string) => RouteOutcome | undefined,
+  outcomeOf: (address: string) => GatewayDialResult | undefined,
 ): readonly G[] {
   const known = gateways.map((gateway) => ({ gateway, outcome: outcomeOf(formatHostPort(gateway.host, gateway.port)) }))
   const refused = known.filter(({ outcome }) => outcome?.answered === false)

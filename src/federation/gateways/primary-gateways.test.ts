@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { asServer, type ServerMember, serverTags } from '../wan/servers.ts'
 import { PrimaryGatewaysPusher } from './primary-gateways.ts'
@@ -23,7 +23,7 @@ function server(datacenter: string, node: string, tags: Readonly<Record<string, 
 }
 
 test('gateways are pushed to Hanse servers in all datacenters, and never to Consul servers', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger }
   const state = await State.open({ ...base, engine, metrics: new Metrics(), datacenter: 'dc1' })
   await state.write((tx) => {

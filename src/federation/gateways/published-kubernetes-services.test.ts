@@ -16,7 +16,7 @@ import {
   ServiceVirtualIp,
 } from '#codec'
 import { State } from '#state'
-import { MAX_TRANSACTION_BYTES, openMemory } from '#store'
+import { MAX_TRANSACTION_BYTES, openMemoryStore } from '#store'
 import {
   catalogServices,
   compareFederationStates,
@@ -34,7 +34,7 @@ const record = (Service: string, fields: Partial<KubernetesService> = {}) =>
 
 async function datacenter(t: TestContext) {
   const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom }
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
   t.after(async () => {
     await state.close()

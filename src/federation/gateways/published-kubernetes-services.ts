@@ -6,7 +6,7 @@
  */
 import { foldCase } from '#base'
 import { encode, FederatedKubernetesService, type KubernetesService } from '#codec'
-import { portNamesOf, recordOfVirtualIps, recordsByService } from '#endpoints'
+import { findKubernetesServiceForVirtualIps, kubernetesServicesByMeshName, namedPortUpstreamIds } from '#endpoints'
 import { KUBERNETES_SERVICE_LIMITS, parseUpstreamId, splitQualifiedName } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -34,7 +34,7 @@ export interface PublishedKubernetesServices {
  * instance changes do not fire the caller's watch.
  */
 export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServices {
-  const byService = recordsByService(tx)
+  const byService = kubernetesServicesByMeshName(tx)
   if (byService.size === 0) return { names: [], records: [], needRecord: new Set(), omitted: [] }
   // Take the pod names from the virtual IP table, which includes restarting pods and already enforces the pod limits.
   const held = Map.groupBy(
@@ -46,14 +46,14 @@ export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServ
   for (const [service, own] of byService) {
     const addresses = held.get(service)
     if (addresses === undefined) continue
-    names.push(...own.flatMap((each) => [each.Service, ...portNamesOf(each)]))
-    const record = recordOfVirtualIps(own)
+    names.push(...own.flatMap((each) => [each.Service, ...namedPortUpstreamIds(each)]))
+    const record = findKubernetesServiceForVirtualIps(own)
     if (record === undefined) continue
     const hosts = addresses.flatMap(({ host }) => (host === '' ? [] : [host]))
     records.push(federated(record, hosts))
   }
   const needRecord = new Set(records.filter(hasNamedPorts).map(({ Service }) => foldCase(Service)))
-  return { names, needRecord, ...withinLimit(records) }
+  return { names, needRecord, ...trimToSizeLimit(records) }
 }
 
 const hasNamedPorts = ({ Ports }: FederatedKubernetesService): boolean => (Ports ?? []).some(({ Name }) => Name !== '')
@@ -89,7 +89,7 @@ function partsOf(record: FederatedKubernetesService): readonly Part[] {
  * Trims the records to `MAX_PUBLISHED_BYTES`. The namespaces that use the most space are trimmed first, so that one
  * tenant cannot displace the others.
  */
-function withinLimit(
+function trimToSizeLimit(
   all: readonly FederatedKubernetesService[],
 ): Pick<PublishedKubernetesServices, 'records' | 'omitted'> {
   const byNamespace = Map.groupBy(all.flatMap(partsOf), ({ record }) => splitQualifiedName(record.Service).namespace)
@@ -119,7 +119,7 @@ const comparableForms = new WeakMap<object, string>()
  * Serializes records for comparison. The result is memoized, because they are compared after every service instance
  * change.
  */
-export function comparableRecords(records: readonly FederatedKubernetesService[]): string {
+export function serializeRecordsForComparison(records: readonly FederatedKubernetesService[]): string {
   if (records.length === 0) return ''
   const text = comparableForms.get(records) ?? JSON.stringify(records.map(FederatedKubernetesService.toJson))
   comparableForms.set(records, text)

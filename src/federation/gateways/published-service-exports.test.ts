@@ -7,7 +7,7 @@ import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import { ExportedEndpoint, ExportedSlice, encode, FederationState, Node, NodeService, ServiceExport } from '#codec'
 import { exportIdOf } from '#mesh'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
 import { publishedServiceExports } from './published-service-exports.ts'
 
@@ -21,7 +21,7 @@ const sizeOf = (records: readonly ServiceExport[]) =>
 
 async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
   const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom, metrics: new Metrics() }
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ ...dependencies, engine, datacenter: 'dc2' })
   const primary = { writes: 0, storesExports: true, written: Promise.resolve() as Promise<unknown> }
   const publisher = new FederationStateAntiEntropy('dc2', {

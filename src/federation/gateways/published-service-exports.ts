@@ -36,7 +36,7 @@ const comparableForms = new WeakMap<object, string>()
  * Serializes exports for comparison. The result is memoized, because they are compared after every service instance
  * change.
  */
-export function comparableExports(records: readonly ServiceExport[]): string {
+export function serializeExportsForComparison(records: readonly ServiceExport[]): string {
   const text =
     comparableForms.get(records) ??
     records.map((record) => Buffer.from(encode(ServiceExport, record)).toString('latin1')).join('')

@@ -6,7 +6,7 @@
  */
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import { netError } from '#net'
-import type { RouteOutcome } from './gateway-order.ts'
+import type { GatewayDialResult } from './gateway-order.ts'
 
 /**
  * How long a datacenter's circuit breaker stays open after a failure. Calls fail fast meanwhile, but probes continue.
@@ -32,7 +32,7 @@ export interface DatacenterReachability {
 }
 
 /** How the last connection to a gateway failed. */
-export interface GatewayOutcome {
+export interface GatewayFailure {
   readonly error: string
   readonly code: string
   readonly wallMs: number
@@ -47,7 +47,7 @@ function remember<T>(map: Map<string, T>, key: string, value: T): void {
 
 const routeKey = (datacenter: string, address: string): string => `${datacenter} ${address}`
 
-function meshGatewayModeOf(error: unknown): string {
+function gatewayAddressOfError(error: unknown): string {
   const address = error instanceof HanseError ? error.facts.address : undefined
   return typeof address === 'string' ? address : ''
 }
@@ -66,9 +66,9 @@ export class Reachability {
    * The errors of mesh gateways that could not be connected to, by "host:port". An entry is removed once the gateway
    * responds.
    */
-  readonly #gateways = new Map<string, GatewayOutcome>()
+  readonly #gateways = new Map<string, GatewayFailure>()
   /** The result of the last dial for each pair of datacenter and gateway "host:port". */
-  readonly #routes = new Map<string, RouteOutcome & { readonly error: string }>()
+  readonly #routes = new Map<string, GatewayDialResult & { readonly error: string }>()
   readonly #listeners = new Set<(datacenter: string, reachable: boolean) => void>()
 
   constructor(clock: Clock) {
@@ -86,7 +86,7 @@ export class Reachability {
   }
 
   /** Returns why a gateway itself was unreachable; undefined if it responded or was not tried. */
-  gateway(address: string): GatewayOutcome | undefined {
+  gateway(address: string): GatewayFailure | undefined {
     return this.#gateways.get(address)
   }
 
@@ -94,7 +94,7 @@ export class Reachability {
    * The result of the last dial to a datacenter through a gateway address. A failed result expires after
    * GATEWAY_FAILURE_TTL_MS.
    */
-  route(datacenter: string, address: string): (RouteOutcome & { readonly error: string }) | undefined {
+  route(datacenter: string, address: string): (GatewayDialResult & { readonly error: string }) | undefined {
     const route = this.#routes.get(routeKey(datacenter, address))
     const old = route?.answered === false && this.#clock.nowMs() - route.atMs > GATEWAY_FAILURE_TTL_MS
     return old ? undefined : route
@@ -123,7 +123,7 @@ export class Reachability {
       lastFailureMs: this.#clock.nowMs(),
       lastError: messageOf(error),
       lastErrorCode: codeOf(error) ?? '',
-      lastGateway: meshGatewayModeOf(error),
+      lastGateway: gatewayAddressOfError(error),
       sinceWallMs: down ? before.sinceWallMs : this.#clock.wallMs(),
       reachable: false,
     })

@@ -14,11 +14,11 @@ import type { ReadTx, State, WriteTx } from '#state'
 import { federationError } from '../errors.ts'
 import {
   type FullReadResult,
+  fetchFullObjects,
   type ListedToken,
   listPolicies,
   listRoles,
   type PrimaryDependencies,
-  readInFull,
   readPolicies,
   readRoles,
   type TokenSource,
@@ -185,7 +185,7 @@ export class AclReplicaWriter {
     const wanted = upserts.filter((token) => !isHere(token))
     if (gone.length + wanted.length === 0) return true
     const [details, back, isCurrent] = await Promise.all([
-      readInFull(wanted, 'AccessorID', tokens.read, round),
+      fetchFullObjects(wanted, 'AccessorID', tokens.read, round),
       gone.length === 0
         ? []
         : tokens.read(
@@ -308,7 +308,7 @@ export class AclReplicaWriter {
       const roles = diffObjects(own.roles, before.roles, 'ID', sameRole)
       const tokens = diffObjects(storedGlobalTokens(state), there, 'AccessorID', sameToken)
       const [rules, secrets, after] = await Promise.all([
-        readInFull<ACLPolicyListStub, ACLPolicy>(
+        fetchFullObjects<ACLPolicyListStub, ACLPolicy>(
           [...policies.added, ...policies.changed],
           'ID',
           (ids, subRound) => readPolicies(this.#dependencies, ids, subRound),
@@ -343,7 +343,7 @@ export class AclReplicaWriter {
    */
   async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<FullReadResult<ACLToken>> {
     try {
-      return await readInFull(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
+      return await fetchFullObjects(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
     } catch (error) {
       if (!federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')) throw error
       return { found: [], staleIds: [], latest: [] }

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { type ConfigEntry, ExportedServices, Mesh, ServiceDefaults, ServiceIntentions, SourceIntention } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { compareConfigEntries, ENTRIES_PER_COMMIT, replicatedConfigEntries } from './config-entries.ts'
 
 const defaults = (Name: string, Hash: number | bigint, ModifyIndex: number): ConfigEntry =>
@@ -58,7 +58,7 @@ test('compareConfigEntries() does not replicate exported-services entries', () =
 })
 
 test('replicatedConfigEntries() writes and deletes more entries than one transaction holds', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
   const type = replicatedConfigEntries(state, async () => ({ index: 1, items: [], isCurrent: true }))
@@ -84,7 +84,7 @@ test('replicatedConfigEntries() writes and deletes more entries than one transac
 })
 
 test('replicatedConfigEntries() applies all intention changes atomically, however many there are', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
   const type = replicatedConfigEntries(state, async () => ({ index: 1, items: [], isCurrent: true }))

@@ -8,7 +8,7 @@
  * Source: docs/protocol/rpc.md §11.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, nameBreadth } from '#base'
+import { foldCase, wildcardRank } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { State } from '#state'
 import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
@@ -102,5 +102,5 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
  * intentions do not fit in one transaction, a wildcard entry is then written only after the entries that override it.
  */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
-  return nameBreadth(configEntryName(one)) - nameBreadth(configEntryName(other))
+  return wildcardRank(configEntryName(one)) - wildcardRank(configEntryName(other))
 }

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, before, test } from 'node:test'
-import { assertToken, GLOBAL_MANAGEMENT_ID, hashedToken, parseAssertion } from '#acl'
+import { createTokenAssertion, GLOBAL_MANAGEMENT_ID, hashedToken, parseAssertion } from '#acl'
 import { credentialHash, messageOf } from '#base'
 import { type ConfigEntry, decode, encode, FederationMember, type FederationTrust, parseGoJson } from '#codec'
-import { type AnyOperation, allOperations, MEMBER_CREDENTIAL, seedAcls } from '#endpoints'
+import { type AnyOperation, allOperations, MEMBER_CREDENTIAL_SECRET_NAME, seedAcls } from '#endpoints'
 import { entryFromValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
@@ -88,7 +88,7 @@ before(async () => {
     { Datacenter: 'eu-dc3', JoinedBy: 'invitation' },
   ].map((member) => FederationMember.of({ ...member, Status: 'active' }))
   await changeTrust((trust) => ({ ...trust, Primary: 'dc1', Members }))
-  await dc3.state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL, CREDENTIAL))
+  await dc3.state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, CREDENTIAL))
   replicators = createReplicators(dc3.state, dependencies)
   replicators.start(dc3.endpoints)
   await eventually('dc3 has replicated the management token', () => stored(dc3, MANAGEMENT) !== undefined)
@@ -215,7 +215,7 @@ test('the member receives an assertion in place of a token, which is useless els
   for (const to of [dc1, dc2])
     await assert.rejects(rpc('dc3', to, 'KVS.Get', { Key: 'k', Token: seen }), /forwarded to "dc3"/)
   await assert.rejects(rpc('dc3', dc1, 'KVS.Get', { Key: 'k', Token: seen.replace('.dc3.', '.dc1.') }), /ACL not found/)
-  const expired = assertToken(Token, 'dc3', Date.now() - 2 * 3_600_000)
+  const expired = createTokenAssertion(Token, 'dc3', Date.now() - 2 * 3_600_000)
   await assert.rejects(call(dc3, 'KVS.Get', { Key: 'k', Token: expired }), /ACL not found/)
 })
 

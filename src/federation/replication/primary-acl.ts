@@ -127,7 +127,7 @@ export interface FullReadResult<T> {
  * Reads listed objects in full, and detects those that have changed since.
  * @param id - the name of the ID field
  */
-export async function readInFull<
+export async function fetchFullObjects<
   L extends { readonly ModifyIndex: number },
   T extends { readonly ModifyIndex: number },
 >(

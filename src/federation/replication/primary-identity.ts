@@ -24,13 +24,13 @@ import {
   describeDataAtRisk,
   type Endpoints,
   hasOriginalAndMigratedAclObjects,
+  hasReplicatedFromPrimary,
   isSamePrimaryAsBefore,
   knownPrimary,
   matchesPrimary,
   NO_REPLICATED_PRIMARY,
   type PrimaryFingerprint,
   primaryFingerprintOf,
-  wasReplicated,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { federationError } from '../errors.ts'
@@ -90,7 +90,7 @@ export class PrimaryIdentity {
     const { state, log } = this.#dependencies
     const found = primaryFingerprintOf(roots)
     const known = this.#known()
-    if (known === undefined || !wasReplicated(known)) {
+    if (known === undefined || !hasReplicatedFromPrimary(known)) {
       // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
       // concurrently.
       return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots, source)
@@ -161,7 +161,7 @@ export class PrimaryIdentity {
    * Records that this datacenter has no primary, so that the datacenter's data counts as locally created if the
    * datacenter becomes a secondary again. Runs on the leader of a primary datacenter.
    */
-  async forget(): Promise<() => void> {
+  async recordNoPrimary(): Promise<() => void> {
     const { state, log } = this.#dependencies
     const isNoted = (tx: ReadTx) => (tx.followedPrimary()?.Datacenter ?? '') === ''
     const note = async () => {

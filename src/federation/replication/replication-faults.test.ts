@@ -17,7 +17,7 @@ import {
 import { acl, Endpoints, type ForwardRequest, NO_ACLS, type Router, seedAcls } from '#endpoints'
 import { netError } from '#net'
 import { State } from '#state'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { createPrimaryCaClient } from '../primary-ca.ts'
@@ -98,7 +98,7 @@ function endpointsOf(state: State, router: Router, freshness?: ReturnType<typeof
 }
 
 test('a deleted token stays deleted when a server that is partitioned from its store responds', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const far = behind(engine)
   const open = (of: Engine, datacenter: string) => State.open({ ...base(), engine: of, datacenter })
   const [near, cut] = [await open(engine, 'dc1'), await open(far.engine, 'dc1')]
@@ -113,7 +113,7 @@ test('a deleted token stays deleted when a server that is partitioned from its s
       throw netError('RPC_REMOTE', { text: String(error), method, target: 'dc1' })
     }
   }
-  const copyEngine = await openMemory()
+  const copyEngine = await openMemoryStore()
   const copy = await open(copyEngine, 'dc2')
   const secondary = endpointsOf(copy, { ...places, datacenter: 'dc2', primaryDatacenter: 'dc1', forward })
   const copies = createReplicators(copy, base())
@@ -204,7 +204,7 @@ function copier(state: State, primary: { index: number; readonly items: readonly
 }
 
 test('one entry replaces another atomically', async (context) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({ ...base(), engine, datacenter: 'dc2' })
   const copies = copier(state, { index: 5, items: [protocol('http', 5)] })
   context.after(async () => {
@@ -227,7 +227,7 @@ test('one entry replaces another atomically', async (context) => {
 
 /** Creates two servers of a secondary. The first server's config entry writes are held until the test releases them. */
 async function twoServers(context: TestContext) {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const [writing, held] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const slow = new Proxy(engine, {
     get(target, name) {

@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { readLocallyCreatedData, summarizeLocallyCreatedData, wasReplicated } from '#endpoints'
+import { hasReplicatedFromPrimary, readLocallyCreatedData, summarizeLocallyCreatedData } from '#endpoints'
 import type { State } from '#state'
 import {
   type DiagnosisContext,
@@ -62,7 +62,7 @@ export class ReplicationProblems {
   summary(): string | undefined {
     const { primaryDatacenter } = this.#options
     const { unacceptedPrimary: stranger } = this.#dependencies.identity
-    if (stranger && !wasReplicated(stranger))
+    if (stranger && !hasReplicatedFromPrimary(stranger))
       return `replication from primary "${primaryDatacenter}" has not started, because it would delete local data`
     if (stranger) {
       const by = wasReinitialized(stranger) ? 'a cluster with different data' : 'another cluster'
@@ -92,7 +92,7 @@ export class ReplicationProblems {
 
   /** Explains that replication is paused until an operator accepts the primary. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
-    if (wasReplicated(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
+    if (hasReplicatedFromPrimary(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
     return diagnoseLocalData(
       stranger,
       summarizeLocallyCreatedData(this.#dependencies.state.read(readLocallyCreatedData).value),

@@ -16,15 +16,15 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  InterruptibleSleep,
   type Logger,
   type Metrics,
   messageOf,
-  Pause,
   type Random,
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import { PersistentFailureTracker } from './lasting-failure.ts'
+import { PersistentFailureTracker } from './persistent-failure.ts'
 import type { ReplicationTerm } from './replication-term.ts'
 
 export interface ReplicationDiff<T> {
@@ -150,7 +150,7 @@ export class Replicator<T extends ReplicatedRecord> {
   readonly #dependencies: ReplicatorDependencies
   readonly #stop = new AbortController()
   #resync = new AbortController()
-  readonly #pause: Pause
+  readonly #pause: InterruptibleSleep
   /** Callbacks waiting for the result of the next round. */
   #waiting: ((worked: boolean) => void)[] = []
   /**
@@ -178,7 +178,7 @@ export class Replicator<T extends ReplicatedRecord> {
   constructor(type: ReplicatedType<T>, dependencies: ReplicatorDependencies) {
     this.#type = type
     this.#dependencies = dependencies
-    this.#pause = new Pause(dependencies.clock)
+    this.#pause = new InterruptibleSleep(dependencies.clock)
   }
 
   get name(): string {

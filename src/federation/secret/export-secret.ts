@@ -3,17 +3,17 @@
  * datacenter, because Hanse-specific API routes are used only if the server advertises them.
  */
 import { formatHostPort } from '#base'
-import { AGENT_SELF, type AgentSelf, type HttpClient, KEYRING, listOf, mapOf } from '#client'
+import { AGENT_SELF, type AgentSelf, type HttpClient, KEYRING, nonNullList, nonNullMap } from '#client'
 import { CheckServiceNode, ServerCAExport } from '#codec'
 import { federationError } from '../errors.ts'
 import { gatewayAddresses } from '../gateways/gateway-locator.ts'
-import { caIdOf, certificatesIn } from '../trust/identity/server-certificates.ts'
+import { caIdOf, parsePemBundle } from '../trust/identity/server-certificates.ts'
 import { joinError } from '../trust/join/errors.ts'
 import type { FederationSecret } from './secret.ts'
 
 const MESH_GATEWAYS = {
   path: '/v1/internal/federation-states/mesh-gateways',
-  kind: mapOf(listOf(CheckServiceNode)),
+  kind: nonNullMap(nonNullList(CheckServiceNode)),
 } as const
 
 const SERVER_CA = { path: '/v1/federation/server-ca', kind: ServerCAExport } as const
@@ -58,7 +58,7 @@ async function serverCaOf(client: HttpClient, self: AgentSelf, files: SecretFile
   if (Source === 'tls') return files.ca()
   if (KeyPEM !== '') return { caCert: CertPEM, caKey: KeyPEM }
   const ca = files.ca()
-  const [given, active] = [ca.caCert, CertPEM].map((pem) => certificatesIn(pem)[0])
+  const [given, active] = [ca.caCert, CertPEM].map((pem) => parsePemBundle(pem)[0])
   if (given && active && caIdOf(given) === caIdOf(active)) return ca
   const reason = 'the federation uses the CA of federation.server_ca, so -ca and -ca-key must name those files'
   throw joinError('SERVER_CA_NOT_EXPORTED', { reason })

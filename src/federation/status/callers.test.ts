@@ -6,11 +6,11 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { ServiceIntentions, SourceIntention } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { scopedIntentionProblems } from './callers.ts'
 
 test('scopedIntentionProblems() lists the servers once an intention has a source datacenter', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })
   const write = (Name: string, Datacenter: string) =>

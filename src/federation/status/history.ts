@@ -5,7 +5,7 @@
  * server responds with the leader's history, and all responses are identical.
  */
 import { type Clock, type Logger, messageOf } from '#base'
-import { History as HistoryReply } from '#client'
+import { FederationHistoryReply as HistoryReply } from '#client'
 import { ReplicationStatusRequest } from '#codec'
 import type { CallOperation, Endpoints } from '#endpoints'
 import { GatewayTraffic, type TrafficDependencies } from '../gateways/gateway-traffic.ts'

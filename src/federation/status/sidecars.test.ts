@@ -7,11 +7,11 @@ import { Metrics, silentLogger, systemClock } from '#base'
 import { HealthCheck, Node, NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { sidecarProblems } from './sidecars.ts'
 
 test('sidecarProblems() lists sidecars in the warning state, omits stopping ones, and truncates long lists', async () => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({
     engine,
     clock: systemClock,

@@ -3,7 +3,7 @@
  * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
-import type { Protection } from '#codec'
+import type { SecurityFeatureStatus } from '#codec'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
 export type DatacenterState = 'ok' | 'degraded' | 'unreachable'
@@ -105,7 +105,7 @@ export interface History {
 /** The queried server's view of the federation, plus its leader's history. */
 export interface FederationStatus extends FederationView, History {
   /** The state of each security protection of the federation. Empty unless it is federated through mesh gateways. */
-  readonly Protections: readonly Protection[]
+  readonly Protections: readonly SecurityFeatureStatus[]
 }
 
 /** One server's view of the federation at one point in time. */

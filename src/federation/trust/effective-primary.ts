@@ -11,12 +11,12 @@ import type { ReadTx, WriteTx } from '#state'
 const CHOICE = 'chosen-primary'
 
 /** A primary datacenter, and the addresses of its mesh gateways to use until its federation state is known. */
-export interface NamedPrimary {
+export interface PrimaryLocation {
   readonly Datacenter: string
   readonly Gateways: readonly string[]
 }
 
-interface Choice extends NamedPrimary {
+interface Choice extends PrimaryLocation {
   /** The epoch of the trust record when the choice was made. */
   readonly Epoch: number
 }
@@ -27,7 +27,7 @@ function choiceIn(tx: Pick<ReadTx, 'trustSecrets'>): Choice | undefined {
 }
 
 /** Returns the primary datacenter recorded in the store, or undefined if the `primary_datacenter` setting applies. */
-export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>): NamedPrimary | undefined {
+export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>): PrimaryLocation | undefined {
   const trust = tx.federationTrust()
   const choice = choiceIn(tx)
   if (!trust?.Promotion || (choice && (trust.Epoch <= choice.Epoch || trust.Primary === choice.Datacenter))) {
@@ -37,7 +37,7 @@ export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets
 }
 
 /** Records which datacenter all local servers treat as the primary. The choice applies until the next promotion. */
-export function choosePrimary(tx: WriteTx, { Datacenter, Gateways }: NamedPrimary): void {
+export function choosePrimary(tx: WriteTx, { Datacenter, Gateways }: PrimaryLocation): void {
   const choice: Choice = { Datacenter, Gateways, Epoch: tx.federationTrust()?.Epoch ?? 0 }
   tx.putTrustSecret(CHOICE, JSON.stringify(choice))
 }

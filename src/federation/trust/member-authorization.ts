@@ -9,9 +9,9 @@ import { activeMember, isFormerMember } from '#ca'
 import type { FederationMember, FederationTrust, Kind, Struct } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import { membershipError } from './errors.ts'
-import { isDatacenterName, withRegistered } from './registration.ts'
+import { isDatacenterName, withRegisteredMember } from './registration.ts'
 
-/** The arguments that `memberRequest` (codec/shapes/trust-members.ts) declares. */
+/** The arguments that `memberAuthFields` (codec/shapes/trust-members.ts) declares. */
 export interface MemberArgs {
   readonly Datacenter: string
   readonly Member: string
@@ -41,7 +41,7 @@ export async function authorizeMember(context: CallContext, { Member, Token }: M
   }
   const permissions = await context.permissionsOf(Token)
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
-  const register = (trust: FederationTrust) => withRegistered(trust, Member, context, permissions.accessor)
+  const register = (trust: FederationTrust) => withRegisteredMember(trust, Member, context, permissions.accessor)
   if (register(read()) !== read()) await context.state.write((tx) => tx.updateFederationTrust(register))
   // Read again, because the datacenter may have been evicted or converted in the meantime.
   const member = activeMember(read(), Member)

@@ -1,9 +1,18 @@
 /**
  * The reconcile loop of the trust components: runs a function again whenever its inputs change, and retries failures.
  */
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause, type Random, sleep } from '#base'
+import {
+  Backoff,
+  type BackoffLimits,
+  type Clock,
+  InterruptibleSleep,
+  type Logger,
+  messageOf,
+  type Random,
+  sleep,
+} from '#base'
 import type { ReadTx, State } from '#state'
-import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
+import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 
 const RETRY: BackoffLimits = { minMs: 100, maxMs: 2_000 }
 /** Delay that coalesces a burst of changes into one run. */
@@ -45,7 +54,7 @@ export function reconcile(
   dependencies: ReconcileDependencies,
 ): () => void {
   const { clock, log } = dependencies
-  const pause = new Pause(clock)
+  const pause = new InterruptibleSleep(clock)
   const backoff = new Backoff(RETRY, dependencies)
   const failure = new PersistentFailureTracker(clock)
   let isDue = false

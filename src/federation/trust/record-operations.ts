@@ -2,7 +2,7 @@
  * The RPCs with which a secondary replicates the trust record and reports to the primary.
  */
 import { createHash } from 'node:crypto'
-import { untilAborted } from '#base'
+import { raceWithAbort } from '#base'
 import { activeMember } from '#ca'
 import {
   Empty,
@@ -19,7 +19,7 @@ import { membershipError } from './errors.ts'
 import { authorizeMember, memberOperation } from './member-authorization.ts'
 
 /** Maximum wait time of the blocking query for the trust record. */
-export const RECORD_WAIT_MS = 30_000
+export const TRUST_RECORD_WAIT_MS = 30_000
 /** Limits how far one request raises the version, so that a hostile member cannot exhaust the number range. */
 const MAX_VERSION_STEP = 100_000
 const MAX_REPORT_BYTES = 256 * 1024
@@ -36,7 +36,7 @@ function digestOf(trust: FederationTrust): string {
  * Raises the trust record's version above the member's version if the primary is behind, as after a snapshot restore.
  * Members reject a record with a lower version.
  */
-async function overtake(state: Pick<State, 'write'>, known: TrustRecordRequest): Promise<void> {
+async function raiseVersionAboveMember(state: Pick<State, 'write'>, known: TrustRecordRequest): Promise<void> {
   await state.write((tx) => {
     const trust = tx.federationTrust()
     if (trust?.Primary !== known.Primary || trust.Epoch !== known.Epoch || trust.Version >= known.Version) return
@@ -49,9 +49,9 @@ async function untilChanged({ state, clock }: CallContext, digest: string, signa
   if (value === undefined || digestOf(value) !== digest) return
   const { promise, resolve } = Promise.withResolvers<void>()
   const cancel = watch.onFire(resolve)
-  const timer = clock.after(RECORD_WAIT_MS, resolve)
+  const timer = clock.after(TRUST_RECORD_WAIT_MS, resolve)
   try {
-    await untilAborted(promise, signal)
+    await raceWithAbort(promise, signal)
   } finally {
     cancel()
     timer.cancel()
@@ -59,7 +59,7 @@ async function untilChanged({ state, clock }: CallContext, digest: string, signa
 }
 
 /** Declares the blocking read of the trust record. */
-export function recordOperation(
+export function trustRecordOperation(
   state: State,
   endpoints: () => Endpoints,
 ): CallOperation<TrustRecordRequest, TrustRecordReply> {
@@ -69,7 +69,7 @@ export function recordOperation(
     reply: TrustRecordReply,
     async run(context, args) {
       // This write is also a read barrier: a server that is cut off from its store fails here instead of blocking.
-      await overtake(state, args)
+      await raiseVersionAboveMember(state, args)
       await endpoints().waiterSlots.withSlot(`member ${args.Member}`, context.signal(), (signal) =>
         untilChanged(context, args.Digest, signal),
       )
@@ -82,7 +82,7 @@ export function recordOperation(
 }
 
 /** Validates the sender, size and names of a member's trust report. @throws MEMBER_REPORT_INVALID */
-export function checkReport(report: MemberReport, datacenter: string): void {
+export function validateMemberReport(report: MemberReport, datacenter: string): void {
   const invalid = (reason: string) => membershipError('MEMBER_REPORT_INVALID', { datacenter, reason })
   if (report.Datacenter !== datacenter) throw invalid('a datacenter may report only for itself')
   if (encode(MemberReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
@@ -101,12 +101,12 @@ export function checkReport(report: MemberReport, datacenter: string): void {
 }
 
 /** Stores a member's report in the primary. It is not declared as a write, because nothing is replicated back. */
-export const reportOperation = memberOperation({
+export const memberReportOperation = memberOperation({
   name: 'Federation.Report',
   args: MemberReportRequest,
   reply: Empty,
   async run({ state }, { Report }, { Datacenter, ID }) {
-    checkReport(Report, Datacenter)
+    validateMemberReport(Report, Datacenter)
     await state.write((tx) => {
       if (activeMember(tx.federationTrust(), Datacenter)?.ID === ID) tx.putMemberReport(Report)
     })

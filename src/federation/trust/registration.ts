@@ -2,7 +2,7 @@
  * Adds members to the trust record: the primary itself, and datacenters that join with the federation secret. Pure.
  */
 import { type Random, uuid } from '#base'
-import { activeMember, activeMembers, isFormerMember, withMember } from '#ca'
+import { activeMember, activeMembers, isFormerMember, withUpdatedMember } from '#ca'
 import { FederationMember, type FederationTrust } from '#codec'
 
 /** Bounds the size of the trust record, which every datacenter stores as one value. */
@@ -53,7 +53,7 @@ export function withPrimary(trust: FederationTrust, datacenter: string, sources:
  *
  * @param accessor - the accessor ID of the replication token that the datacenter has presented, if any
  */
-export function withRegistered(
+export function withRegisteredMember(
   trust: FederationTrust,
   datacenter: string,
   sources: RegistrationSources,
@@ -63,10 +63,10 @@ export function withRegistered(
   if (!member) {
     const isFull = activeMembers(trust).length >= MAX_ACTIVE_MEMBERS
     if (isFull || isFormerMember(trust, datacenter) || !isDatacenterName(datacenter)) return trust
-    return withRegistered(withNewMember(trust, datacenter, 'secret', sources), datacenter, sources, accessor)
+    return withRegisteredMember(withNewMember(trust, datacenter, 'secret', sources), datacenter, sources, accessor)
   }
   const known = member.ReplicationAccessors ?? []
   if (accessor === '' || known.includes(accessor)) return trust
   const ReplicationAccessors = [...known, accessor].slice(-MAX_REPLICATION_ACCESSORS)
-  return withMember(trust, datacenter, (each) => ({ ...each, ReplicationAccessors }))
+  return withUpdatedMember(trust, datacenter, (each) => ({ ...each, ReplicationAccessors }))
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isFormerMember } from '#ca'
 import { FederationMember, FederationTrust, Promotion } from '#codec'
-import { refusalOf, replicaOf } from './replica.ts'
+import { mergeLocalEvictions, trustRecordRejectionReason } from './replica.ts'
 
 const dc3 = (more: Partial<FederationMember>) =>
   FederationMember.of({ Datacenter: 'dc3', ID: 'old', Status: 'active', JoinedBy: 'secret', ...more })
@@ -13,14 +13,17 @@ const record = (more: Partial<FederationTrust>) => FederationTrust.of({ Primary:
 
 test('a secondary accepts only a record of its primary, and none that is older', () => {
   const stored = record({})
-  assert.equal(refusalOf(undefined, stored, 'dc1'), undefined)
-  assert.equal(refusalOf(stored, record({ Version: 6 }), 'dc1'), undefined)
-  assert.match(refusalOf(stored, record({ Version: 4 }), 'dc1') ?? '', /version 4/)
-  assert.match(refusalOf(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '', /names "dc3"/)
+  assert.equal(trustRecordRejectionReason(undefined, stored, 'dc1'), undefined)
+  assert.equal(trustRecordRejectionReason(stored, record({ Version: 6 }), 'dc1'), undefined)
+  assert.match(trustRecordRejectionReason(stored, record({ Version: 4 }), 'dc1') ?? '', /version 4/)
+  assert.match(trustRecordRejectionReason(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '', /names "dc3"/)
   // An operator has configured another primary, whose versions are unrelated.
-  assert.equal(refusalOf(stored, record({ Primary: 'dc4', Version: 1 }), 'dc4'), undefined)
+  assert.equal(trustRecordRejectionReason(stored, record({ Primary: 'dc4', Version: 1 }), 'dc4'), undefined)
   const promoted = record({ Primary: 'dc2', Epoch: 1, Promotion: Promotion.of({ From: 'dc1' }) })
-  assert.match(refusalOf(promoted, record({ Version: 99 }), 'dc1') ?? '', /before the promotion of "dc2"/)
+  assert.match(
+    trustRecordRejectionReason(promoted, record({ Version: 99 }), 'dc1') ?? '',
+    /before the promotion of "dc2"/,
+  )
 })
 
 test('a secondary keeps an eviction until the primary has repeated it or invited the datacenter again', () => {
@@ -35,13 +38,13 @@ test('a secondary keeps an eviction until the primary has repeated it or invited
     ['invited later', [invited('2026-03-01T00:00:00Z')], false, []],
   ] as const
   for (const [name, Members, isRefused, lost] of cases) {
-    const { trust, lostEvictions } = replicaOf(stored, record({ Members }), 'dc2')
+    const { trust, lostEvictions } = mergeLocalEvictions(stored, record({ Members }), 'dc2')
     assert.deepEqual([isFormerMember(trust, 'dc3'), lostEvictions], [isRefused, lost], name)
     // The tombstone revokes the issuers of the evicted member in every case.
     assert.ok(
       trust.Members?.some(({ ID, Status }) => ID === 'old' && Status === 'evicted'),
       name,
     )
-    assert.deepEqual(replicaOf(trust, record({ Members }), 'dc2').trust, trust, name)
+    assert.deepEqual(mergeLocalEvictions(trust, record({ Members }), 'dc2').trust, trust, name)
   }
 })

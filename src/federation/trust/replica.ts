@@ -12,14 +12,14 @@ import type { ReadTx, WriteTx } from '#state'
 /** The trust secret in which a secondary lists the evictions that the primary has forgotten. */
 const LOST_EVICTIONS = 'lost-evictions'
 
-export interface Replica {
+export interface TrustRecordReplica {
   readonly trust: FederationTrust
   /** The datacenters that this secondary treats as evicted although the primary does not. */
   readonly lostEvictions: readonly string[]
 }
 
 /** Returns why a secondary must not store the record that `primary` has sent, or undefined if it may. */
-export function refusalOf(
+export function trustRecordRejectionReason(
   stored: FederationTrust | undefined,
   received: FederationTrust,
   primary: string,
@@ -37,7 +37,11 @@ export function refusalOf(
 }
 
 /** Returns the trust record to store: the primary's record, plus any locally known evictions that the primary lacks. */
-export function replicaOf(stored: FederationTrust | undefined, received: FederationTrust, own: string): Replica {
+export function mergeLocalEvictions(
+  stored: FederationTrust | undefined,
+  received: FederationTrust,
+  own: string,
+): TrustRecordReplica {
   const isEnded = (id: string) => received.Members?.some(({ ID, Status }) => ID === id && Status !== 'active')
   const forgotten = (stored?.Members ?? []).filter(
     ({ ID, Status, Datacenter }) =>
@@ -56,7 +60,7 @@ export function replicaOf(stored: FederationTrust | undefined, received: Federat
   return { trust: { ...received, Members: [...others, ...forgotten] }, lostEvictions: [...names] }
 }
 
-export function putReplica(tx: WriteTx, { trust, lostEvictions }: Replica): void {
+export function putTrustRecordReplica(tx: WriteTx, { trust, lostEvictions }: TrustRecordReplica): void {
   tx.putFederationTrust(trust)
   if (lostEvictions.length === 0) tx.deleteTrustSecret(LOST_EVICTIONS)
   else tx.putTrustSecret(LOST_EVICTIONS, lostEvictions.join())

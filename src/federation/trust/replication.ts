@@ -5,8 +5,8 @@ import { TrustRecordRequest } from '#codec'
 import type { PrimaryIdentity } from '../replication/primary-identity.ts'
 import { membershipError } from './errors.ts'
 import { reconcile } from './reconcile.ts'
-import { RECORD_WAIT_MS } from './record-operations.ts'
-import { putReplica, refusalOf, replicaOf } from './replica.ts'
+import { TRUST_RECORD_WAIT_MS } from './record-operations.ts'
+import { mergeLocalEvictions, putTrustRecordReplica, trustRecordRejectionReason } from './replica.ts'
 import type { TrustCore } from './trust-core.ts'
 
 /** Allowance for the network round trip, added to the blocking query's wait time to get the RPC timeout. */
@@ -28,7 +28,10 @@ export function replicateTrust(
     const { primary } = core
     const { Primary = '', Epoch = 0, Version = 0 } = core.record() ?? {}
     request = new AbortController()
-    const options = { signal: AbortSignal.any([signal, request.signal]), timeoutMs: RECORD_WAIT_MS + ROUND_TRIP_MS }
+    const options = {
+      signal: AbortSignal.any([signal, request.signal]),
+      timeoutMs: TRUST_RECORD_WAIT_MS + ROUND_TRIP_MS,
+    }
     const args = TrustRecordRequest.of({ Digest: digest, Primary, Epoch, Version })
     const { Trust, Digest } = await core.callPrimary(core.recordOperation, args, options)
     if (Trust !== null && Digest !== digest) {
@@ -36,9 +39,12 @@ export function replicateTrust(
       await state.write((tx) => {
         options.signal.throwIfAborted()
         const stored = tx.federationTrust()
-        const reason = refusalOf(stored, Trust, primary)
+        const reason = trustRecordRejectionReason(stored, Trust, primary)
         if (reason !== undefined) throw membershipError('TRUST_RECORD_REFUSED', { datacenter: primary, reason })
-        putReplica(tx, replicaOf(stored, { ...Trust, CreateIndex: 0, ModifyIndex: 0 }, core.datacenter))
+        putTrustRecordReplica(
+          tx,
+          mergeLocalEvictions(stored, { ...Trust, CreateIndex: 0, ModifyIndex: 0 }, core.datacenter),
+        )
       })
       digest = Digest
       onReplicated()

@@ -7,19 +7,19 @@ import { decode, Empty, encode, MemberReport, MemberReportRequest, ServerTrustRe
 import type { AnyOperation, CallOperation } from '#endpoints'
 import { asServer, type ServerMember } from '../wan/servers.ts'
 import { reconcile, watchState } from './reconcile.ts'
-import { reportOperation } from './record-operations.ts'
+import { memberReportOperation } from './record-operations.ts'
 import { lostEvictionsOf } from './replica.ts'
-import type { ReportSource, TrustCore } from './trust-core.ts'
+import type { TrustCore, TrustReportSource } from './trust-core.ts'
 
 const SERVER_TIMEOUT_MS = 2_000
 /** An unchanged report is sent again after this time, in case the primary has lost it. */
 const RESEND_MS = 20_000
 
-export class Reporter {
+export class TrustReporter {
   /** Returns the outdated Kubernetes Secrets to include in the report. Called on the leader. */
   staleSecrets: () => readonly string[] = () => []
   readonly #core: TrustCore
-  readonly #sources: ReportSource[] = []
+  readonly #sources: TrustReportSource[] = []
   #sent: { readonly bytes: Buffer; readonly atMs: number } | undefined
   /** Triggers collecting and sending the datacenter's report. Set only while this server is the leader. */
   #gather: (() => void) | undefined
@@ -59,7 +59,7 @@ export class Reporter {
     return [this.#serverReport, this.#reportChanged]
   }
 
-  contribute(source: ReportSource): void {
+  contribute(source: TrustReportSource): void {
     this.#sources.push(source)
     this.changed()
   }
@@ -155,7 +155,7 @@ export class Reporter {
       await state.write((tx) => tx.putMemberReport(Report))
     } else if (!this.#sent?.bytes.equals(bytes) || clock.nowMs() - this.#sent.atMs >= RESEND_MS) {
       this.#sent = undefined
-      await core.callPrimary(reportOperation, MemberReportRequest.of({ Report }), { signal })
+      await core.callPrimary(memberReportOperation, MemberReportRequest.of({ Report }), { signal })
       this.#sent = { bytes, atMs: clock.nowMs() }
     }
     const silent = unreported.find(({ status, trust }) => status === 'alive' && trust)

@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { credentialHash, messageOf } from '#base'
 import { ACLToken, encode, FederationMember, MemberReport, MemberReportRequest, ServerTrustReport } from '#codec'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { reportOperation } from './record-operations.ts'
-import { type ReportingServer, reasonToWait } from './waits.ts'
+import { memberReportOperation } from './record-operations.ts'
+import { memberNotReadyReason, type ReportingServer } from './waits.ts'
 
 const member = (Datacenter: string, more: Partial<FederationMember> = {}) =>
   FederationMember.of({ Datacenter, ID: Datacenter, Status: 'active', JoinedBy: 'secret', ...more })
@@ -16,7 +16,7 @@ const reportOf = (Datacenter: string, ...servers: readonly string[]) =>
 
 test('a member reports only for itself, with its certificate and its credential, within limits', async (context) => {
   const all = await federation(['dc1'], {
-    operations: [reportOperation],
+    operations: [memberReportOperation],
     acl: { enabled: true, defaultPolicy: 'deny' },
   })
   context.after(() => all.close())
@@ -32,7 +32,7 @@ test('a member reports only for itself, with its certificate and its credential,
     const body = encode(MemberReportRequest, MemberReportRequest.of({ Member, Token, Report }))
     const isServerOf = (name: string | undefined) => name === undefined || name === certificate
     const caller = { remote: 'test', callerDatacenter: certificate, isServerOf }
-    return endpoints.handle(reportOperation.name, body, caller).then(() => 'stored', messageOf)
+    return endpoints.handle(memberReportOperation.name, body, caller).then(() => 'stored', messageOf)
   }
   const many = Array.from({ length: 65 }, (_, index) => `s${index}`)
   assert.match(await send('dc3', 'dc2', 'of dc2'), /only servers of datacenter "dc2"/)
@@ -61,7 +61,11 @@ test('a report does not count for a server that it leaves out', () => {
     ...more,
   })
   const reason = (report: MemberReport | undefined, ...servers: readonly ReportingServer[]) =>
-    reasonToWait({ trust: undefined, reportOf: () => report, serversOf: () => servers }, member('dc2'), () => undefined)
+    memberNotReadyReason(
+      { trust: undefined, reportOf: () => report, serversOf: () => servers },
+      member('dc2'),
+      () => undefined,
+    )
   const report = reportOf('dc2', 'a')
   assert.equal(reason(report, server('a')), undefined)
   assert.equal(reason(undefined, server('a')), 'it has not reported yet')

@@ -6,11 +6,11 @@
  * progress in the store, because another leader may repeat the step. A rotation can be superseded at any step, so
  * `distribute` may find the material of an unfinished rotation with another ID, and `retire` withdraws that too.
  */
-import type { RotationWait } from '#codec'
+import type { BlockingDatacenter } from '#codec'
 import type { WriteTx } from '#state'
 
 /** The rotation that a step belongs to. */
-export interface RotationRun {
+export interface RotationStepContext {
   /** The ID of the rotation, which identifies the new material. */
   readonly id: string
   /** Whether the old material is in an attacker's hands. */
@@ -23,12 +23,12 @@ export interface RotationRun {
  * Advances a rotation step as far as possible without waiting.
  * @returns what the step is still waiting for; empty once the step is complete
  */
-export type RotationStep = (run: RotationRun) => Promise<readonly RotationWait[]>
+export type RotationStep = (run: RotationStepContext) => Promise<readonly BlockingDatacenter[]>
 
 /** The effects of rotating one kind of trust material, as reported to the operator. */
-export interface RotationOutlook {
+export interface RotationImpact {
   /** The datacenters that the rotation would break. The primary refuses to start the rotation if there are any. */
-  readonly preventedBy?: readonly RotationWait[]
+  readonly preventedBy?: readonly BlockingDatacenter[]
   /** Descriptions of the credentials that the rotation revokes, such as "every gossip key". */
   readonly revokes?: readonly string[]
   /** Manual follow-up tasks for the operator, as full sentences. */
@@ -40,7 +40,7 @@ export interface StagedRotation {
   /**
    * Describes the rotation's effects for the operator. Read-only; called in the primary before and after a rotation.
    */
-  outlook?(request: { readonly compromised: boolean }): RotationOutlook
+  outlook?(request: { readonly compromised: boolean }): RotationImpact
   /**
    * Runs in the transaction that records an operator's request, for changes that must take effect before an attacker
    * can react.
@@ -48,7 +48,7 @@ export interface StagedRotation {
    * @param request.managementSecret - the secret of the operator's new management token, which the CLI has already
    *   written to a file; empty unless ACLs are enabled and the rotation includes "tokens"
    */
-  begin?(tx: WriteTx, request: Omit<RotationRun, 'signal'> & { readonly managementSecret: string }): void
+  begin?(tx: WriteTx, request: Omit<RotationStepContext, 'signal'> & { readonly managementSecret: string }): void
   /** Creates the new material, and is complete once every member accepts it. */
   readonly distribute: RotationStep
   /** Switches to the new material, and is complete once nothing uses the old material. */

@@ -3,7 +3,7 @@
  * members' reports, background tasks and RPCs. This file contains only types; trust-runtime.ts implements them.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
-import type { FederationTrust, MemberReport, RotationWait, ServerTrustReport } from '#codec'
+import type { BlockingDatacenter, FederationTrust, MemberReport, ServerTrustReport } from '#codec'
 import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
 import type { GossipPool } from '#gossip'
 import type { State } from '#state'
@@ -11,9 +11,9 @@ import type { PrimaryIdentity } from '../replication/primary-identity.ts'
 import type { LocalServers } from '../wan/local-servers.ts'
 import type { WanRouter } from '../wan/router.ts'
 import type { MemberArgs } from './member-authorization.ts'
-import type { recordOperation } from './record-operations.ts'
+import type { trustRecordOperation } from './record-operations.ts'
 import type { RotationDriver } from './rotation/rotation-driver.ts'
-import type { MembersView, ServerCheck, WaitOptions } from './waits.ts'
+import type { MembersView, MemberWaitOptions, ServerReportCheck } from './waits.ts'
 
 export interface TrustCoreDependencies {
   readonly state: State
@@ -30,20 +30,20 @@ export interface TrustCoreDependencies {
 }
 
 /** Where a task runs: on every server, on every leader, or on the leader of the primary or of a secondary. */
-export type TaskPlace = 'server' | 'leader' | 'primary' | 'secondary'
+export type TrustTaskRole = 'server' | 'leader' | 'primary' | 'secondary'
 
 /** Starts background work, which must end when the signal aborts. */
 export type TrustTask = (signal: AbortSignal) => void
 
 /** Supplies some fields of this server's report. */
-export type ReportSource = () => Partial<ServerTrustReport>
+export type TrustReportSource = () => Partial<ServerTrustReport>
 
 /** The per-server state and services that all federation trust components use. */
 export interface TrustCore {
   readonly datacenter: string
   readonly nodeName: string
   readonly dependencies: TrustCoreDependencies
-  readonly recordOperation: ReturnType<typeof recordOperation>
+  readonly recordOperation: ReturnType<typeof trustRecordOperation>
   /** The rotation registry. Each component registers the steps that rotate its keys, CAs or tokens. */
   readonly rotations: RotationDriver
   readonly primary: string
@@ -75,13 +75,16 @@ export interface TrustCore {
    * Returns the members (including the primary) that have a server which fails `check` or has not reported. Works only
    * in the primary.
    */
-  waitingFor(check: ServerCheck, options?: WaitOptions): readonly RotationWait[]
+  waitingFor(check: ServerReportCheck, options?: MemberWaitOptions): readonly BlockingDatacenter[]
   /** In the primary, returns the members that have not reported this version of the record, or a later one. */
-  waitingForVersion(version: Pick<FederationTrust, 'Epoch' | 'Version'>, options?: WaitOptions): readonly RotationWait[]
+  waitingForVersion(
+    version: Pick<FederationTrust, 'Epoch' | 'Version'>,
+    options?: MemberWaitOptions,
+  ): readonly BlockingDatacenter[]
   /** Returns the members that run Consul or an earlier release, and so do not support federation trust. */
-  unsupportedMembers(): readonly RotationWait[]
+  unsupportedMembers(): readonly BlockingDatacenter[]
   /** Adds fields to this server's report. Call reportChanged() whenever `source` would return something else. */
-  contribute(source: ReportSource): void
+  contribute(source: TrustReportSource): void
   /** Sets the source of the report's `StaleSecrets`. The leader reads it again when the record or a secret changes. */
   contributeStaleSecrets(source: () => readonly string[]): void
   /** Returns this server's current report. */
@@ -98,14 +101,14 @@ export interface TrustCore {
   /** Registers RPC operations. Call it before the endpoints are created. */
   addOperations(...operations: readonly AnyOperation[]): void
   /** Registers a task for a server role (`place`), and starts it immediately if this server already has that role. */
-  addTask(place: TaskPlace, start: TrustTask): void
+  addTask(place: TrustTaskRole, start: TrustTask): void
   /**
    * Registers work that runs at the start, after each onChange() event and every 30 seconds. Failures are retried.
    *
    * @param action - completes the log message "failed to …"
    * @returns a function that triggers another run
    */
-  addReconciler(place: TaskPlace, action: string, work: (signal: AbortSignal) => Promise<void>): () => void
+  addReconciler(place: TrustTaskRole, action: string, work: (signal: AbortSignal) => Promise<void>): () => void
   /** Calls back when the record, a report, a trust secret, a federation state or a server's gossip status changes. */
   onChange(listener: () => void): () => void
 }

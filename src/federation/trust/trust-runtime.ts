@@ -7,11 +7,11 @@
  */
 import { compareTrustVersions } from '#ca'
 import {
+  type BlockingDatacenter,
   decode,
   encode,
   type FederationTrust,
   type MemberReport,
-  type RotationWait,
   type ServerTrustReport,
 } from '#codec'
 import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
@@ -20,20 +20,20 @@ import { isServerMemberEvent } from '../wan/servers.ts'
 import { membershipError } from './errors.ts'
 import type { MemberArgs } from './member-authorization.ts'
 import { reconcile, watchState } from './reconcile.ts'
-import { recordOperation, reportOperation } from './record-operations.ts'
-import { withPrimary, withRegistered } from './registration.ts'
+import { memberReportOperation, trustRecordOperation } from './record-operations.ts'
+import { withPrimary, withRegisteredMember } from './registration.ts'
 import { replicateTrust } from './replication.ts'
-import { Reporter } from './reporter.ts'
+import { TrustReporter } from './reporter.ts'
 import type { RotationDriver } from './rotation/rotation-driver.ts'
-import { addRotations } from './rotation/rotations.ts'
-import type { ReportSource, TaskPlace, TrustCore, TrustCoreDependencies, TrustTask } from './trust-core.ts'
+import { setUpRotations } from './rotation/rotations.ts'
+import type { TrustCore, TrustCoreDependencies, TrustReportSource, TrustTask, TrustTaskRole } from './trust-core.ts'
 import {
   type MembersView,
-  type ServerCheck,
-  unsupportedMembers,
-  unsupportedReason,
-  type WaitOptions,
-  waitingFor,
+  type MemberWaitOptions,
+  membersFailingCheck,
+  membersWithoutTrustSupport,
+  type ServerReportCheck,
+  trustUnsupportedReason,
 } from './waits.ts'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -50,14 +50,14 @@ export class TrustRuntime implements TrustCore {
   readonly datacenter: string
   readonly nodeName: string
   readonly dependencies: TrustCoreDependencies
-  readonly recordOperation: ReturnType<typeof recordOperation>
+  readonly recordOperation: ReturnType<typeof trustRecordOperation>
   readonly rotations: RotationDriver
   readonly #options: TrustCoreOptions
-  readonly #reporter = new Reporter(this)
+  readonly #reporter = new TrustReporter(this)
   readonly #operations: AnyOperation[] = []
-  readonly #tasks: { readonly place: TaskPlace; readonly start: TrustTask }[] = []
+  readonly #tasks: { readonly place: TrustTaskRole; readonly start: TrustTask }[] = []
   /** For each role that this server has, the signal that aborts when it loses the role. */
-  readonly #running = new Map<TaskPlace, AbortSignal>()
+  readonly #running = new Map<TrustTaskRole, AbortSignal>()
   readonly #listeners = new Set<() => void>()
   #retryReplication = () => {}
 
@@ -66,9 +66,9 @@ export class TrustRuntime implements TrustCore {
     this.nodeName = options.nodeName
     this.#options = options
     this.dependencies = dependencies
-    this.recordOperation = recordOperation(dependencies.state, dependencies.endpoints)
-    this.addOperations(this.recordOperation, reportOperation, ...this.#reporter.operations)
-    this.rotations = addRotations(this)
+    this.recordOperation = trustRecordOperation(dependencies.state, dependencies.endpoints)
+    this.addOperations(this.recordOperation, memberReportOperation, ...this.#reporter.operations)
+    this.rotations = setUpRotations(this)
     this.addTask('server', (signal) => this.#watch(signal))
     this.addTask('server', (signal) => this.#reporter.start(signal))
     this.addTask('leader', (signal) => this.#reporter.lead(signal))
@@ -112,7 +112,7 @@ export class TrustRuntime implements TrustCore {
   requireSupport(): void {
     if (!this.#options.enabled) throw membershipError('TRUST_NOT_FEDERATED', this)
     const servers = this.isPrimary ? [] : this.dependencies.router.servers(this.primary)
-    const reason = unsupportedReason(servers.filter(({ status }) => status === 'alive'))
+    const reason = trustUnsupportedReason(servers.filter(({ status }) => status === 'alive'))
     if (reason !== undefined) throw membershipError('TRUST_PRIMARY_UNSUPPORTED', { datacenter: this.primary, reason })
   }
 
@@ -133,24 +133,24 @@ export class TrustRuntime implements TrustCore {
     return { trust: this.record(), reportOf: (name) => this.reportOf(name), serversOf: (name) => router.servers(name) }
   }
 
-  waitingFor(check: ServerCheck, options?: WaitOptions): readonly RotationWait[] {
-    return waitingFor(this.view, check, options)
+  waitingFor(check: ServerReportCheck, options?: MemberWaitOptions): readonly BlockingDatacenter[] {
+    return membersFailingCheck(this.view, check, options)
   }
 
   waitingForVersion(
     version: Pick<FederationTrust, 'Epoch' | 'Version'>,
-    options?: WaitOptions,
-  ): readonly RotationWait[] {
-    const check: ServerCheck = (server) =>
+    options?: MemberWaitOptions,
+  ): readonly BlockingDatacenter[] {
+    const check: ServerReportCheck = (server) =>
       compareTrustVersions(server, version) < 0 ? 'has not applied the change yet' : undefined
     return this.waitingFor(check, options)
   }
 
-  unsupportedMembers(): readonly RotationWait[] {
-    return unsupportedMembers(this.view)
+  unsupportedMembers(): readonly BlockingDatacenter[] {
+    return membersWithoutTrustSupport(this.view)
   }
 
-  contribute(source: ReportSource): void {
+  contribute(source: TrustReportSource): void {
     this.#reporter.contribute(source)
   }
 
@@ -191,13 +191,13 @@ export class TrustRuntime implements TrustCore {
     this.#operations.push(...operations)
   }
 
-  addTask(place: TaskPlace, start: TrustTask): void {
+  addTask(place: TrustTaskRole, start: TrustTask): void {
     this.#tasks.push({ place, start })
     const signal = this.#running.get(place)
     if (signal?.aborted === false) start(signal)
   }
 
-  addReconciler(place: TaskPlace, action: string, work: (signal: AbortSignal) => Promise<void>): () => void {
+  addReconciler(place: TrustTaskRole, action: string, work: (signal: AbortSignal) => Promise<void>): () => void {
     let trigger = () => {}
     this.addTask(place, (signal) => {
       trigger = reconcile(action, signal, () => work(signal), this.dependencies)
@@ -227,7 +227,7 @@ export class TrustRuntime implements TrustCore {
     this.#reporter.changed()
   }
 
-  #enter(places: readonly TaskPlace[]): () => void {
+  #enter(places: readonly TrustTaskRole[]): () => void {
     if (!this.#options.enabled) return () => {}
     const stop = new AbortController()
     for (const place of places) this.#running.set(place, stop.signal)
@@ -272,7 +272,7 @@ export class TrustRuntime implements TrustCore {
     const registered = (trust: FederationTrust, names: readonly { readonly Datacenter: string }[]) => {
       const own = withPrimary(trust, this.datacenter, sources)
       if (own.Primary !== this.datacenter) return trust
-      return names.reduce((all, { Datacenter }) => withRegistered(all, Datacenter, sources), own)
+      return names.reduce((all, { Datacenter }) => withRegisteredMember(all, Datacenter, sources), own)
     }
     const isCurrent = state.read((tx) => {
       const trust = tx.federationTrust()

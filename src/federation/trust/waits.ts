@@ -2,7 +2,7 @@
  * Decides from the members' reports which datacenters a change is still waiting for. Pure.
  */
 import { activeMembers } from '#ca'
-import type { FederationMember, FederationTrust, MemberReport, RotationWait, ServerTrustReport } from '#codec'
+import type { BlockingDatacenter, FederationMember, FederationTrust, MemberReport, ServerTrustReport } from '#codec'
 import type { ServerMember } from '../wan/servers.ts'
 
 export type ReportingServer = Pick<ServerMember, 'node' | 'status' | 'isHanse' | 'trust'>
@@ -11,9 +11,9 @@ export type ReportingServer = Pick<ServerMember, 'node' | 'status' | 'isHanse' |
  * Checks one server's trust report. Returns undefined if it passes, and otherwise a phrase to print after the server's
  * name, such as "has not applied the change yet".
  */
-export type ServerCheck = (server: ServerTrustReport, member: FederationMember) => string | undefined
+export type ServerReportCheck = (server: ServerTrustReport, member: FederationMember) => string | undefined
 
-export interface WaitOptions {
+export interface MemberWaitOptions {
   /**
    * Whether to also wait for a former primary that was replaced while it was down. Set by steps that remove keys or CAs
    * that this datacenter would need in order to rejoin.
@@ -32,7 +32,7 @@ export interface MembersView {
 /**
  * Returns why a datacenter cannot take part in federation trust, or undefined if all of its known servers support it.
  */
-export function unsupportedReason(servers: readonly ReportingServer[]): string | undefined {
+export function trustUnsupportedReason(servers: readonly ReportingServer[]): string | undefined {
   const without = servers.find(({ trust }) => !trust)
   return without && `server "${without.node}" runs ${without.isHanse ? 'an earlier release of Hanse' : 'Consul'}`
 }
@@ -40,17 +40,17 @@ export function unsupportedReason(servers: readonly ReportingServer[]): string |
 /** Returns the members that a change must wait for. Excludes datacenters whose servers have all left gossip. */
 export function presentMembers(
   trust: FederationTrust | undefined,
-  { includeLost = false }: WaitOptions = {},
+  { includeLost = false }: MemberWaitOptions = {},
 ): readonly FederationMember[] {
   return activeMembers(trust).filter(({ Absent, Lost }) => !Absent && (includeLost || !Lost))
 }
 
 /** Returns the members that run Consul or an earlier release, or whose version is still unknown. */
-export function unsupportedMembers(view: MembersView): readonly RotationWait[] {
+export function membersWithoutTrustSupport(view: MembersView): readonly BlockingDatacenter[] {
   return presentMembers(view.trust).flatMap(({ Datacenter, JoinedBy }) => {
     const servers = view.serversOf(Datacenter)
     const isUnknown = servers.length === 0 && JoinedBy !== 'invitation' && view.reportOf(Datacenter) === undefined
-    const Reason = isUnknown ? 'none of its servers has been seen yet' : unsupportedReason(servers)
+    const Reason = isUnknown ? 'none of its servers has been seen yet' : trustUnsupportedReason(servers)
     return Reason === undefined ? [] : [{ Datacenter, Reason }]
   })
 }
@@ -58,10 +58,14 @@ export function unsupportedMembers(view: MembersView): readonly RotationWait[] {
 /**
  * Returns undefined if all of a member's servers have reported and pass `check`. Otherwise returns the first problem.
  */
-export function reasonToWait(view: MembersView, member: FederationMember, check: ServerCheck): string | undefined {
+export function memberNotReadyReason(
+  view: MembersView,
+  member: FederationMember,
+  check: ServerReportCheck,
+): string | undefined {
   const servers = view.serversOf(member.Datacenter)
   const report = view.reportOf(member.Datacenter)
-  const unsupported = unsupportedReason(servers)
+  const unsupported = trustUnsupportedReason(servers)
   if (unsupported !== undefined) return unsupported
   if (!report?.Servers?.length) return 'it has not reported yet'
   const reported = new Set(report.Servers.map(({ Name }) => Name))
@@ -77,9 +81,13 @@ export function reasonToWait(view: MembersView, member: FederationMember, check:
 }
 
 /** Returns one entry for each member, including the primary, that has a server which does not pass the check. */
-export function waitingFor(view: MembersView, check: ServerCheck, options?: WaitOptions): readonly RotationWait[] {
+export function membersFailingCheck(
+  view: MembersView,
+  check: ServerReportCheck,
+  options?: MemberWaitOptions,
+): readonly BlockingDatacenter[] {
   return presentMembers(view.trust, options).flatMap((member) => {
-    const Reason = reasonToWait(view, member, check)
+    const Reason = memberNotReadyReason(view, member, check)
     return Reason === undefined ? [] : [{ Datacenter: member.Datacenter, Reason }]
   })
 }

@@ -241,7 +241,7 @@ test('losing one server in gossip does not mark its datacenter unreachable', asy
   const lost = [{ ...member('failed'), name: 's3.dc1' }]
   const way = wayToDc1({ gateways: [closedPort], members: lost, clock, isOnly: false })
   way.link.reachability.succeeded('dc1')
-  await way.router.lost({ datacenter: 'dc1', node: 's3' })
+  await way.router.handleFailedServer({ datacenter: 'dc1', node: 's3' })
   assert.equal(way.link.reachability.path('dc1')?.reachable, true)
   way.close()
 })

@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream'
 import { type Clock, formatHostPort, HanseError, type Metrics, type Random, shuffled } from '#base'
 import { type DatacenterMap, EmptyReadRequest, encode, NodeCoordinate } from '#codec'
 import type { ForwardRequest, Router, StreamRequest } from '#endpoints'
-import { coordinateDistanceS, type GossipPool, type Member } from '#gossip'
+import { coordinateDistanceSeconds, type GossipPool, type Member } from '#gossip'
 import { isLocalLimitError, netError, type RpcConnectionPool } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
@@ -33,7 +33,7 @@ const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
  * A request to forward to another datacenter. If `probe` is set, the call bypasses the circuit breaker. `node` pins the
  * call to one server.
  */
-export type ProbeRequest = ForwardRequest & { readonly probe?: boolean; readonly node?: string }
+export type WanForwardRequest = ForwardRequest & { readonly probe?: boolean; readonly node?: string }
 
 export interface RouterDependencies {
   /**
@@ -91,7 +91,7 @@ export class WanRouter implements Router {
    * Handles a server that gossip reports as failed. Gossip can be wrong, so the server is pinged. If the ping fails,
    * the pending calls to that server are aborted, and those that are safe to retry are sent to another server.
    */
-  async lost({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
+  async handleFailedServer({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
     if (this.#preferred.get(datacenter)?.node === node) this.#preferred.delete(datacenter)
     const ping = { method: 'Status.Ping', body: PING, timeoutMs: LOST_PING_TIMEOUT_MS, probe: true, own: true }
     await this.forward({ datacenter, node, ...ping }).catch(() => undefined)
@@ -117,7 +117,7 @@ export class WanRouter implements Router {
     }))
   }
 
-  async forward(request: ProbeRequest): Promise<Buffer> {
+  async forward(request: WanForwardRequest): Promise<Buffer> {
     const { datacenter } = request
     const { reachability, pool, clock } = this.#dependencies
     const servers = this.#serversOf(request)
@@ -187,7 +187,7 @@ export class WanRouter implements Router {
    * Returns the servers to try, in order.
    * @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE
    */
-  #serversOf(request: Pick<ProbeRequest, 'datacenter' | 'probe' | 'node'>): readonly ServerMember[] {
+  #serversOf(request: Pick<WanForwardRequest, 'datacenter' | 'probe' | 'node'>): readonly ServerMember[] {
     const { datacenter, probe, node } = request
     const { reachability, metrics, locator } = this.#dependencies
     const servers = this.#inOrder(datacenter)
@@ -203,7 +203,7 @@ export class WanRouter implements Router {
    * The servers to attempt, in order. If a datacenter has only one server, a read tries that server twice, because the
    * first attempt may have gone through a dead mesh gateway.
    */
-  #attempts(servers: readonly ServerMember[], { repeatable }: ProbeRequest): readonly ServerMember[] {
+  #attempts(servers: readonly ServerMember[], { repeatable }: WanForwardRequest): readonly ServerMember[] {
     const [only] = servers
     if (repeatable && servers.length === 1 && only) return [only, only]
     return servers.slice(0, MAX_SERVERS_TRIED)
@@ -247,7 +247,7 @@ export class WanRouter implements Router {
     const own = wan?.coordinate()
     const distances = this.servers(datacenter).flatMap((server) => {
       const coordinate = wan?.coordinateOf(`${server.node}.${datacenter}`)
-      return own && coordinate ? [coordinateDistanceS(own, coordinate)] : []
+      return own && coordinate ? [coordinateDistanceSeconds(own, coordinate)] : []
     })
     distances.sort((a, b) => a - b)
     return distances[Math.floor(distances.length / 2)] ?? Number.MAX_VALUE
@@ -255,7 +255,7 @@ export class WanRouter implements Router {
 }
 
 /** Whether to retry: only if the call was not executed, or is idempotent. */
-function mayRetry(error: unknown, { repeatable, probe }: ProbeRequest, servers: number): boolean {
+function mayRetry(error: unknown, { repeatable, probe }: WanForwardRequest, servers: number): boolean {
   if (error instanceof HanseError && error.mayRepeat) return servers > 1
   if (netError.is(error, 'RPC_TIMEOUT')) return probe === true
   return repeatable === true || probe === true

@@ -8,9 +8,9 @@
  *
  * Source: docs/protocol/federation.md §2.
  */
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause, type Random } from '#base'
+import { Backoff, type BackoffLimits, type Clock, InterruptibleSleep, type Logger, messageOf, type Random } from '#base'
 import type { GossipPool } from '#gossip'
-import { PersistentFailureTracker } from '../replication/lasting-failure.ts'
+import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 
 /**
  * The retry backoff for joining. It starts short, because a mesh gateway may be starting at the same time as this
@@ -39,7 +39,7 @@ export class WanJoin {
   readonly #datacenter: string
   readonly #dependencies: WanJoinDependencies
   readonly #stop = new AbortController()
-  readonly #pause: Pause
+  readonly #pause: InterruptibleSleep
   /** Forces a join even though one of the datacenter's servers is alive in the pool. */
   #forceJoin = false
   /** Why the last attempt failed; empty once joined. */
@@ -48,7 +48,7 @@ export class WanJoin {
   constructor(datacenter: string, dependencies: WanJoinDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
-    this.#pause = new Pause(dependencies.clock)
+    this.#pause = new InterruptibleSleep(dependencies.clock)
   }
 
   start(): void {

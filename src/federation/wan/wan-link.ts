@@ -5,7 +5,7 @@
  * They are created before the rest of federation, because the WAN router depends on gossip's member list.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
-import { withLivePrimary } from '#endpoints'
+import { withPrimaryDatacenterGetter } from '#endpoints'
 import { type DialerDependencies, RemoteDialer } from '../gateways/dialer.ts'
 import { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { Reachability } from '../gateways/reachability.ts'
@@ -39,7 +39,7 @@ export interface WanLink {
 /** Creates the components, which are idle until used. */
 export function createWanLink(options: WanLinkOptions, dependencies: WanLinkDependencies): WanLink {
   const { datacenter, primaryGateways } = options
-  const locator = new GatewayLocator(withLivePrimary(options, { datacenter, configured: primaryGateways }))
+  const locator = new GatewayLocator(withPrimaryDatacenterGetter(options, { datacenter, configured: primaryGateways }))
   const reachability = new Reachability(dependencies.clock)
   const gate = new DatacenterGate(dependencies.clock)
   const dialer = new RemoteDialer(options, { ...dependencies, locator, reachability, gate })

@@ -5,7 +5,7 @@
 import type { LogFields, LogLevel } from '#base'
 import type { Member, MemberEvent, MismatchEvent, QueryEvent, UserEvent } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
-import type { StreamMessage, StreamProblem } from '../wire/stream.ts'
+import type { EncryptionMismatchKind, StreamMessage } from '../wire/stream.ts'
 
 /** A message's destination. Mesh gateways route by the node name, which is "" if unknown. */
 export interface Destination {
@@ -39,7 +39,7 @@ export type Input =
       readonly kind: 'badRequest'
       readonly stream: number
       readonly error: string
-      readonly problem?: StreamProblem
+      readonly problem?: EncryptionMismatchKind
       readonly address: string
     }
   /** The response to an outbound `exchange`. */
@@ -53,7 +53,7 @@ export type Input =
       readonly kind: 'failed'
       readonly exchange: number
       readonly error: string
-      readonly problem?: StreamProblem
+      readonly problem?: EncryptionMismatchKind
     }
 
 /** An event emitted by the core. A query event includes the ID that is needed to respond to the query. */

@@ -3,7 +3,7 @@
  */
 
 import { gossipError } from '../errors.ts'
-import type { StreamMessage, StreamProblem } from '../wire/stream.ts'
+import type { EncryptionMismatchKind, StreamMessage } from '../wire/stream.ts'
 import type { Destination } from './effects.ts'
 import type { CoreRuntime } from './runtime.ts'
 
@@ -11,14 +11,14 @@ import type { CoreRuntime } from './runtime.ts'
 export interface ExchangeResult {
   readonly message?: StreamMessage
   readonly error?: string
-  readonly problem?: StreamProblem
+  readonly problem?: EncryptionMismatchKind
 }
 
 /** Maximum number of concurrent outbound exchanges. Further exchanges fail immediately. */
 export const MAX_EXCHANGES = 256
 
 /** Starts stream exchanges as effects, and calls back when the driver reports their result. */
-export class Exchanges {
+export class StreamExchangeTracker {
   readonly #runtime: CoreRuntime
   readonly #pending = new Map<number, { to: Destination; done: (result: ExchangeResult) => void }>()
   #next = 1

@@ -13,7 +13,7 @@ import type { PoolName } from '../api.ts'
 import { formatKeyringFile, Keyring, parseGossipKey, parseKeyringFile } from '../wire/keyring.ts'
 
 /** The path of a pool's keyring file in a data directory. */
-export function keyringPathIn(dataDir: string, pool: PoolName): string {
+export function keyringFilePath(dataDir: string, pool: PoolName): string {
   return join(dataDir, 'serf', `${pool === 'lan' ? 'local' : 'remote'}.keyring`)
 }
 
@@ -25,7 +25,7 @@ export function keyringPathIn(dataDir: string, pool: PoolName): string {
 export async function storedKeyringLacksKey(dataDir: string, keyBase64: string): Promise<boolean> {
   const key = parseGossipKey(keyBase64)
   for (const pool of ['lan', 'wan'] as const) {
-    const path = keyringPathIn(dataDir, pool)
+    const path = keyringFilePath(dataDir, pool)
     const text = await readIfExists(path)
     if (text !== undefined && !new Keyring(parseKeyringFile(text, path)).has(key.base64)) return true
   }

@@ -15,7 +15,7 @@ export const MAX_MISMATCHES = 1000
  */
 const NAME_CONFLICT_THRESHOLD = 3
 
-export class Mismatches {
+export class MismatchReporter {
   readonly #runtime: CoreRuntime
   readonly #reported = new Map<string, number>()
   #claims: number[] = []
@@ -47,7 +47,7 @@ export class Mismatches {
    * Records that another address claimed this node's name. Returns true if the claims have repeated often enough to
    * indicate a real name conflict.
    */
-  claimOnOurName(): boolean {
+  recordNameClaim(): boolean {
     const now = this.#runtime.nowMs
     this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_INTERVAL_MS), now].slice(
       -NAME_CONFLICT_THRESHOLD,

@@ -18,7 +18,7 @@ import type { NodeRecord } from '../swim/node-table.ts'
 import type { WanRestrictions } from '../wan/restrictions.ts'
 import { diagnoseEncryptionMismatch, ENCRYPTION_MISMATCH_MESSAGES } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
-import type { StreamProblem } from '../wire/stream.ts'
+import type { EncryptionMismatchKind } from '../wire/stream.ts'
 import type { Destination, Effect, Input } from './effects.ts'
 import { clockLine, type KnownMembers, LEAVE_MARKER } from './known-members.ts'
 import { CoreRuntime } from './runtime.ts'
@@ -153,7 +153,7 @@ export class PoolCore {
     }
   }
 
-  #reportProblem(kind: StreamProblem | undefined, address: string | undefined, node?: string): void {
+  #reportProblem(kind: EncryptionMismatchKind | undefined, address: string | undefined, node?: string): void {
     if (kind === undefined) return
     this.#serf.mismatches.report({ kind, node: node || undefined, address, detail: ENCRYPTION_MISMATCH_MESSAGES[kind] })
   }

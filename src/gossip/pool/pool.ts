@@ -7,10 +7,10 @@
 import type { Duplex } from 'node:stream'
 import {
   type Clock,
+  clientNetworkKey,
   FairSlots,
   formatHostPort,
   messageOf,
-  networkOf,
   parseHostPort,
   type Random,
   SharedMemoryBudget,
@@ -207,13 +207,13 @@ export class Pool {
   /** Serves an inbound stream. @param sender - the datacenter in the peer's certificate, if it has presented one */
   async accept(stream: Duplex, address: string, sender?: string): Promise<void> {
     const id = this.#nextStream++
-    const from = networkOf(parseHostPort(address)?.host ?? address)
+    const from = clientNetworkKey(parseHostPort(address)?.host ?? address)
     this.#streams.set(id, stream)
     stream.on('close', () => {
       this.#streams.delete(id)
-      this.#slots.leave(from, stream)
+      this.#slots.release(from, stream)
     })
-    this.#evict(this.#slots.take(from, stream))
+    this.#evict(this.#slots.acquire(from, stream))
     const outcome = await readMessage(stream, {
       layers: this.#layers,
       writer: 'initiator',

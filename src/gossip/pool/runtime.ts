@@ -1,13 +1,13 @@
 /**
  * The environment in which `PoolCore` runs each step: the current time, randomness, timers, and the outbox for effects.
  */
-import { type Deadline, Deadlines, type LogFields, type LogLevel, type Random } from '#base'
+import { type Deadline, DeadlineQueue, type LogFields, type LogLevel, type Random } from '#base'
 import type { Effect } from './effects.ts'
 
 export class CoreRuntime {
   nowMs: number
   readonly random: Random
-  readonly deadlines = new Deadlines()
+  readonly deadlines = new DeadlineQueue()
   #outbox: Effect[] = []
 
   constructor(random: Random, nowMs: number) {

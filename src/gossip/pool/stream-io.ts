@@ -4,12 +4,12 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, codeOf, messageOf } from '#base'
 import type { PacketLayers } from '../wire/packet.ts'
-import { type StreamMessage, type StreamProblem, StreamReader } from '../wire/stream.ts'
+import { type EncryptionMismatchKind, type StreamMessage, StreamReader } from '../wire/stream.ts'
 
 /** Why an exchange failed. `problem` is set for an encryption mismatch. */
 export interface StreamFailure {
   readonly error: string
-  readonly problem?: StreamProblem
+  readonly problem?: EncryptionMismatchKind
 }
 
 /** The result of an exchange: the peer's message or a failure. */

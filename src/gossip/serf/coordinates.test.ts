@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { CoordinateClient, coordinateDistanceS, isValidCoordinate, originCoordinate } from './coordinates.ts'
+import { CoordinateClient, coordinateDistanceSeconds, isValidCoordinate, originCoordinate } from './coordinates.ts'
 
 test('a fresh coordinate is what peers send: zeros, error 1.5, height 1e-5', () => {
   assert.deepEqual(new CoordinateClient(seededRandom(1)).coordinate, {
@@ -27,7 +27,7 @@ test('update() converges so that distances match the measured round-trip times',
     nodes[a]?.client.update(`n${b}`, other, rttS(a, b) * (0.95 + random.float() * 0.1))
   }
   const between = (a: number, b: number) =>
-    coordinateDistanceS(
+    coordinateDistanceSeconds(
       nodes[a]?.client.coordinate ?? originCoordinate(),
       nodes[b]?.client.coordinate ?? originCoordinate(),
     )
@@ -50,7 +50,7 @@ test('one slow response barely moves a coordinate, because the median of three s
   for (let i = 0; i < 50; i++) client.update('a', originCoordinate(), 0.001)
   const before = client.coordinate
   client.update('a', originCoordinate(), 9)
-  assert.ok(coordinateDistanceS(before, client.coordinate) < 0.01)
+  assert.ok(coordinateDistanceSeconds(before, client.coordinate) < 0.01)
 })
 
 test('a coordinate that diverges is reset and counted', () => {

@@ -51,7 +51,7 @@ const magnitude = (v: readonly number[]): number => Math.sqrt(v.reduce((sum, val
 const rawDistanceS = (a: Coordinate, b: Coordinate): number => magnitude(difference(a.Vec, b.Vec)) + a.Height + b.Height
 
 /** Estimated round-trip time between two coordinates, in seconds. */
-export function coordinateDistanceS(a: Coordinate, b: Coordinate): number {
+export function coordinateDistanceSeconds(a: Coordinate, b: Coordinate): number {
   const raw = rawDistanceS(a, b)
   const adjusted = raw + a.Adjustment + b.Adjustment
   return adjusted > 0 ? adjusted : raw
@@ -137,7 +137,7 @@ export class CoordinateClient {
 
   #applyVivaldi(other: Coordinate, rttS: number): void {
     const current = this.#current
-    const distance = coordinateDistanceS(current, other)
+    const distance = coordinateDistanceSeconds(current, other)
     const rtt = Math.max(rttS, RTT_MIN_S)
     const wrongness = Math.abs(distance - rtt) / rtt
     const totalError = Math.max(current.Error + other.Error, ZERO_DISTANCE)
@@ -156,7 +156,7 @@ export class CoordinateClient {
 
   #applyGravity(): void {
     const origin = originCoordinate()
-    const distance = coordinateDistanceS(origin, this.#current)
+    const distance = coordinateDistanceSeconds(origin, this.#current)
     const force = -1 * (distance / GRAVITY_RHO) ** 2
     this.#current = withForce(this.#current, force, origin, this.#random)
   }

@@ -201,7 +201,7 @@ export class MemberTable {
   /** Applies a leave intent. @returns whether the intent is new and should be rebroadcast */
   leaveIntent(message: SerfLeave): boolean {
     const { clock, name, runtime, swim } = this.#context
-    if (!swim.context.restrictions.believes(message.Node)) return false
+    if (!swim.context.restrictions.acceptsClaimAbout(message.Node)) return false
     clock.witness(message.LTime)
     const member = this.#members.get(message.Node)
     if (!member) return this.#buffer(message.Node, 'leave', message.LTime)
@@ -238,7 +238,7 @@ export class MemberTable {
 
   /** Applies a join intent. @returns whether the intent is new and should be rebroadcast */
   joinIntent(message: SerfJoin): boolean {
-    if (!this.#context.swim.context.restrictions.believes(message.Node)) return false
+    if (!this.#context.swim.context.restrictions.acceptsClaimAbout(message.Node)) return false
     this.#context.clock.witness(message.LTime)
     const member = this.#members.get(message.Node)
     if (!member) return this.#buffer(message.Node, 'join', message.LTime)

@@ -8,7 +8,7 @@
  */
 import type { MismatchKind, PoolName } from '../api.ts'
 
-export interface CheckedNode {
+export interface MergeCandidate {
   readonly name: string
   /** The node's gossip address, as "ip:port". */
   readonly address: string
@@ -17,7 +17,7 @@ export interface CheckedNode {
 
 export interface MergeRejection {
   readonly kind: MismatchKind
-  readonly node: CheckedNode
+  readonly node: MergeCandidate
   /** The error shown to the joining node. */
   readonly reason: string
 }
@@ -65,7 +65,7 @@ const sameId = (a: string | undefined, b: string | undefined): boolean =>
  */
 export function findMergeRejection(
   us: PoolIdentity,
-  nodes: readonly CheckedNode[],
+  nodes: readonly MergeCandidate[],
   known: (nodeId: string, exceptName: string) => string | undefined = () => undefined,
 ): MergeRejection | undefined {
   if (us.pool === 'wan') {

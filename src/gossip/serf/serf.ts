@@ -9,7 +9,7 @@
 import { bytesToIp, type CidrMatcher, formatHostPort } from '#base'
 import { decode } from '#codec'
 import { aliveLine, notAliveLine } from '../pool/known-members.ts'
-import { Mismatches } from '../pool/mismatches.ts'
+import { MismatchReporter } from '../pool/mismatches.ts'
 import type { CoreRuntime } from '../pool/runtime.ts'
 import { retransmitLimit } from '../pool/timing.ts'
 import { BroadcastQueue } from '../swim/broadcast-queue.ts'
@@ -22,7 +22,7 @@ import { CoordinateClient, isValidCoordinate } from './coordinates.ts'
 import { handleKeyQuery, isKeyOperation } from './key-queries.ts'
 import { LamportClock } from './lamport.ts'
 import { MemberTable } from './member-table.ts'
-import { type CheckedNode, findMergeRejection, type MergeRejection, type PoolIdentity } from './merge-check.ts'
+import { findMergeRejection, type MergeCandidate, type MergeRejection, type PoolIdentity } from './merge-check.ts'
 import { Queries } from './queries.ts'
 import type { SerfContext, SerfState } from './serf-context.ts'
 import {
@@ -71,7 +71,7 @@ export class Serf implements SwimDelegate {
   readonly events: UserEvents
   readonly queries: Queries
   readonly coordinates: CoordinateClient
-  readonly mismatches: Mismatches
+  readonly mismatches: MismatchReporter
   state: SerfState = 'alive'
   tags: Readonly<Record<string, string>> = {}
   readonly #options: SerfOptions
@@ -104,7 +104,7 @@ export class Serf implements SwimDelegate {
       handleInternal: (name, payload, fits) => this.#handleInternal(name, payload, fits),
     })
     this.coordinates = new CoordinateClient(dependencies.runtime.random)
-    this.mismatches = new Mismatches(dependencies.runtime)
+    this.mismatches = new MismatchReporter(dependencies.runtime)
   }
 
   // SWIM membership events.
@@ -146,7 +146,8 @@ export class Serf implements SwimDelegate {
       this.#checkOwnName(node, claim.incarnation)
       return undefined
     }
-    if (!this.swim.context.restrictions.believes(node.name, node.tags['dc'] ?? '')) return 'restricted datacenter'
+    if (!this.swim.context.restrictions.acceptsClaimAbout(node.name, node.tags['dc'] ?? ''))
+      return 'restricted datacenter'
     return this.#report(this.#checkAllowedNetworks(claim, node) ?? this.#checkMerge([node]))
   }
 
@@ -154,7 +155,7 @@ export class Serf implements SwimDelegate {
    * Rejects a node whose address is outside the allowed CIDRs. The check applies to each node separately, not to a
    * whole push/pull. Otherwise one disallowed member would block a join with every node that knows that member.
    */
-  #checkAllowedNetworks({ address }: NodeClaim, node: CheckedNode): MergeRejection | undefined {
+  #checkAllowedNetworks({ address }: NodeClaim, node: MergeCandidate): MergeRejection | undefined {
     const { allowed, identity } = this.#options
     if (allowed === undefined || allowed(address)) return undefined
     const setting = `serf_${identity.pool}_allowed_cidrs`
@@ -169,7 +170,7 @@ export class Serf implements SwimDelegate {
     return this.#report(this.#checkMerge(checked))
   }
 
-  #checkMerge(nodes: readonly CheckedNode[]): MergeRejection | undefined {
+  #checkMerge(nodes: readonly MergeCandidate[]): MergeRejection | undefined {
     return findMergeRejection(this.#options.identity, nodes, (id, except) => this.members.holderOfId(id, except))
   }
 
@@ -184,12 +185,12 @@ export class Serf implements SwimDelegate {
    * Reports a conflict over this node's name only if the claims to the name repeat. After a restart, stale gossip may
    * claim this node's name briefly, whereas a conflicting node continues to claim the name.
    */
-  #checkOwnName(node: CheckedNode, incarnation: number): void {
+  #checkOwnName(node: MergeCandidate, incarnation: number): void {
     const me = this.swim.membership.local
     const id = node.tags['id']
     const { nodeId } = this.#options.identity
     if (!me || id === undefined || id.toLowerCase() === nodeId.toLowerCase() || incarnation < me.incarnation) return
-    if (this.mismatches.claimOnOurName()) this.#reportName(node)
+    if (this.mismatches.recordNameClaim()) this.#reportName(node)
   }
 
   /**
@@ -203,7 +204,7 @@ export class Serf implements SwimDelegate {
     const id = tagsOf(existing.meta)['id']
     if (id === undefined || id === '' || tagsOf(claim.meta)['id'] !== id) return false
     if (claim.name !== this.context.name || claim.incarnation < existing.incarnation) return true
-    return !this.mismatches.claimOnOurName()
+    return !this.mismatches.recordNameClaim()
   }
 
   conflict({ address, port }: NodeRecord, claim: NodeClaim): void {
@@ -214,7 +215,7 @@ export class Serf implements SwimDelegate {
    * Reports that two nodes have the same name.
    * @param holder - "ip:port" of the node that keeps the contested name; undefined if this node keeps it
    */
-  #reportName(node: CheckedNode, holder?: string): void {
+  #reportName(node: MergeCandidate, holder?: string): void {
     const wan = this.context.pool === 'wan'
     const outcome = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
     const detail = wan
@@ -253,7 +254,7 @@ export class Serf implements SwimDelegate {
         return
       case SERF_MESSAGE.queryResponse: {
         const response = decode(SerfQueryResponse, body)
-        if (restrictions.believes(response.From)) this.queries.response(response)
+        if (restrictions.acceptsClaimAbout(response.From)) this.queries.response(response)
         return
       }
       case SERF_MESSAGE.relay:
@@ -345,6 +346,6 @@ export class Serf implements SwimDelegate {
   }
 }
 
-function checkedNode(name: string, address: string, port: number, meta: Buffer): CheckedNode {
+function checkedNode(name: string, address: string, port: number, meta: Buffer): MergeCandidate {
   return { name, address: formatHostPort(address, port), tags: tagsOf(meta) }
 }

@@ -73,7 +73,7 @@ export class Membership {
   /** Handles an alive message from another node. @param rebroadcast - whether to rebroadcast the message */
   alive(message: Alive, rebroadcast = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
-    if (address === undefined || !this.#context.restrictions.believes(message.Node)) return
+    if (address === undefined || !this.#context.restrictions.acceptsClaimAbout(message.Node)) return
     const claim: NodeClaim = {
       name: message.Node,
       address,
@@ -161,7 +161,8 @@ export class Membership {
   suspect(message: Suspect): void {
     const { nodes, name, runtime, timing, queue } = this.#context
     const node = nodes.get(message.Node)
-    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.believes(node.name)) return
+    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.acceptsClaimAbout(node.name))
+      return
     const broadcast = () =>
       queue.add({ name: node.name, message: encodeMessage(MESSAGE.suspect, Suspect, { ...message }) })
     if (node.suspicion) {
@@ -202,7 +203,8 @@ export class Membership {
   dead(message: Dead, onSent?: () => void): void {
     const { nodes, name, queue, runtime, delegate } = this.#context
     const node = nodes.get(message.Node)
-    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.believes(node.name)) return
+    if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.acceptsClaimAbout(node.name))
+      return
     this.#clearSuspicion(node)
     if (isGone(node)) return
     if (node.name === name && !this.leaving) {

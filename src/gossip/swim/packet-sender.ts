@@ -49,7 +49,7 @@ export class PacketSender {
   }
 
   /** Sends a probe or an ack, with broadcasts piggybacked. */
-  sendFilled(to: Destination, message: Buffer): void {
+  sendWithBroadcasts(to: Destination, message: Buffer): void {
     const budget = this.#budgetBytes() - message.length - COMPOUND_PART_BYTES
     const extra = this.#takeBroadcasts(budget, MAX_COMPOUND_PARTS - 1)
     this.send(to, extra.length === 0 ? message : makeCompound([message, ...extra]))

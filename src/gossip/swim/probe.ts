@@ -9,7 +9,7 @@
  */
 import { bytesToIp, type Deadline, ipToBytes } from '#base'
 import type { Destination } from '../pool/effects.ts'
-import type { Exchanges } from '../pool/exchanges.ts'
+import type { StreamExchangeTracker } from '../pool/exchanges.ts'
 import { makeCompound } from '../wire/packet.ts'
 import { sealStream } from '../wire/stream.ts'
 import type { Membership } from './membership.ts'
@@ -52,14 +52,14 @@ export class Prober {
   readonly #context: SwimContext
   readonly #sender: PacketSender
   readonly #membership: Membership
-  readonly #exchanges: Exchanges
+  readonly #exchanges: StreamExchangeTracker
   readonly #waiting = new Map<number, AckHandler>()
   #seqNo = 0
   #probing = false
 
   constructor(
     context: SwimContext,
-    dependencies: { sender: PacketSender; membership: Membership; exchanges: Exchanges },
+    dependencies: { sender: PacketSender; membership: Membership; exchanges: StreamExchangeTracker },
   ) {
     this.#context = context
     this.#sender = dependencies.sender
@@ -118,7 +118,7 @@ export class Prober {
   #sendPing({ node, seqNo }: Probe): void {
     const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: seqNo, Node: node.name, ...this.#source() })
     if (node.state === 'alive') {
-      this.#sender.sendFilled(node, ping)
+      this.#sender.sendWithBroadcasts(node, ping)
       return
     }
     const accusation = { Incarnation: node.incarnation, Node: node.name, From: this.#context.name }
@@ -156,7 +156,7 @@ export class Prober {
         Nack: nack,
         ...this.#source(),
       }
-      this.#sender.sendFilled(helper, encodeMessage(MESSAGE.indirectPing, IndirectPing, request))
+      this.#sender.sendWithBroadcasts(helper, encodeMessage(MESSAGE.indirectPing, IndirectPing, request))
     }
     if ((node.versions[1] ?? 0) >= STREAM_PING_VERSION && delegate.streamPingAllowed(node)) this.#pingByStream(probe)
   }
@@ -206,7 +206,7 @@ export class Prober {
       return
     }
     const ack = encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: ping.SeqNo, Payload: delegate.ackPayload() })
-    this.#sender.sendFilled(replyTo(ping, from), ack)
+    this.#sender.sendWithBroadcasts(replyTo(ping, from), ack)
   }
 
   /** Handles an indirect ping: pings the target on behalf of the requester. */
@@ -223,7 +223,7 @@ export class Prober {
       {
         onAck: () => {
           acked = true
-          this.#sender.sendFilled(
+          this.#sender.sendWithBroadcasts(
             requester,
             encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: request.SeqNo, Payload: null }),
           )
@@ -232,11 +232,11 @@ export class Prober {
       },
       () => {
         if (acked || !request.Nack) return
-        this.#sender.sendFilled(requester, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: request.SeqNo }))
+        this.#sender.sendWithBroadcasts(requester, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: request.SeqNo }))
       },
     )
     const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: seqNo, Node: request.Node, ...this.#source() })
-    this.#sender.sendFilled({ name: request.Node, address, port: request.Port }, ping)
+    this.#sender.sendWithBroadcasts({ name: request.Node, address, port: request.Port }, ping)
   }
 
   ack(message: AckResp): void {

@@ -4,7 +4,7 @@
  * Source: docs/protocol/gossip.md §6.
  */
 import type { Destination } from '../pool/effects.ts'
-import type { Exchanges } from '../pool/exchanges.ts'
+import type { StreamExchangeTracker } from '../pool/exchanges.ts'
 import { pushPullScale } from '../pool/timing.ts'
 import { encodeErr, encodePushPull, type PushPull, type StreamMessage, sealStream } from '../wire/stream.ts'
 import type { Membership } from './membership.ts'
@@ -24,9 +24,9 @@ export interface ExchangeOptions {
 export class PushPuller {
   readonly #context: SwimContext
   readonly #membership: Membership
-  readonly #exchanges: Exchanges
+  readonly #exchanges: StreamExchangeTracker
 
-  constructor(context: SwimContext, dependencies: { membership: Membership; exchanges: Exchanges }) {
+  constructor(context: SwimContext, dependencies: { membership: Membership; exchanges: StreamExchangeTracker }) {
     this.#context = context
     this.#membership = dependencies.membership
     this.#exchanges = dependencies.exchanges

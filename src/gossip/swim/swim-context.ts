@@ -4,7 +4,7 @@
 
 import type { CoreRuntime } from '../pool/runtime.ts'
 import type { GossipTiming } from '../pool/timing.ts'
-import type { Restrictions } from '../wan/restrictions.ts'
+import type { WanGossipFilter } from '../wan/restrictions.ts'
 import type { PacketLayers } from '../wire/packet.ts'
 import type { Awareness } from './awareness.ts'
 import type { BroadcastQueue } from './broadcast-queue.ts'
@@ -65,6 +65,6 @@ export interface SwimContext extends SwimOptions {
   readonly nodes: NodeTable
   readonly queue: BroadcastQueue
   readonly awareness: Awareness
-  readonly restrictions: Restrictions
+  readonly restrictions: WanGossipFilter
   readonly delegate: SwimDelegate
 }

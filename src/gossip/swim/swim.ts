@@ -6,9 +6,9 @@
  */
 
 import type { Destination } from '../pool/effects.ts'
-import { Exchanges } from '../pool/exchanges.ts'
+import { StreamExchangeTracker } from '../pool/exchanges.ts'
 import type { CoreRuntime } from '../pool/runtime.ts'
-import { Restrictions } from '../wan/restrictions.ts'
+import { WanGossipFilter } from '../wan/restrictions.ts'
 import { eachMessage } from '../wire/packet.ts'
 import { Awareness } from './awareness.ts'
 import { BroadcastQueue } from './broadcast-queue.ts'
@@ -33,7 +33,7 @@ import type { SwimContext, SwimDelegate, SwimOptions } from './swim-context.ts'
 
 export class Swim {
   readonly context: SwimContext
-  readonly exchanges: Exchanges
+  readonly exchanges: StreamExchangeTracker
   readonly membership: Membership
   readonly pushPull: PushPuller
   readonly sender: PacketSender
@@ -49,9 +49,9 @@ export class Swim {
       nodes: new NodeTable(runtime.random),
       queue: new BroadcastQueue(() => this.spread()),
       awareness: new Awareness(options.timing.awarenessMaxMultiplier),
-      restrictions: new Restrictions(options.name),
+      restrictions: new WanGossipFilter(options.name),
     }
-    this.exchanges = new Exchanges(runtime)
+    this.exchanges = new StreamExchangeTracker(runtime)
     this.membership = new Membership(this.context, (message) => this.sender.sendToAll(message))
     this.sender = new PacketSender(this.context)
     this.pushPull = new PushPuller(this.context, this)

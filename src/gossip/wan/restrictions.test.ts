@@ -12,19 +12,19 @@ import { encodeSerf, encodeTags, SERF_MESSAGE, SerfLeave, SerfQuery, SerfQueryRe
 import { Alive, Dead, encodeMessage, LOCAL_PROTOCOL_VERSIONS, MESSAGE, Suspect } from '../swim/messages.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import { eachMessage, openPacket } from '../wire/packet.ts'
-import { datacenterOfName } from './restrictions.ts'
+import { datacenterFromWanName } from './restrictions.ts'
 
 const tagsOf = (name: string) => ({
   role: 'consul',
   port: '8300',
   vsn: '2',
   build: '1.21.0',
-  dc: datacenterOfName(name),
+  dc: datacenterFromWanName(name),
   id: name,
 })
 
 function server(name: string): PoolCore {
-  const identity = { pool: 'wan', localName: name, datacenter: datacenterOfName(name), nodeId: name } as const
+  const identity = { pool: 'wan', localName: name, datacenter: datacenterFromWanName(name), nodeId: name } as const
   const core = new PoolCore(
     {
       ...{ name, address: '10.0.0.1', port: 8302, identity, tags: tagsOf(name) },
@@ -64,7 +64,7 @@ function poolAt(name: string): PoolCore {
   const core = server(name)
   core.act(0, () => core.restrict({ excluded: [], limited: ['dc3'] }))
   for (const other of ['s.dc1', 's.dc2', 's.dc3'])
-    if (other !== name) receive(core, datacenterOfName(other), alive(other))
+    if (other !== name) receive(core, datacenterFromWanName(other), alive(other))
   return core
 }
 

@@ -16,9 +16,9 @@ export interface WanRestrictions {
 }
 
 /** Returns the datacenter in a WAN name, `<node>.<datacenter>`. */
-export const datacenterOfName = (name: string): string => foldCase(name.slice(name.lastIndexOf('.') + 1))
+export const datacenterFromWanName = (name: string): string => foldCase(name.slice(name.lastIndexOf('.') + 1))
 
-export class Restrictions {
+export class WanGossipFilter {
   readonly #localName: string
   #excluded: ReadonlySet<string> = new Set()
   #limited: ReadonlySet<string> = new Set()
@@ -51,7 +51,7 @@ export class Restrictions {
   handle(sender: string | undefined, task: () => void): void {
     const name = foldCase(sender ?? '')
     const isRestricted = this.#limited.has(name) || this.#excluded.has(name)
-    this.#sender = isRestricted && name !== datacenterOfName(this.#localName) ? name : undefined
+    this.#sender = isRestricted && name !== datacenterFromWanName(this.#localName) ? name : undefined
     try {
       task()
     } finally {
@@ -62,7 +62,7 @@ export class Restrictions {
   /** Whether a node belongs to an excluded datacenter. @param tag - the node's `dc` tag, if known */
   excludes(node: string, tag = ''): boolean {
     if (this.#excluded.size === 0 || node === this.#localName) return false
-    return this.#excluded.has(datacenterOfName(node)) || this.#excluded.has(foldCase(tag))
+    return this.#excluded.has(datacenterFromWanName(node)) || this.#excluded.has(foldCase(tag))
   }
 
   /**
@@ -71,10 +71,10 @@ export class Restrictions {
    *
    * @param tag - the `dc` tag that the claim gives the node, if it has tags
    */
-  believes(node: string, tag?: string): boolean {
+  acceptsClaimAbout(node: string, tag?: string): boolean {
     if (this.excludes(node, tag)) return false
     const sender = this.#sender
     if (sender === undefined || node === this.#localName) return true
-    return datacenterOfName(node) === sender && (tag === undefined || foldCase(tag) === sender)
+    return datacenterFromWanName(node) === sender && (tag === undefined || foldCase(tag) === sender)
   }
 }

@@ -5,9 +5,9 @@
 import { gossipError } from '../errors.ts'
 import { ENCRYPTION_OVERHEAD_BYTES } from './encryption.ts'
 import { looksUnencrypted, type PacketLayers } from './packet.ts'
-import type { StreamProblem } from './stream.ts'
+import type { EncryptionMismatchKind } from './stream.ts'
 
-export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<StreamProblem, string>> = {
+export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<EncryptionMismatchKind, string>> = {
   'encryption-key': 'The peer encrypts gossip with a different key',
   'encryption-missing-here': 'The peer encrypts gossip, but this node does not',
   'encryption-missing-there': 'This node encrypts gossip, but the peer does not',
@@ -18,7 +18,7 @@ export function diagnoseEncryptionMismatch(
   bytes: Buffer,
   layers: PacketLayers,
   thrown: unknown,
-): StreamProblem | undefined {
+): EncryptionMismatchKind | undefined {
   if (layers.keyring) {
     if (looksUnencrypted(bytes)) return 'encryption-missing-there'
     return gossipError.is(thrown, 'GOSSIP_UNDECRYPTABLE') ? 'encryption-key' : undefined

@@ -104,12 +104,12 @@ interface PushPullProgress {
 }
 
 /** An encryption mismatch between two nodes; a subset of MismatchKind. */
-export type StreamProblem = 'encryption-key' | 'encryption-missing-here' | 'encryption-missing-there'
+export type EncryptionMismatchKind = 'encryption-key' | 'encryption-missing-here' | 'encryption-missing-there'
 
 /** Incrementally parses one stream message from chunks. */
 export class StreamReader {
   /** Set when reading failed because of encryption. */
-  problem: StreamProblem | undefined
+  problem: EncryptionMismatchKind | undefined
   readonly #layers: PacketLayers
   readonly #side: 'initiator' | 'responder'
   #buffer: Buffer = Buffer.alloc(0)

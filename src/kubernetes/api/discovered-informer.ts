@@ -2,7 +2,7 @@
  * An informer for a CRD that another party installs. It finds an API version that the API server serves, and adapts
  * when the CRD is installed, upgraded or deleted.
  */
-import { sleep, untilAborted } from '#base'
+import { raceWithAbort, sleep } from '#base'
 import { Informer, type InformerDependencies, type InformerOptions } from './informer.ts'
 import type { KubeObject, Resource } from './kube-api.ts'
 import { awaitWithoutStuckTimer } from './progress.ts'
@@ -31,7 +31,7 @@ export class DiscoveredInformer<T extends KubeObject> {
   constructor(options: DiscoveredInformerOptions<T>, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#ready = untilAborted(this.#known.promise, dependencies.signal)
+    this.#ready = raceWithAbort(this.#known.promise, dependencies.signal)
     this.#ready.catch(() => undefined)
     // The loop fails only when the signal aborts.
     this.#follow().catch(() => undefined)
@@ -92,7 +92,7 @@ export class DiscoveredInformer<T extends KubeObject> {
     const options = { ...this.#options, resource, onChange, onNotServed: ended.resolve }
     const served = { resource, informer: new Informer<T>(options, { ...this.#dependencies, signal: attempt.signal }) }
     try {
-      await untilAborted(ended.promise, signal)
+      await raceWithAbort(ended.promise, signal)
     } finally {
       attempt.abort(signal.reason)
     }

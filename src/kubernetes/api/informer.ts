@@ -6,7 +6,7 @@
  * reported.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, untilAborted } from '#base'
+import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, raceWithAbort } from '#base'
 import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
 import { awaitWithoutStuckTimer } from './progress.ts'
 
@@ -47,7 +47,7 @@ export class Informer<T extends KubeObject> {
   constructor(options: InformerOptions<T>, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#ready = untilAborted(this.#listed.promise, dependencies.signal)
+    this.#ready = raceWithAbort(this.#listed.promise, dependencies.signal)
     this.#ready.catch(() => undefined)
     void this.#listAndWatch()
   }

@@ -4,12 +4,12 @@
 import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { isOwnClass } from '../gateway-api/class-owner.ts'
+import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
 import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { foreignClassFindings } from './gateway-api-check.ts'
+import { gatewayClassConflictFindings } from './gateway-api-check.ts'
 import { listGatewayApi } from './gateway-api-objects.ts'
 
 interface Conditioned {
@@ -63,8 +63,8 @@ export async function apiGatewayFindings(
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
-  const classes = (objects.get('GatewayClass') ?? []).filter((each) => isOwnClass(each, release))
-  const foreign = foreignClassFindings(apiGateways.className, release, objects.get('GatewayClass') ?? [])
+  const classes = (objects.get('GatewayClass') ?? []).filter((each) => isGatewayClassOfRelease(each, release))
+  const foreign = gatewayClassConflictFindings(apiGateways.className, release, objects.get('GatewayClass') ?? [])
   const classNames = [
     ...(foreign.length > 0 ? [] : [apiGateways.className]),
     ...classes.map(({ metadata }) => metadata.name),

@@ -6,11 +6,11 @@ import type { CallDiagnosis } from '#client'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { GROUP } from '../definitions/custom-resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import { ANNOTATION_PREFIX } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { ALL_NAMESPACES, listIfAllowed } from './mesh-pods.ts'
-import { kubectlLine, shellWord } from './waiting-pods.ts'
+import { formatKubectlCommand, quoteShellWord } from './waiting-pods.ts'
 
 export type CallHop = CallDiagnosis['Hops'][number]
 
@@ -43,9 +43,9 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
   if (hop.State === 'works') return hop
   const { tools, settings, datacenter } = context
   const runs = (command: string) => hop.Command.startsWith(`hanse ${command}`)
-  const contextFlag = tools.context === undefined ? '' : ` -context ${shellWord(tools.context)}`
+  const contextFlag = tools.context === undefined ? '' : ` -context ${quoteShellWord(tools.context)}`
   const own = (command: string) =>
-    `hanse k8s ${command}${contextFlag}${tools.namespace === 'consul' ? '' : ` -namespace ${shellWord(tools.namespace)}`}`
+    `hanse k8s ${command}${contextFlag}${tools.namespace === 'consul' ? '' : ` -namespace ${quoteShellWord(tools.namespace)}`}`
   const elsewhere = datacenter === undefined || datacenter === settings.datacenter ? '' : `, also in ${datacenter}`
   const check = (Hint: string) => ({ ...hop, Hint: `${Hint}; check the pods${elsewhere}`, Command: own('check') })
   if (hop.Name === 'intention' && hop.State === 'broken' && settings.customResources)
@@ -64,7 +64,7 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
   if (hop.Name === 'gateway' && hop.State === 'warning')
     return { ...hop, Hint: 'to go through gateways, set meshGateway.mode to "local" in the ProxyDefaults resource' }
   if (hop.Name === 'endpoints' && hop.Text.includes(' reports: Pod "')) {
-    const Command = kubectlLine(tools, 'get', 'pods', '--namespace', context.destination.namespace)
+    const Command = formatKubectlCommand(tools, 'get', 'pods', '--namespace', context.destination.namespace)
     return { ...hop, Hint: 'a pod receives calls only while it is ready and a Service selects it', Command }
   }
   return hop
@@ -72,7 +72,7 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
 
 /** Returns the name and namespace that a custom resource or annotation uses for the call's source or destination. */
 function resourceName({ service, namespace }: CallEnd, settings: ControllerSettings) {
-  const { mode } = namingOf(settings)
+  const { mode } = serviceNamingOf(settings)
   if (mode === 'flat') return { name: service, namespace }
   const split = splitQualifiedName(service)
   // During a migration to namespace-qualified names, an unqualified name refers to the service in the pod's namespace.
@@ -108,12 +108,12 @@ async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Pa
     const sources = existing.spec?.sources ?? []
     if (sources.length === 0 || sources.some((each) => names(each, existing, from))) {
       const Hint = `change the source "${from.name}" in the ServiceIntentions ${namespace}/${name}`
-      return { Hint, Command: kubectlLine(tools, 'edit', ...object) }
+      return { Hint, Command: formatKubectlCommand(tools, 'edit', ...object) }
     }
     const patch = JSON.stringify([{ op: 'add', path: '/spec/sources/-', value: source }])
     return {
       Hint: `add ${from.name} to the sources of the ServiceIntentions ${namespace}/${name}`,
-      Command: kubectlLine(tools, 'patch', ...object, '--type', 'json', '--patch', patch),
+      Command: formatKubectlCommand(tools, 'patch', ...object, '--type', 'json', '--patch', patch),
     }
   }
   // The entry exists, but belongs to a resource in another cluster or was written through the API.
@@ -124,6 +124,6 @@ async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Pa
   }
   return {
     Hint: `create a ServiceIntentions resource in namespace ${to.namespace}; if another cluster has one for ${to.name}, add the source there`,
-    Command: `echo ${shellWord(JSON.stringify(resource))} | ${kubectlLine(tools, 'create', '--filename', '-')}`,
+    Command: `echo ${quoteShellWord(JSON.stringify(resource))} | ${formatKubectlCommand(tools, 'create', '--filename', '-')}`,
   }
 }

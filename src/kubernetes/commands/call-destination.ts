@@ -4,12 +4,12 @@
  */
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { meshServiceName, namingOf } from '../definitions/naming.ts'
+import { meshServiceName, serviceNamingOf } from '../definitions/naming.ts'
 import type { ClusterModel } from '../registration/cluster-model.ts'
 import type { PodPlan } from '../registration/pod-plan.ts'
-import { isHeadless, isIgnored } from '../registration/service-index.ts'
+import { isHeadless, isServiceIgnored } from '../registration/service-index.ts'
 import { tcpPortsOf } from '../registration/service-ports.ts'
-import { keyOf, type SelectingService } from '../registration/trimmed-objects.ts'
+import { namespacedNameOf, type SelectingService } from '../registration/trimmed-objects.ts'
 import type { CallHop } from './call-advice.ts'
 
 /** One possible interpretation of a host name that a pod dials. */
@@ -73,7 +73,7 @@ const hop = (State: string, Text: string, Hint = ''): CallHop => ({ Name: 'servi
 /** Derives the mesh service from the dialed name alone. Used when no Service in this cluster matches the name. */
 export function destinationByName({ text, readings }: DialedAddress, settings: ControllerSettings): Destination {
   const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
-  const naming = namingOf(settings)
+  const naming = serviceNamingOf(settings)
   const isFlat = naming.mode === 'flat' || naming.mode === 'prepare'
   // Use the text verbatim if it is already namespace-qualified, or if naming is flat, where a name may contain dots.
   if (text.includes(NAMESPACE_SEPARATOR) || (naming.mode === 'flat' && !text.includes('/')))
@@ -82,7 +82,7 @@ export function destinationByName({ text, readings }: DialedAddress, settings: C
 }
 
 /** Resolves a dialed address to mesh services, using the cluster's Kubernetes Services. */
-export function destinationOf(address: DialedAddress, context: DestinationContext): Destination {
+export function resolveCallDestination(address: DialedAddress, context: DestinationContext): Destination {
   for (const reading of address.readings) {
     const service = context.model.services.get(`${reading.namespace}/${reading.name}`)
     if (service !== undefined && (reading.host === '' || isHeadless(service)))
@@ -98,17 +98,17 @@ function throughService(
   { settings, model, plans }: DestinationContext,
 ): Destination {
   const { namespace = '', name } = service.metadata
-  const key = keyOf(service)
+  const key = namespacedNameOf(service)
   const ends = (last: CallHop): Destination => ({ namespace, services: [], hops: [last] })
   const { records, isServedOutside } = model.outcomeOf(key)
-  const isOwn = (each: { readonly service: SelectingService }) => keyOf(each.service) === key
+  const isOwn = (each: { readonly service: SelectingService }) => namespacedNameOf(each.service) === key
   const members = plans.filter(({ instances }) => instances.some(({ memberships }) => memberships.some(isOwn)))
-  if (isIgnored(service) || isServedOutside) {
+  if (isServiceIgnored(service) || isServedOutside) {
     const byName = destinationByName(address, settings)
     // Pods without transparent proxy belong to no Service in the mesh, but upstreams reach them by name.
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
-    const why = isIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
+    const why = isServiceIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
     const Hint = 'the call passes without mTLS and intentions, unless the Mesh resource sets meshDestinationsOnly'
     return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
   }

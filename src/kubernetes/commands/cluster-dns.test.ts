@@ -11,7 +11,7 @@ import {
   removeDomainForwarding,
   removeServerBlock,
 } from './cluster-dns.ts'
-import { cacheNotes } from './node-local-dns.ts'
+import { nodeLocalDnsNotes } from './node-local-dns.ts'
 
 const COREFILE = `.:53 {
     errors
@@ -225,10 +225,10 @@ test('NodeLocal DNSCache gets a block on its own addresses, which follows the Se
   assert.match(cached(), /^consul:53 \{\n.*\n {4}bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n/m)
   await forwardDomain({ ...HERE, address: '10.0.0.10' }, tools)
   assert.deepEqual(cached().match(/10\.0\.0\.\d+/g), ['10.0.0.10'])
-  assert.deepEqual(cacheNotes('cache', cached(), {}, HERE), [])
+  assert.deepEqual(nodeLocalDnsNotes('cache', cached(), {}, HERE), [])
   const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
-  assert.match(cacheNotes('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
-  assert.match(cacheNotes('cache', cached().replace('reload', ''), {}, HERE).join(), /restart its DaemonSet/)
+  assert.match(nodeLocalDnsNotes('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
+  assert.match(nodeLocalDnsNotes('cache', cached().replace('reload', ''), {}, HERE).join(), /restart its DaemonSet/)
   assert.equal(await removeDomainForwarding('consul', tools), true)
   assert.deepEqual(tools.maps, maps)
 

@@ -13,8 +13,8 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
-import { matchesFile, parseCorefile, zoneOf } from './corefile.ts'
-import { cacheCorefile, cacheNotes, NODE_LOCAL_CONFIG_MAPS } from './node-local-dns.ts'
+import { matchesFile, normalizeZone, parseCorefile } from './corefile.ts'
+import { buildNodeLocalCorefile, NODE_LOCAL_CONFIG_MAPS, nodeLocalDnsNotes } from './node-local-dns.ts'
 import { installedRelease } from './releases.ts'
 
 export { addServerBlock, type ForwardedDomain, removeServerBlock }
@@ -167,7 +167,7 @@ function stubDomainsOf(file: File, domain: string, address: string | undefined) 
   const { [domain]: stub, ...others } = all
   const { [domain]: recorded, ...written } = objectIn(file.read?.metadata?.annotations?.[STUB_DOMAINS_ANNOTATION]) ?? {}
   const isOurs = Array.isArray(stub) && stub.length === 1 && [recorded, address].includes(stub[0])
-  const isTaken = Object.keys(isOurs ? others : all).some((name) => zoneOf(name) === zoneOf(domain))
+  const isTaken = Object.keys(isOurs ? others : all).some((name) => normalizeZone(name) === normalizeZone(domain))
   return { all, others, written, isOurs, isTaken }
 }
 
@@ -226,10 +226,10 @@ async function cacheEdits(forwarded: ForwardedDomain, tools: Tools): Promise<rea
   const files = await cacheFiles(tools)
   if (files.length === 0) return []
   const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools))) ?? {}
-  const [, stub] = Object.entries(stubs).find(([name]) => zoneOf(name) === zoneOf(forwarded.domain)) ?? []
+  const [, stub] = Object.entries(stubs).find(([name]) => normalizeZone(name) === normalizeZone(forwarded.domain)) ?? []
   const clusterDns = await Promise.all(DNS_SERVICES.map((service) => clusterIpOf(service, tools)))
   return files.map((file) => {
-    const text = cacheCorefile(textOf(file) ?? '', forwarded, { clusterDns, stub })
+    const text = buildNodeLocalCorefile(textOf(file) ?? '', forwarded, { clusterDns, stub })
     if (text === undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap: file.configMap })
     return { ...file, text }
   })
@@ -338,14 +338,17 @@ export async function configureClusterDns(
   tools: ClusterTools,
 ): Promise<ForwardedDomain & Readonly<Record<'furtherDomains' | 'notes', readonly string[]>>> {
   const settings = await installedRelease(release, tools)
-  const forwarded = await domainOf(settings, tools)
+  const forwarded = await readDnsForwardingTarget(settings, tools)
   await forwardDomain(forwarded, tools)
-  const furtherDomains = furtherDomainsOf(settings)
+  const furtherDomains = additionalDnsDomains(settings)
   for (const domain of furtherDomains) await forwardDomain({ ...forwarded, domain }, tools)
   const removed = settings.multiClusterServices.enabled ? [] : await stopClusterSetForwarding(forwarded.address, tools)
   const notes = (await cacheFiles(tools).catch(() => [])).flatMap((file) =>
     [forwarded.domain, ...furtherDomains].flatMap((domain) =>
-      cacheNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, { ...forwarded, domain }),
+      nodeLocalDnsNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, {
+        ...forwarded,
+        domain,
+      }),
     ),
   )
   return { ...forwarded, furtherDomains, notes: [...new Set(notes), ...removed] }
@@ -367,14 +370,17 @@ export async function stopClusterSetForwarding(address: string, tools: Tools): P
 }
 
 /** Returns the DNS domains that the datacenter serves in addition to its main domain. */
-export const furtherDomainsOf = ({ multiClusterServices }: ControllerSettings): readonly string[] =>
+export const additionalDnsDomains = ({ multiClusterServices }: ControllerSettings): readonly string[] =>
   multiClusterServices.enabled ? [CLUSTER_SET_DOMAIN] : []
 
 /**
  * Returns the datacenter's DNS domain and the cluster IP of its DNS Service.
  * @throws DNS_OFF, TOOL_FAILED, TOOL_MISSING
  */
-export async function domainOf({ name, domain }: ControllerSettings, tools: ClusterTools): Promise<ForwardedDomain> {
+export async function readDnsForwardingTarget(
+  { name, domain }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<ForwardedDomain> {
   const service = await tools.get<Service>(['service', `${name}-dns`])
   const address = service?.spec?.clusterIP
   if (!address || address === 'None') throw kubernetesError('DNS_OFF', { service: `${name}-dns` })

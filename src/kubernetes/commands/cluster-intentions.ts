@@ -2,7 +2,7 @@
  * Reads the ServiceIntentions resources of a cluster, for `hanse intention suggest`.
  */
 import { type CustomObject, GROUP } from '../definitions/custom-resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import type { ClusterIntentions } from '../definitions/suggested-resources.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { ALL_NAMESPACES, listObjects } from './mesh-pods.ts'
@@ -17,5 +17,5 @@ export async function clusterIntentions(release: string | undefined, tools: Clus
     installedRelease(release, tools),
     listObjects<CustomObject>(tools, `serviceintentions.${GROUP}`, ...ALL_NAMESPACES),
   ])
-  return { naming: namingOf(settings), objects }
+  return { naming: serviceNamingOf(settings), objects }
 }

@@ -11,7 +11,7 @@ import { REPEAT_AFTER_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { apiGatewayFindings } from './api-gateway-status.ts'
-import { domainOf, forwardingProblem, furtherDomainsOf } from './cluster-dns.ts'
+import { additionalDnsDomains, forwardingProblem, readDnsForwardingTarget } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { gatewayFindings } from './gateway-status.ts'
@@ -86,10 +86,10 @@ export async function clusterStatus(
 
 /** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
 async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
-  const forwarded = await domainOf(settings, tools).catch(() => undefined)
+  const forwarded = await readDnsForwardingTarget(settings, tools).catch(() => undefined)
   if (forwarded === undefined) return []
   const problems = await Promise.all(
-    [forwarded.domain, ...furtherDomainsOf(settings)].map((domain) =>
+    [forwarded.domain, ...additionalDnsDomains(settings)].map((domain) =>
       forwardingProblem({ ...forwarded, domain }, tools).catch(() => undefined),
     ),
   )

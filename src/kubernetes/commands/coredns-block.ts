@@ -4,7 +4,7 @@
  * Source: https://coredns.io/plugins/cache/
  */
 import { kubernetesError } from '../errors.ts'
-import { argumentsOf, blockFor, parseCorefile, type ServerBlock, zoneOf } from './corefile.ts'
+import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments, type ServerBlock } from './corefile.ts'
 
 /** How long CoreDNS caches a DNS answer, and how long it serves a stale answer while no Hanse server responds. */
 const CACHE_TTL_SECONDS = 10
@@ -37,7 +37,7 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
   const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
   const root = blocks.find(({ keys }) => keys.some(isRoot))
   const port = (root?.keys.find(isRoot) ?? '.:53').replace(/^[^.]*\./, '')
-  const bind = argumentsOf('bind', root)
+  const bind = pluginArguments('bind', root)
   const lines = [
     'errors',
     ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]),
@@ -53,7 +53,7 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
 /** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
 export function removeServerBlock(corefile: string, domain: string): string {
   const isOurs = ({ keys, start }: ServerBlock) =>
-    keys.every((key) => zoneOf(key) === zoneOf(domain)) &&
+    keys.every((key) => normalizeZone(key) === normalizeZone(domain)) &&
     corefile.slice(0, start).trimEnd().endsWith(startMarker(domain))
   const ours = parseCorefile(corefile)?.blocks.filter(isOurs) ?? []
   if (ours.length === 0) return corefile
@@ -79,8 +79,10 @@ export function addServerBlock(corefile: string, forwarded: ForwardedDomain, con
   if (parsed === undefined) throw unsafe(`ConfigMap "${configMap}" has missing or unbalanced braces`)
   const blocks = [...parsed.blocks, ...otherBlocks]
   // A server block for the Kubernetes cluster domain (such as `cluster.local`) would shadow every Kubernetes DNS name.
-  const isClusterDomain = blocks.some((block) => argumentsOf('kubernetes', block)?.map(zoneOf).includes(zoneOf(domain)))
-  if (isClusterDomain || blockFor(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
+  const isClusterDomain = blocks.some((block) =>
+    pluginArguments('kubernetes', block)?.map(normalizeZone).includes(normalizeZone(domain)),
+  )
+  if (isClusterDomain || findZoneBlock(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
   const block = serverBlock(forwarded, blocks, canVerify)
   if (corefile.replace(block, '') === others && corefile !== others) return corefile
   return `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${block}`

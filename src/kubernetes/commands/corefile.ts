@@ -69,18 +69,18 @@ export function parseCorefile(text: string): Corefile | undefined {
  * Normalizes a block key or domain to its zone as CoreDNS does: `dns://Consul.:53` becomes `consul`, and the root zone
  * is empty.
  */
-export const zoneOf = (key: string): string =>
+export const normalizeZone = (key: string): string =>
   key
     .replace(/^\w+:\/\//, '')
     .replace(/\.?(?::.*)?$/, '')
     .toLowerCase()
 
 /** The first block for a zone. */
-export const blockFor = (zone: string, blocks: readonly ServerBlock[]): ServerBlock | undefined =>
-  blocks.find(({ keys }) => keys.some((key) => zoneOf(key) === zoneOf(zone)))
+export const findZoneBlock = (zone: string, blocks: readonly ServerBlock[]): ServerBlock | undefined =>
+  blocks.find(({ keys }) => keys.some((key) => normalizeZone(key) === normalizeZone(zone)))
 
 /** The arguments of a plugin in a block; undefined if the block does not use the plugin. */
-export const argumentsOf = (plugin: string, block: ServerBlock | undefined): readonly string[] | undefined =>
+export const pluginArguments = (plugin: string, block: ServerBlock | undefined): readonly string[] | undefined =>
   block?.directives.find(([name]) => name === plugin)?.slice(1)
 
 /** Whether an `import` pattern matches a file name, ignoring the directory. */

@@ -6,7 +6,7 @@ import { messageOf } from '#base'
 import { FederationStatus } from '#client'
 import { isReady, type Pod } from '../api/resources.ts'
 import { type ControllerSettings, isInvited, isSecondary } from '../controller/settings.ts'
-import { keyOf } from '../registration/trimmed-objects.ts'
+import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPods, listObjects } from './mesh-pods.ts'
 import { execInServer } from './server-exec.ts'
@@ -14,7 +14,7 @@ import { execInServer } from './server-exec.ts'
 const MAX_NAMED_PODS = 20
 
 /** Hint for injected pods that lose their control plane. */
-export const RECREATE_PODS =
+export const RECREATE_PODS_HINT =
   'recreate all of them together with kubectl rollout restart, because a pod without a sidecar cannot call a pod that still has one'
 
 /**
@@ -22,7 +22,7 @@ export const RECREATE_PODS =
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
-  const all = (await injectedPods(settings, tools)).map(keyOf).sort()
+  const all = (await injectedPods(settings, tools)).map(namespacedNameOf).sort()
   if (all.length === 0) return undefined
   const more = all.length > MAX_NAMED_PODS ? [`and ${all.length - MAX_NAMED_PODS} more`] : []
   const count = all.length === 1 ? '1 pod has a sidecar' : `${all.length} pods have a sidecar`
@@ -48,7 +48,7 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
   return [
     `${pods.count} that will no longer get configuration or certificates:`,
     ...pods.names.map((name) => `  ${name}`),
-    `After uninstalling, ${RECREATE_PODS}.`,
+    `After uninstalling, ${RECREATE_PODS_HINT}.`,
   ]
 }
 

@@ -3,7 +3,7 @@
  */
 import { secretData } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { Members } from '../controller/trust-api.ts'
+import { FederationMembersReply } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { execInServer } from './server-exec.ts'
 
@@ -28,14 +28,14 @@ async function run(words: readonly string[], expected: RegExp, { settings, tools
 }
 
 /** Returns the members of the federation, as a release's servers know them. */
-export async function membersOf(release: InstalledRelease): Promise<Members> {
+export async function listFederationMembers(release: InstalledRelease): Promise<FederationMembersReply> {
   const json = JSON.parse(await run(['members', '-format=json'], /^\{[\s\S]*\}/, release))
-  return Members.fromJson(json, '', { unknownKeys: 'skip' })
+  return FederationMembersReply.fromJson(json, '', { unknownKeys: 'skip' })
 }
 
 /** Returns the method by which a datacenter joined the federation, e.g. `invitation`; undefined for a non-member. */
-export async function joinedBy(datacenter: string, primary: InstalledRelease): Promise<string | undefined> {
-  const members = (await membersOf(primary)).Members
+export async function readJoinMethod(datacenter: string, primary: InstalledRelease): Promise<string | undefined> {
+  const members = (await listFederationMembers(primary)).Members
   return members.find(({ Datacenter, Status }) => Datacenter === datacenter && Status === 'active')?.JoinedBy
 }
 
@@ -45,12 +45,18 @@ const grantFlags = (datacenter: string, prefixes: readonly string[]) => [
 ]
 
 /** Creates an invitation in the primary, which the datacenter can redeem to join the federation. */
-export const invite = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
-  run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
+export const createInvitationInPrimary = (
+  datacenter: string,
+  prefixes: readonly string[],
+  primary: InstalledRelease,
+): Promise<string> => run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
 
 /** Replaces the service name prefixes for which an already joined datacenter may write config entries. */
-export const grant = (datacenter: string, prefixes: readonly string[], primary: InstalledRelease): Promise<string> =>
-  run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
+export const grantConfigWrite = (
+  datacenter: string,
+  prefixes: readonly string[],
+  primary: InstalledRelease,
+): Promise<string> => run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
 
 /** Stores an invitation in a Secret in the secondary's cluster. The invitation is passed to kubectl on stdin. */
 export async function storeInvitation(

@@ -4,8 +4,8 @@
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { type InvitedJoinOptions, invitationKeyOf } from './federation-values.ts'
-import type { Values } from './releases.ts'
+import { type InvitedJoinOptions, invitationSecretKey } from './federation-values.ts'
+import type { HelmValues } from './releases.ts'
 
 /** One of the two clusters to federate. */
 export interface FederationSide {
@@ -37,11 +37,11 @@ export interface FederateOptions {
 export function invitedJoinOptions(
   datacenter: string,
   primary: ControllerSettings,
-  present: Values | undefined,
+  present: HelmValues | undefined,
 ): InvitedJoinOptions {
   return {
     datacenter,
-    invitation: invitationKeyOf(present) ?? { secretName: `${primary.name}-invitation`, secretKey: 'invitation' },
+    invitation: invitationSecretKey(present) ?? { secretName: `${primary.name}-invitation`, secretKey: 'invitation' },
     acls: primary.acls.manage,
     encryptsGossip: secretNames(primary).gossipKey.secretName !== '',
   }
@@ -52,10 +52,10 @@ export function invitedJoinOptions(
  * replicates the primary's config entries. An existing secondary does not inherit the setting, because its pods may
  * still use flat (unqualified) service names.
  */
-export function secondaryGetsNamespaces(
+export function shouldEnableSecondaryNamespaces(
   options: FederateOptions,
   primary: ControllerSettings,
-  present: Values | undefined,
+  present: HelmValues | undefined,
 ): boolean {
   const { qualifiedNames, nameMigration } = primary.injection
   return options.enableNamespaces === true || (present === undefined && qualifiedNames && nameMigration === '')

@@ -11,11 +11,17 @@ import {
   type FederateOptions,
   type FederationSide,
   invitedJoinOptions,
-  secondaryGetsNamespaces,
+  shouldEnableSecondaryNamespaces,
 } from './federate-options.ts'
-import { hasNamespaces, invitedValues, primaryValues, secondaryValues, withNamespaces } from './federation-values.ts'
+import {
+  hasNamespaces,
+  invitedSecondaryValues,
+  primaryValues,
+  secondaryValues,
+  withNamespaces,
+} from './federation-values.ts'
 import { clusterFindings, renderedChart } from './preflight.ts'
-import { type Values, valuesOfRelease } from './releases.ts'
+import { type HelmValues, valuesOfRelease } from './releases.ts'
 
 /** Counts the injected pods in a cluster. */
 async function injectedPodCount(tools: ClusterTools): Promise<number> {
@@ -40,10 +46,10 @@ export async function preflightBothClusters(
   const problems: string[] = []
   const check = async (
     side: FederationSide,
-    valuesOver: (present: Values | undefined) => Values,
+    valuesOver: (present: HelmValues | undefined) => HelmValues,
   ): Promise<ControllerSettings | undefined> => {
-    let present: Values | undefined
-    let values: Values
+    let present: HelmValues | undefined
+    let values: HelmValues
     try {
       present = await valuesOfRelease(release, side.tools)
       values = valuesOver(present)
@@ -94,9 +100,9 @@ export async function preflightBothClusters(
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
     const other = await check(secondary, (present) => {
       const values = invites
-        ? invitedValues(present, invitedJoinOptions(secondary.datacenter, settings, present))
+        ? invitedSecondaryValues(present, invitedJoinOptions(secondary.datacenter, settings, present))
         : secondaryValues(present, joining)
-      return withNamespaces(values, secondaryGetsNamespaces(given, settings, present))
+      return withNamespaces(values, shouldEnableSecondaryNamespaces(given, settings, present))
     })
     if (invites && other?.datacenter === datacenter) {
       const hint = 'give each datacenter a unique name'

@@ -11,24 +11,30 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { grant, hasServerData, invite, joinedBy, storeInvitation } from './federate-invitation.ts'
+import {
+  createInvitationInPrimary,
+  grantConfigWrite,
+  hasServerData,
+  readJoinMethod,
+  storeInvitation,
+} from './federate-invitation.ts'
 import {
   type FederateOptions,
   type FederationSide,
   invitedJoinOptions,
-  secondaryGetsNamespaces,
+  shouldEnableSecondaryNamespaces,
 } from './federate-options.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import {
   hasOwnCaOrGossipKey,
-  invitationKeyOf,
-  invitedValues,
+  invitationSecretKey,
+  invitedSecondaryValues,
   primaryValues,
   secondaryValues,
   withNamespaces,
 } from './federation-values.ts'
 import { helmValuesInput } from './preflight.ts'
-import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
+import { type HelmValues, installedReleases, valuesOfRelease } from './releases.ts'
 
 const STEP_TIMEOUT_SECONDS = 300
 /**
@@ -63,7 +69,7 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   // A secondary that has joined by invitation never gets the federation secret. A failure to read the Helm values is
   // ignored here, because the preflight checks report it.
   const before = await valuesOfRelease(options.release, secondary.tools).catch(() => undefined)
-  const invites = options.invite === true || invitationKeyOf(before) !== undefined
+  const invites = options.invite === true || invitationSecretKey(before) !== undefined
   if (!invites && options.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
   const apiUrl = await preflightBothClusters(options, invites, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
@@ -128,7 +134,7 @@ async function joinWithSecret(
     // The CAs differ after a server CA rotation. A secondary that has already joined retains the old CA for TLS within
     // its datacenter, because its running pods trust only the old CA.
     const lookUp = () =>
-      joinedBy(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
+      readJoinMethod(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
     if (
       (await waitFor('the list of members', lookUp, dependencies)) &&
       (await hasServerData(options.release, secondary.tools))
@@ -148,7 +154,7 @@ async function joinWithSecret(
     print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
   const values = withNamespaces(
     secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
-    secondaryGetsNamespaces(options, primarySettings, present),
+    shouldEnableSecondaryNamespaces(options, primarySettings, present),
   )
   return await install(secondary, options, values, dependencies)
 }
@@ -172,21 +178,24 @@ async function joinByInvitation(
   await makeNamespace(secondary.tools)
   const present = await valuesOfRelease(release, secondary.tools)
   const joining = invitedJoinOptions(datacenter, settings, present)
-  const hasJoined = async () => (await joinedBy(datacenter, inPrimary)) === 'invitation'
+  const hasJoined = async () => (await readJoinMethod(datacenter, inPrimary)) === 'invitation'
   if (
     (await waitFor('the list of members', hasJoined, dependencies)) &&
     (await hasServerData(release, secondary.tools))
   ) {
     print(`4. "${datacenter}" has already joined, and needs no invitation`)
-    if (configWrite.length > 0) await grant(datacenter, configWrite, inPrimary)
+    if (configWrite.length > 0) await grantConfigWrite(datacenter, configWrite, inPrimary)
   } else {
     print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
-    const create = () => invite(datacenter, configWrite, inPrimary)
+    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary)
     const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
     await storeInvitation(invitation, joining.invitation, secondary.tools)
   }
   print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
-  const values = withNamespaces(invitedValues(present, joining), secondaryGetsNamespaces(options, settings, present))
+  const values = withNamespaces(
+    invitedSecondaryValues(present, joining),
+    shouldEnableSecondaryNamespaces(options, settings, present),
+  )
   const installed = await install(secondary, options, values, dependencies)
   const assertJoined = async () => {
     if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')
@@ -212,7 +221,7 @@ const HELM_BUSY_TIMEOUT_SECONDS = 30
 async function install(
   { tools, valuesFiles, set }: FederationSide,
   { release, chart }: FederateOptions,
-  values: Values,
+  values: HelmValues,
   { clock, signal, print }: FederateDependencies,
 ): Promise<ControllerSettings> {
   const given = helmValuesInput({ valuesFiles, values, set })

@@ -6,7 +6,7 @@
  */
 import type { FederationSecret } from '#federation'
 import type { SecretKey } from '../controller/settings.ts'
-import { isValues, type Values } from './releases.ts'
+import { type HelmValues, isHelmValues } from './releases.ts'
 
 /** The inputs that a secondary needs to join a federation. */
 export interface SecondaryJoinOptions {
@@ -18,17 +18,17 @@ export interface SecondaryJoinOptions {
 }
 
 /** Merges like Helm: later layers win, maps are merged and lists are replaced. */
-function merged(...layers: readonly Values[]): Values {
+function merged(...layers: readonly HelmValues[]): HelmValues {
   const all = new Map<string, unknown>()
   for (const [key, value] of layers.flatMap((layer) => Object.entries(layer))) {
     const below = all.get(key)
-    all.set(key, isValues(below) && isValues(value) ? merged(below, value) : value)
+    all.set(key, isHelmValues(below) && isHelmValues(value) ? merged(below, value) : value)
   }
   return Object.fromEntries(all)
 }
 
 const at = (values: unknown, path: string): unknown =>
-  path.split('.').reduce((section, key) => (isValues(section) ? section[key] : undefined), values)
+  path.split('.').reduce((section, key) => (isHelmValues(section) ? section[key] : undefined), values)
 
 /** Whether a boolean Helm value is true. Like the chart, accepts the string "true" too. */
 const isOn = (values: unknown, path: string): boolean => String(at(values, path)).trim().toLowerCase() === 'true'
@@ -38,13 +38,13 @@ const listAt = (values: unknown, path: string): readonly unknown[] => {
   return Array.isArray(list) ? list : []
 }
 
-const isFederated = (present: Values | undefined): boolean => isOn(present, 'global.federation.enabled')
+const isFederated = (present: HelmValues | undefined): boolean => isOn(present, 'global.federation.enabled')
 
 /**
  * Values common to both clusters. `global.name` is set only for a new release: changing it on an existing release would
  * give the servers new, empty volumes.
  */
-function baseOf(present: Values | undefined, datacenter: string): Values {
+function baseOf(present: HelmValues | undefined, datacenter: string): HelmValues {
   const injection = { connectInject: { enabled: true } }
   const own = present ?? { global: { name: 'consul' } }
   return merged(isFederated(present) ? merged(injection, own) : merged(own, injection), {
@@ -58,7 +58,7 @@ function baseOf(present: Values | undefined, datacenter: string): Values {
  * @param present - the release's current values; undefined if it is not installed
  * @param invites - whether the secondary joins by invitation, which needs no federation secret
  */
-export function primaryValues(present: Values | undefined, datacenter: string, invites = false): Values {
+export function primaryValues(present: HelmValues | undefined, datacenter: string, invites = false): HelmValues {
   const needed = invites ? {} : { federation: { createFederationSecret: true }, acls: { createReplicationToken: true } }
   const hasKey = Boolean(at(present, 'global.gossipEncryption.secretName'))
   const protection = {
@@ -74,7 +74,7 @@ export function primaryValues(present: Values | undefined, datacenter: string, i
  * Whether a Helm release has its own CA or gossip key. To become a secondary, the release must replace its CA and
  * gossip key with the primary's.
  */
-export function hasOwnCaOrGossipKey(present: Values | undefined): boolean {
+export function hasOwnCaOrGossipKey(present: HelmValues | undefined): boolean {
   const hasKeys =
     isOn(present, 'global.tls.enabled') ||
     isOn(present, 'global.gossipEncryption.autoGenerate') ||
@@ -82,7 +82,7 @@ export function hasOwnCaOrGossipKey(present: Values | undefined): boolean {
   return hasKeys && !isSecondary(present)
 }
 
-function isSecondary(present: Values | undefined): boolean {
+function isSecondary(present: HelmValues | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
   // If `global.federation.primaryDatacenter` is not set, the chart uses the primary datacenter named in
   // `server.extraConfig`.
@@ -100,7 +100,7 @@ const isFederationVolume = (volume: unknown): boolean =>
  *
  * @param present - the release's current values; undefined if it is not installed
  */
-export function secondaryValues(present: Values | undefined, joining: SecondaryJoinOptions): Values {
+export function secondaryValues(present: HelmValues | undefined, joining: SecondaryJoinOptions): HelmValues {
   const { datacenter, secret, secretName, apiUrl } = joining
   const volumes = listAt(present, 'server.extraVolumes')
   const replaced = volumes.filter((volume) => isFederationVolume(volume) || at(volume, 'name') === secretName)
@@ -108,7 +108,7 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
    * Points a credential's Helm value at the federation secret. An existing secondary that reads the credential from a
    * separate Secret continues to use that Secret.
    */
-  const inSecret = (path: string, secretKey: string): Values => {
+  const inSecret = (path: string, secretKey: string): HelmValues => {
     const named = at(present, `global.${path}.secretName`)
     const isKept = isSecondary(present) && named && !replaced.some((volume) => at(volume, 'name') === named)
     return isKept ? {} : { secretName, secretKey }
@@ -142,7 +142,7 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
 }
 
 /** The Secret key in which a release expects its invitation; undefined if the release does not join by invitation. */
-export function invitationKeyOf(present: Values | undefined): SecretKey | undefined {
+export function invitationSecretKey(present: HelmValues | undefined): SecretKey | undefined {
   const text = (name: string) => String(at(present, `global.federation.invitation.${name}`) ?? '')
   return text('secretName') === ''
     ? undefined
@@ -164,7 +164,7 @@ export interface InvitedJoinOptions {
  *
  * @param present - the release's current values; undefined if it is not installed
  */
-export function invitedValues(present: Values | undefined, joining: InvitedJoinOptions): Values {
+export function invitedSecondaryValues(present: HelmValues | undefined, joining: InvitedJoinOptions): HelmValues {
   const { datacenter, invitation, acls, encryptsGossip } = joining
   const needsKey = encryptsGossip && !at(present, 'global.gossipEncryption.secretName')
   const global = {
@@ -176,8 +176,9 @@ export function invitedValues(present: Values | undefined, joining: InvitedJoinO
 }
 
 /** Whether a release's values enable namespaces. */
-export const hasNamespaces = (present: Values | undefined): boolean => isOn(present, 'global.enableConsulNamespaces')
+export const hasNamespaces = (present: HelmValues | undefined): boolean =>
+  isOn(present, 'global.enableConsulNamespaces')
 
 /** Enables namespaces if `enable` is set. It never disables them. */
-export const withNamespaces = (values: Values, enable: boolean): Values =>
+export const withNamespaces = (values: HelmValues, enable: boolean): HelmValues =>
   enable ? merged(values, { global: { enableConsulNamespaces: true } }) : values

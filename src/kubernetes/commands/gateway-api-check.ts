@@ -4,7 +4,7 @@
  */
 import { messageOf } from '#base'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { type ClassObject, otherReleaseOf } from '../gateway-api/class-owner.ts'
+import { type GatewayClassObject, otherOwningRelease } from '../gateway-api/class-owner.ts'
 import type { GatewayClass } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -25,7 +25,8 @@ export async function checkGatewayApi(
   if (!settings.apiGateways.enabled) return []
   try {
     const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
-    if (classes !== undefined) return foreignClassFindings(settings.apiGateways.className, settings.release, classes)
+    if (classes !== undefined)
+      return gatewayClassConflictFindings(settings.apiGateways.className, settings.release, classes)
     const hint = 'install them now or later: https://gateway-api.sigs.k8s.io/guides/'
     return [{ level: 'warning', what, text: 'the CRDs are not installed, so API gateways cannot be created yet', hint }]
   } catch (error) {
@@ -34,14 +35,14 @@ export async function checkGatewayApi(
 }
 
 /** Warns if the configured GatewayClass already exists and belongs to another controller or Helm release. */
-export function foreignClassFindings(
+export function gatewayClassConflictFindings(
   className: string,
   release: string,
-  classes: readonly ClassObject[],
+  classes: readonly GatewayClassObject[],
 ): readonly Finding[] {
   const found = classes.find(({ metadata }) => metadata.name === className)
   if (found === undefined) return []
-  const [controller = CONTROLLER_NAME, other] = [found.spec?.controllerName, otherReleaseOf(found, release)]
+  const [controller = CONTROLLER_NAME, other] = [found.spec?.controllerName, otherOwningRelease(found, release)]
   if (controller === CONTROLLER_NAME && other === undefined) return []
   const owner = controller === CONTROLLER_NAME ? `the release "${other}"` : `the controller ${controller}`
   const text = `GatewayClass "${className}" belongs to ${owner}, which continues to manage the Gateways of that class`

@@ -2,7 +2,7 @@
  * Status checks for ingress and terminating gateways: each needs a config entry, and an ingress gateway's Service must
  * expose its listener ports.
  */
-import { listOf } from '#client'
+import { nonNullList } from '#client'
 import { int, string, struct } from '#codec'
 import type { EdgeGateway } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -11,8 +11,8 @@ import { execInServer, type ServerExecTarget } from './server-exec.ts'
 
 /** The fields read from ingress and terminating gateway config entries. */
 const GatewayEntry = struct('GatewayEntry', {
-  Listeners: listOf(struct('Listener', { Port: int })),
-  Services: listOf(struct('Service', { Name: string })),
+  Listeners: nonNullList(struct('Listener', { Port: int })),
+  Services: nonNullList(struct('Service', { Name: string })),
 })
 
 /** Custom resource kind for each gateway kind. */

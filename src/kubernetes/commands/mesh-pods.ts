@@ -31,10 +31,10 @@ export const listIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]
   })
 
 /** Whether a pod has neither finished nor begun to terminate. */
-export const isActive = ({ metadata, status }: MeshPod): boolean =>
+export const isPodActive = ({ metadata, status }: MeshPod): boolean =>
   metadata.deletionTimestamp === undefined && status?.phase !== 'Succeeded' && status?.phase !== 'Failed'
 
-export const isNamespacedPod = ({ metadata }: KubeObject): boolean =>
+export const hasQualifiedServiceNames = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[INJECTION_KEYS.namespacesStatus] === 'enabled'
 
 /**
@@ -50,7 +50,7 @@ export async function injectedPods(
   list = listObjects,
 ): Promise<readonly MeshPod[]> {
   const pods = await list<MeshPod>(tools, 'pods', ...scope, '--selector', INJECTED_PODS_SELECTOR)
-  return pods.filter((pod) => isActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_RELEASE, name, namespace }))
+  return pods.filter((pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_RELEASE, name, namespace }))
 }
 
 /**
@@ -65,7 +65,7 @@ const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
  * @param scopes - for each read, the kubectl flags that select its namespaces
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function modelOf(
+export async function loadClusterModel(
   pods: readonly MeshPod[],
   settings: ControllerSettings,
   tools: ClusterTools,
@@ -90,7 +90,7 @@ export async function modelOf(
   // started. The controller preserves such a pod's flat service names, so do the same here.
   const flatNamesOf = (uid: string) => {
     const pod = byUid.get(uid)
-    if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || isNamespacedPod(pod)) return []
+    if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || hasQualifiedServiceNames(pod)) return []
     const context = { settings: { ...injection, qualifiedNames: false }, services: model.services }
     return planPod(pod, context).instances.map((instance) => instance.name)
   }
@@ -102,7 +102,7 @@ export async function modelOf(
  * Returns a pod's connected proxies, which are the proxies whose IDs start with the pod's name. One pod's name can be a
  * prefix of another's (`web` and `web-2`), so proxies that belong to a pod with such a longer name are excluded.
  */
-export function proxiesOf(
+export function findPodProxies(
   { metadata: { name, namespace }, spec }: MeshPod,
   pods: readonly MeshPod[],
   proxies: readonly ProxyStatus[],

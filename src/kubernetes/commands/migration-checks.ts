@@ -6,10 +6,10 @@ import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
-import { type MigrationObjects, migrationEdits } from '../definitions/migration-edits.ts'
-import { namingOf } from '../definitions/naming.ts'
-import { isOwnClass } from '../gateway-api/class-owner.ts'
-import { placementOf } from '../gateway-api/gateway-names.ts'
+import { findRequiredMigrationEdits, type MigrationObjects } from '../definitions/migration-edits.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
+import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
+import { gatewayPlacement } from '../gateway-api/gateway-names.ts'
 import type { Gateway, GatewayClass } from '../gateway-api/objects.ts'
 import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
@@ -31,7 +31,7 @@ const list = async <T>(tools: ClusterTools, ...args: readonly string[]) =>
 
 export async function migrationFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
   const { settings } = target
-  const naming = namingOf(settings)
+  const naming = serviceNamingOf(settings)
   if (naming.mode !== 'prepare' && naming.mode !== 'switch') return []
   const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
   const flat = pods.filter(
@@ -56,7 +56,7 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
     podNamespaces: namespacesInCatalog(output.split('\n').slice(1)),
     ...(settings.apiGateways.enabled ? await gatewayApiObjects(settings, tools) : {}),
   }
-  const edits = migrationEdits(objects, naming)
+  const edits = findRequiredMigrationEdits(objects, naming)
   if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
   return [{ level: 'ok', what: WHAT, text: 'all pods and resources of this cluster are ready for qualified names' }]
 }
@@ -90,12 +90,12 @@ async function gatewayApiObjects(
       .map((route) => ({ kind, route }))
   const isServed = ({ spec: { gatewayClassName: name } }: Gateway) => {
     const found = classes.find(({ metadata }) => metadata.name === name)
-    return found ? isOwnClass(found, release) : name === apiGateways.className
+    return found ? isGatewayClassOfRelease(found, release) : name === apiGateways.className
   }
   const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
   return {
     // A gateway that runs in its own namespace already has a qualified name.
-    gateways: gateways.filter((each) => isServed(each) && !placementOf(each, placement).isNamespaced),
+    gateways: gateways.filter((each) => isServed(each) && !gatewayPlacement(each, placement).isNamespaced),
     routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
   }
 }

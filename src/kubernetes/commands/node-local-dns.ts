@@ -5,12 +5,12 @@
  * Source: https://kubernetes.io/docs/tasks/administer-cluster/nodelocaldns/
  */
 import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
-import { argumentsOf, blockFor, parseCorefile, zoneOf } from './corefile.ts'
+import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments } from './corefile.ts'
 
 /** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
 export const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
 
-export interface CacheContext {
+export interface NodeLocalDnsContext {
   /** The IPs of the cluster DNS Services. */
   readonly clusterDns: readonly (string | undefined)[]
   /** The domain's entry in the kube-dns `stubDomains`. NodeLocal DNSCache generates a server block for each entry. */
@@ -26,10 +26,10 @@ const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:
  *
  * @returns undefined if adding a block is unsafe: a zone that is loaded twice would stop DNS on every node
  */
-export function cacheCorefile(
+export function buildNodeLocalCorefile(
   corefile: string,
   forwarded: ForwardedDomain,
-  { clusterDns, stub }: CacheContext,
+  { clusterDns, stub }: NodeLocalDnsContext,
 ): string | undefined {
   const { domain, address } = forwarded
   const others = removeServerBlock(corefile, domain)
@@ -37,13 +37,14 @@ export function cacheCorefile(
   const parsed = parseCorefile(others)
   if (parsed === undefined) return undefined
   const { blocks, imports } = parsed
-  const root = blockFor('.', blocks)
-  const labels = zoneOf(domain).split('.')
+  const root = findZoneBlock('.', blocks)
+  const labels = normalizeZone(domain).split('.')
   const zones = labels.map((_, at) => labels.slice(at).join('.'))
   const hasOwnRule =
-    zones.some((zone) => blockFor(zone, blocks) !== undefined) ||
-    root?.directives.some(([plugin, from = '']) => plugin === 'forward' && zones.includes(zoneOf(from)))
-  const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1).map(hostOf) ?? []
+    zones.some((zone) => findZoneBlock(zone, blocks) !== undefined) ||
+    root?.directives.some(([plugin, from = '']) => plugin === 'forward' && zones.includes(normalizeZone(from)))
+  const upstreamsOf = (zone: string) =>
+    pluginArguments('forward', findZoneBlock(zone, blocks))?.slice(1).map(hostOf) ?? []
   const reaching = [
     ...[address, '__PILLAR__CLUSTER__DNS__', ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
     ...clusterDns,
@@ -51,13 +52,13 @@ export function cacheCorefile(
   const upstreams = upstreamsOf('.')
   if (hasOwnRule || (upstreams.length > 0 && upstreams.every((each) => reaching.includes(each)))) return others
   // The cache uses the node's network, where a block without the root zone's "bind" would take port 53 from the node.
-  if (argumentsOf('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
+  if (pluginArguments('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
   // The cache's image tag does not reveal its CoreDNS version, so the block uses no option that an old version rejects.
   return addServerBlock(corefile, forwarded, { canVerify: false })
 }
 
 /** Returns any manual steps needed to make NodeLocal DNSCache load the new server block and to prevent a revert. */
-export function cacheNotes(
+export function nodeLocalDnsNotes(
   configMap: string,
   corefile: string,
   labels: Readonly<Record<string, string>>,
@@ -73,7 +74,7 @@ export function cacheNotes(
       `The labels of ConfigMap "${configMap}" say that ${manager} maintains it, which would revert the change. If so, copy the block for "${domain}" into the manifest or the values that NodeLocal DNSCache is installed from. "hanse k8s status" warns if the block is gone.`,
     )
   }
-  if (!parseCorefile(corefile)?.blocks.some((block) => argumentsOf('reload', block) !== undefined))
+  if (!parseCorefile(corefile)?.blocks.some((block) => pluginArguments('reload', block) !== undefined))
     notes.push('NodeLocal DNSCache does not reload its Corefile: restart its DaemonSet in namespace "kube-system".')
   return notes
 }

@@ -10,22 +10,22 @@ import { kubernetesError } from '../errors.ts'
 import { INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
 import { podOptions } from '../injection/pod-options.ts'
 import type { PodPlan } from '../registration/pod-plan.ts'
-import { keyOf, type MeshPod } from '../registration/trimmed-objects.ts'
+import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import { type CallHop, withKubernetesAdvice } from './call-advice.ts'
-import { type Destination, destinationByName, destinationOf, parseDialedAddress } from './call-destination.ts'
+import { type Destination, destinationByName, parseDialedAddress, resolveCallDestination } from './call-destination.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { injectedPods, isActive, listIfAllowed, modelOf, proxiesOf } from './mesh-pods.ts'
+import { findPodProxies, injectedPods, isPodActive, listIfAllowed, loadClusterModel } from './mesh-pods.ts'
 import type { EventObject } from './pod-status.ts'
 import { installedRelease } from './releases.ts'
-import { serverShell } from './server-shell.ts'
+import { createServerCommandRunner } from './server-shell.ts'
 import { RESTART_HINT, uninjectedFindings } from './uninjected-pods.ts'
 import {
   type Explanation,
+  explainPodRejection,
+  isBlockedOnMeshContainer,
   podWarningEvents,
-  rejectionOf,
-  shellWord,
+  quoteShellWord,
   waitingReason,
-  waitsForMesh,
 } from './waiting-pods.ts'
 
 /** Identifies a call from a pod to a service. */
@@ -57,17 +57,19 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
   const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
     diagnosisOf({ Source, Destination, Datacenter: settings.datacenter, Hops })
   const stopped = ({ text, hint = '' }: Explanation) =>
-    concluded(keyOf(pod), call.service, [{ Name: 'pod', State: 'broken', Text: text, Hint: hint, Command: '' }])
+    concluded(namespacedNameOf(pod), call.service, [
+      { Name: 'pod', State: 'broken', Text: text, Hint: hint, Command: '' },
+    ])
   if (pod.metadata.annotations?.[INJECTION_KEYS.status] !== INJECTED_STATUS)
     return stopped(await missingSidecar(pod, settings, tools))
-  if (!isActive(pod)) return stopped({ text: 'the pod has finished or is terminating', hint: 'name a running pod' })
+  if (!isPodActive(pod)) return stopped({ text: 'the pod has finished or is terminating', hint: 'name a running pod' })
 
   const address = parseDialedAddress(call.service, namespace)
   const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
   const scopes = [...namespaces].map((each) => ['--namespace', each])
   const listed = await Promise.all(scopes.map((scope) => injectedPods(settings, tools, scope, listIfAllowed)))
-  const pods = [pod, ...listed.flat().filter((each) => keyOf(each) !== keyOf(pod))]
-  const model = await modelOf(pods, settings, tools, scopes)
+  const pods = [pod, ...listed.flat().filter((each) => namespacedNameOf(each) !== namespacedNameOf(pod))]
+  const model = await loadClusterModel(pods, settings, tools, scopes)
   const plans = pods.flatMap(({ metadata }) => model.planOf(metadata.uid ?? '') ?? [])
   const plan = model.planOf(pod.metadata.uid ?? '')
   const events = await podWarningEvents(tools, ['--namespace', namespace])
@@ -76,12 +78,15 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
   const planned = plan?.instances[0]?.name
   if (planned === undefined) throw unknownPod()
 
-  const run = await serverShell(settings, tools)
+  const run = await createServerCommandRunner(settings, tools)
   const status = ProxiesReply.fromJson(await run('hanse connect status -format json'), '', { unknownKeys: 'skip' })
-  const connected = proxiesOf(pod, pods, status.Proxies ?? []).map(({ Service }) => Service)
+  const connected = findPodProxies(pod, pods, status.Proxies ?? []).map(({ Service }) => Service)
   if (connected.length === 0 && (status.Silent ?? []).length === 0)
     return stopped(
-      rejectionOf(pod, plan, events) ?? { text: "the pod's Envoy is not connected to any server", hint: RESTART_HINT },
+      explainPodRejection(pod, plan, events) ?? {
+        text: "the pod's Envoy is not connected to any server",
+        hint: RESTART_HINT,
+      },
     )
   // Prefer the name under which the proxy is connected. During a name migration it can differ from the name computed
   // here, because it depends on ACL rules that only the servers have.
@@ -92,12 +97,12 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
   const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
   const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
   const destination =
-    isRemote || !transparentProxy || upstream ? byName : destinationOf(address, { settings, model, plans })
-  const target = call.datacenter === undefined ? '' : `-datacenter ${shellWord(call.datacenter)}`
+    isRemote || !transparentProxy || upstream ? byName : resolveCallDestination(address, { settings, model, plans })
+  const target = call.datacenter === undefined ? '' : `-datacenter ${quoteShellWord(call.datacenter)}`
   let first: CallDiagnosis | undefined
   for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
     const answer = await run(
-      `hanse troubleshoot call -format json ${target} -- ${shellWord(source)} ${shellWord(service)}`,
+      `hanse troubleshoot call -format json ${target} -- ${quoteShellWord(source)} ${quoteShellWord(service)}`,
     )
     const found = CALL_DIAGNOSIS.kind.fromJson(answer, '', { unknownKeys: 'skip' })
     const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
@@ -161,8 +166,8 @@ async function obstacleOf(
 ): Promise<Explanation | undefined> {
   const { name, namespace = '' } = pod.metadata
   // An Event can outlive its problem, so ignore Events once the pod has started.
-  const rejection = rejectionOf(pod, plan, waitsForMesh(pod) ? events : [])
-  if (waitsForMesh(pod)) {
+  const rejection = explainPodRejection(pod, plan, isBlockedOnMeshContainer(pod) ? events : [])
+  if (isBlockedOnMeshContainer(pod)) {
     const reason = rejection ?? (await waitingReason(pod, events, tools))
     return { ...reason, text: `the pod is stuck in Init: ${reason.text}` }
   }

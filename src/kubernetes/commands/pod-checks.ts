@@ -11,21 +11,27 @@ import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { annotationWarnings } from '../injection/annotation-warnings.ts'
 import type { ClusterModel } from '../registration/cluster-model.ts'
-import { keyOf, type MeshPod } from '../registration/trimmed-objects.ts'
+import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import {
   ALL_NAMESPACES,
+  findPodProxies,
+  hasQualifiedServiceNames,
   injectedPods,
-  isActive,
-  isNamespacedPod,
+  isPodActive,
   listObjects,
-  modelOf,
-  proxiesOf,
+  loadClusterModel,
 } from './mesh-pods.ts'
 import { execInServer, type ServerExecTarget } from './server-exec.ts'
 import { RESTART_HINT, uninjectedPods } from './uninjected-pods.ts'
-import { explanationOf, podWarningEvents, rejectionOf, waitingReason, waitsForMesh } from './waiting-pods.ts'
+import {
+  explainError,
+  explainPodRejection,
+  isBlockedOnMeshContainer,
+  podWarningEvents,
+  waitingReason,
+} from './waiting-pods.ts'
 
 /** Grace period for a new pod to start, and for its Envoy to receive its first configuration. */
 const STARTUP_GRACE_MS = 60_000
@@ -35,7 +41,7 @@ const GATEWAY_SELECTOR = 'component in (mesh-gateway,ingress-gateway,terminating
 
 const NO_PODS: readonly MeshPod[] = []
 
-const nameOf = (pod: MeshPod): string => `pod ${keyOf(pod)}`
+const nameOf = (pod: MeshPod): string => `pod ${namespacedNameOf(pod)}`
 const isYoung = ({ metadata }: MeshPod, nowMs: number): boolean =>
   nowMs - Date.parse(metadata.creationTimestamp ?? '') < STARTUP_GRACE_MS
 
@@ -61,12 +67,12 @@ export async function podChecks(
   const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
   // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
   // gateways have an init container.
-  const pods = [...injected, ...gateways.filter((pod) => pod.spec.initContainers !== undefined && isActive(pod))]
+  const pods = [...injected, ...gateways.filter((pod) => pod.spec.initContainers !== undefined && isPodActive(pod))]
   const running = pods.filter(({ status }) => status?.phase === 'Running')
   const silent = (Silent ?? []).map(
     ({ Node, Reason }): Finding => ({ level: 'problem', what: `server ${Node}`, text: Reason }),
   )
-  const connected = new Map(running.map((pod) => [pod, proxiesOf(pod, running, Proxies ?? [])]))
+  const connected = new Map(running.map((pod) => [pod, findPodProxies(pod, running, Proxies ?? [])]))
   const isConnected = (pod: MeshPod) => (connected.get(pod) ?? []).length > 0
   const registration = await registrationFindings(injected, isConnected, settings, tools, nowMs)
   const explained = new Set(registration.flatMap(({ level, what }) => (level === 'problem' ? [what] : [])))
@@ -102,21 +108,24 @@ async function registrationFindings(
   nowMs: number,
 ): Promise<readonly Finding[]> {
   if (pods.length === 0) return []
-  const [model, events] = await Promise.all([modelOf(pods, settings, tools), podWarningEvents(tools, ALL_NAMESPACES)])
+  const [model, events] = await Promise.all([
+    loadClusterModel(pods, settings, tools),
+    podWarningEvents(tools, ALL_NAMESPACES),
+  ])
   let logs = 0
   const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
     const what = nameOf(pod)
     const plan = model.planOf(pod.metadata.uid ?? '')
     // Ignore Events for a connected pod: a controller restart can leave a warning Event behind after the problem is
     // fixed.
-    const rejection = rejectionOf(pod, plan, isConnected(pod) ? [] : events)
-    if (waitsForMesh(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
+    const rejection = explainPodRejection(pod, plan, isConnected(pod) ? [] : events)
+    if (isBlockedOnMeshContainer(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
       const reason = rejection ?? (await waitingReason(pod, events, tools, logs++ < MAX_LOGS))
       const since = pod.metadata.creationTimestamp ?? ''
       return [{ level: 'problem', what, ...reason, text: `stuck in Init: ${reason.text}`, since }]
     }
     if (rejection !== undefined) return [{ level: 'problem', what, ...rejection }]
-    return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...explanationOf(plan.warning) }]
+    return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...explainError(plan.warning) }]
   })
   return [...(await Promise.all(ofPods)).flat(), ...serviceFindings(model)]
 }
@@ -136,7 +145,7 @@ function serviceFindings(model: ClusterModel): readonly Finding[] {
   const others = [...model.services.keys()].flatMap((key): readonly Finding[] => {
     const { problem } = model.outcomeOf(key)
     if (problem === undefined || kubernetesError.is(problem, 'SERVICE_NAME_CLASH')) return []
-    return [{ level: 'warning', what: `Service ${key}`, ...explanationOf(problem) }]
+    return [{ level: 'warning', what: `Service ${key}`, ...explainError(problem) }]
   })
   return [...clashes, ...others]
 }
@@ -148,7 +157,7 @@ function serviceFindings(model: ClusterModel): readonly Finding[] {
 function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSettings): readonly Finding[] {
   if (!injection.qualifiedNames || injection.nameMigration !== '') return []
   return pods
-    .filter((pod) => !isNamespacedPod(pod))
+    .filter((pod) => !hasQualifiedServiceNames(pod))
     .map((pod) => {
       const isDefault = pod.metadata.namespace === DEFAULT_NAMESPACE
       const effect = isDefault

@@ -20,12 +20,12 @@ import {
 import { type ControllerSettings, isInvited, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
 import { hasIssuedServerCA } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { injectedPodsSummary, RECREATE_PODS } from './dependents.ts'
-import { membersOf } from './federate-invitation.ts'
+import { injectedPodsSummary, RECREATE_PODS_HINT } from './dependents.ts'
+import { listFederationMembers } from './federate-invitation.ts'
 import type { Finding } from './finding.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
-import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
+import { isInstalled, isSameRelease, owningHelmRelease, type Release } from './releases.ts'
 import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -234,7 +234,7 @@ async function checkOwners(
   const found: KubeObject & { readonly items?: readonly KubeObject[] } = JSON.parse(text.trim() || '{"items":[]}')
   const byOwner = new Map<string, Finding>()
   for (const object of found.items ?? [found]) {
-    const owner = releaseOf(object)
+    const owner = owningHelmRelease(object)
     if (owner === undefined || isSameRelease(owner, own)) continue
     const isDefinition = object.kind === 'CustomResourceDefinition'
     const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
@@ -279,7 +279,7 @@ async function checkUpgrade(
   if (before.settings.injection.enabled && !next.settings.injection.enabled) {
     const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
     const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
-    losses.push(warning('upgrade', loss, pods ? `keep the value, or after the upgrade ${RECREATE_PODS}` : hint))
+    losses.push(warning('upgrade', loss, pods ? `keep the value, or after the upgrade ${RECREATE_PODS_HINT}` : hint))
   }
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
@@ -318,7 +318,7 @@ async function checkSecondary(
     const answer = await probePrimary(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'untrusted') {
-      const isCaLocal = hasIssuedServerCA(await membersOf({ settings, tools }).catch(() => undefined))
+      const isCaLocal = hasIssuedServerCA(await listFederationMembers({ settings, tools }).catch(() => undefined))
       const rotated = ok(what, 'its CA has been rotated out, and now serves only inside this datacenter')
       findings.push(isCaLocal ? rotated : problem(what, answer.text, answer.hint))
     } else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))

@@ -58,9 +58,9 @@ export async function isInstalled(release: string, tools: ClusterTools): Promise
 }
 
 /** Helm values, or a nested section of them. */
-export type Values = Readonly<Record<string, unknown>>
+export type HelmValues = Readonly<Record<string, unknown>>
 
-export const isValues = (value: unknown): value is Values =>
+export const isHelmValues = (value: unknown): value is HelmValues =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /**
@@ -70,7 +70,7 @@ export const isValues = (value: unknown): value is Values =>
  * @returns undefined only if Helm reports that the release does not exist
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function valuesOfRelease(release: string, tools: ClusterTools): Promise<Values | undefined> {
+export async function valuesOfRelease(release: string, tools: ClusterTools): Promise<HelmValues | undefined> {
   let text: string
   try {
     text = await tools.helm(['get', 'values', release, '--output', 'json'])
@@ -81,7 +81,7 @@ export async function valuesOfRelease(release: string, tools: ClusterTools): Pro
   try {
     // Helm prints null for a release without user-supplied values.
     const values: unknown = JSON.parse(text) ?? {}
-    if (isValues(values)) return values
+    if (isHelmValues(values)) return values
   } catch {
     // Discard the parser's error, which quotes the text and could leak secrets.
   }
@@ -90,7 +90,7 @@ export async function valuesOfRelease(release: string, tools: ClusterTools): Pro
 }
 
 /** The release that owns an object according to Helm's annotations; undefined if Helm did not create it. */
-export function releaseOf({ metadata }: KubeObject): Release | undefined {
+export function owningHelmRelease({ metadata }: KubeObject): Release | undefined {
   const { 'meta.helm.sh/release-name': release, 'meta.helm.sh/release-namespace': namespace } =
     metadata.annotations ?? {}
   return release === undefined || namespace === undefined ? undefined : { release, namespace }

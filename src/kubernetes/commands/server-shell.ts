@@ -9,7 +9,7 @@ import type { ClusterTools } from './cluster-tools.ts'
 import { listObjects } from './mesh-pods.ts'
 import { installedRelease } from './releases.ts'
 import { execInServer } from './server-exec.ts'
-import { shellWord } from './waiting-pods.ts'
+import { quoteShellWord } from './waiting-pods.ts'
 
 /** Matches the CLI's error for an unknown command. The second alternative is the wording of version 0.1.0. */
 const UNKNOWN_COMMAND = /^(?:Unknown command |Run ".*": there is no such command)/
@@ -22,7 +22,7 @@ async function readyServer(settings: ControllerSettings, tools: ClusterTools): P
 }
 
 /** Returns a function that runs a command in a ready server pod and parses its JSON output. */
-export async function serverShell(settings: ControllerSettings, tools: ClusterTools) {
+export async function createServerCommandRunner(settings: ControllerSettings, tools: ClusterTools) {
   const server = await readyServer(settings, tools)
   return async (command: string): Promise<unknown> => {
     const answer = await execInServer(command, { settings, server }, tools)
@@ -44,7 +44,7 @@ export async function runInServer(
 ): Promise<unknown> {
   const settings = await installedRelease(release, tools)
   const server = await readyServer(settings, tools)
-  const command = ['hanse', ...words.map(shellWord)].join(' ')
+  const command = ['hanse', ...words.map(quoteShellWord)].join(' ')
   const answer = await execInServer(command, { settings, server }, tools)
   // The hash of a config entry has 64 bits, which JSON.parse would round.
   if (typeof answer === 'string') return parseGoJson(answer, Number.POSITIVE_INFINITY)

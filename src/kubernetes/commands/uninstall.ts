@@ -11,10 +11,10 @@ import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from '../
 import { MANAGED_BY } from '../controller/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, GROUP } from '../definitions/custom-resources.ts'
-import { domainOf, removeDomainForwarding } from './cluster-dns.ts'
+import { readDnsForwardingTarget, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { uninstallWarnings } from './dependents.ts'
-import { installedReleases, isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
+import { installedReleases, isInstalled, isSameRelease, owningHelmRelease, type Release } from './releases.ts'
 import { removeMultiClusterServices } from './uninstall-imports.ts'
 
 interface List {
@@ -56,7 +56,7 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
   const others = releases.filter((each) => !isSameRelease(each, own))
   // Read the controller settings first. They identify the Helm release's objects, and are deleted with the release.
   const settings = releases.find((each) => isSameRelease(each, own))
-  const dns = settings && (await domainOf(settings, tools).catch(() => undefined))
+  const dns = settings && (await readDnsForwardingTarget(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
   const definitions = await definitionsOf(own, !byHelm && settings?.customResources === true, others, tools)
   await stopController(release, tools)
@@ -136,7 +136,7 @@ async function secretsOf(
   return {
     made: candidates.filter(isMade).map(nameOf),
     // Helm deletes the Secrets that are part of the chart.
-    others: candidates.filter((secret) => !isMade(secret) && releaseOf(secret) === undefined).map(nameOf),
+    others: candidates.filter((secret) => !isMade(secret) && owningHelmRelease(secret) === undefined).map(nameOf),
   }
 }
 
@@ -156,7 +156,7 @@ async function definitionsOf(
   const names = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
   const isOwn = (owner: Release | undefined) => (owner === undefined ? isFromManifests : isSameRelease(owner, own))
-  return all.filter((each) => isOwn(releaseOf(each))).map(({ metadata }) => metadata.name)
+  return all.filter((each) => isOwn(owningHelmRelease(each))).map(({ metadata }) => metadata.name)
 }
 
 /**

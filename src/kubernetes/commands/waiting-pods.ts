@@ -18,7 +18,7 @@ export interface Explanation {
   readonly hint?: string
 }
 
-export const explanationOf = (error: unknown): Explanation => ({
+export const explainError = (error: unknown): Explanation => ({
   text: messageOf(error),
   ...(error instanceof HanseError && error.hint ? { hint: error.hint } : {}),
 })
@@ -36,7 +36,7 @@ export function blockingContainer({ spec, status }: MeshPod) {
 }
 
 /** Whether a pod waits for an injected container, and not for the scheduler or an init container of its own. */
-export function waitsForMesh(pod: MeshPod): boolean {
+export function isBlockedOnMeshContainer(pod: MeshPod): boolean {
   const name = blockingContainer(pod)?.name ?? ''
   return name === INIT_CONTAINER || name.startsWith('envoy-sidecar')
 }
@@ -52,7 +52,7 @@ const eventsOf = ({ metadata }: MeshPod, events: readonly EventObject[]) =>
  * Explains why the controller does not register a pod. The controller's Event takes precedence over `plan`, because
  * only the controller knows the ACL rules.
  */
-export function rejectionOf(
+export function explainPodRejection(
   pod: MeshPod,
   plan: PodPlan | undefined,
   events: readonly EventObject[],
@@ -64,7 +64,7 @@ export function rejectionOf(
     const { task: _task, ...explanation } = parseEventMessage(event.message)
     return explanation
   }
-  return plan?.instances.length === 0 && plan.warning !== undefined ? explanationOf(plan.warning) : undefined
+  return plan?.instances.length === 0 && plan.warning !== undefined ? explainError(plan.warning) : undefined
 }
 
 /**
@@ -90,14 +90,14 @@ export async function waitingReason(
   const next = hasRun ? logs : ['describe', 'pod', name, '--namespace', namespace]
   return {
     text: `container "${container}" ${why === '' ? 'is not done' : `reports: ${why.slice(0, MAX_LOG_CHARACTERS)}`}`,
-    hint: `for details, run ${kubectlLine(tools, ...next)}`,
+    hint: `for details, run ${formatKubectlCommand(tools, ...next)}`,
   }
 }
 
 /** A kubectl command for the user to run against the same cluster. */
-export const kubectlLine = ({ context }: ClusterTools, ...args: readonly string[]): string =>
-  ['kubectl', ...(context === undefined ? [] : ['--context', context]), ...args].map(shellWord).join(' ')
+export const formatKubectlCommand = ({ context }: ClusterTools, ...args: readonly string[]): string =>
+  ['kubectl', ...(context === undefined ? [] : ['--context', context]), ...args].map(quoteShellWord).join(' ')
 
 /** Quotes text as a single shell word. */
-export const shellWord = (text: string): string =>
+export const quoteShellWord = (text: string): string =>
   /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`

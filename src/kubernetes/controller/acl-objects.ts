@@ -7,13 +7,13 @@
  * secret. The controller recognizes the objects that it owns by their description. Names are not enough for that,
  * because some are derived from Gateway names, which users choose.
  */
-import { ACCOUNT_BIND_NAME, gatewayKeysName, POD_POLICY_NAME } from '#acl'
+import { gatewayKeysAclResource, POD_POLICY_NAME, SERVICE_ACCOUNT_BIND_NAME } from '#acl'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
 import { type ControllerSettings, type EdgeGateway, isInvited, isSecondary, mayFederate } from './settings.ts'
 
 /** A policy or a role. */
-export interface NamedObject {
+export interface AclPolicyOrRole {
   readonly Name: string
   readonly Description: string
   /**
@@ -25,7 +25,7 @@ export interface NamedObject {
   readonly fallbackName?: string
 }
 
-export interface PolicyObject extends NamedObject {
+export interface PolicyObject extends AclPolicyOrRole {
   readonly Rules: string
   /** The rules that go with `earlierDescription`, if they differ from `Rules`. */
   readonly earlierRules?: string
@@ -33,7 +33,7 @@ export interface PolicyObject extends NamedObject {
   readonly Datacenters?: readonly string[]
 }
 
-export interface RoleObject extends NamedObject {
+export interface RoleObject extends AclPolicyOrRole {
   /** Names of the policies that the role links to. */
   readonly Policies: readonly string[]
 }
@@ -197,13 +197,13 @@ export function gatewayAcl(
 ): ComponentAcl {
   const acl = componentAcl(settings, gateway.name, edgeGatewayRules(gateway.name, linked))
   if (gateway.kind !== 'api-gateway') return acl
-  const marked = <T extends NamedObject>(object: T): T => ({
+  const marked = <T extends AclPolicyOrRole>(object: T): T => ({
     ...object,
     Description: `${object.Description}, managed for a Kubernetes Gateway`,
     earlierDescription: object.Description,
   })
   // The gateway needs permission to read private keys from the servers only if `allNamespaces` is enabled.
-  const keys = settings.apiGateways.allNamespaces ? [gatewayKeysName(gateway.name)] : []
+  const keys = settings.apiGateways.allNamespaces ? [gatewayKeysAclResource(gateway.name)] : []
   const policy = { ...acl.policy, Rules: edgeGatewayRules(gateway.name, keys), earlierRules: acl.policy.Rules }
   return { ...acl, policy: marked(policy), role: marked(acl.role) }
 }
@@ -229,7 +229,7 @@ export function applicationBindingRule({ acls, gateways }: ControllerSettings): 
     Description: 'Kubernetes binding rule',
     Selector: applicationSelector(acls.bindingRuleSelector, listed),
     BindType: 'service',
-    BindName: ACCOUNT_BIND_NAME,
+    BindName: SERVICE_ACCOUNT_BIND_NAME,
   }
 }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '#base'
-import { BINDING_RULES, HttpClient, listOf, policyNamed, roleNamed } from '#client'
+import { aclPolicyResource, aclRoleResource, BINDING_RULES, HttpClient, nonNullList } from '#client'
 import { ACLPolicy, ACLRole, ACLToken, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
@@ -38,14 +38,14 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   const put = (path: string, body: object) => client.expect('PUT', `/v1/acl/${path}`, { body })
   const reconcile = (...names: readonly string[]) => reconcileApiGatewayAcl(client, settings, names.map(gateway))
   const snapshot = async () => ({
-    policies: await client.get({ path: '/v1/acl/policies', kind: listOf(ACLPolicy) }),
-    roles: await client.get({ path: '/v1/acl/roles', kind: listOf(ACLRole) }),
+    policies: await client.get({ path: '/v1/acl/policies', kind: nonNullList(ACLPolicy) }),
+    roles: await client.get({ path: '/v1/acl/roles', kind: nonNullList(ACLRole) }),
     rules: await client.get(BINDING_RULES),
   })
   /** The policies that a login as the ServiceAccount gets. */
   const policiesOf = async (account: string) => {
     const rule = (await client.get(BINDING_RULES)).find(({ Selector }) => Selector.includes(`=="${account}"`))
-    return (await client.get(roleNamed(rule?.BindName ?? ''))).Policies?.map(({ Name }) => Name)
+    return (await client.get(aclRoleResource(rule?.BindName ?? ''))).Policies?.map(({ Name }) => Name)
   }
   await eventually('the server is ready', () => put('policy', { Name: 'billing-policy', Rules: KEYS }))
   await put('policy', { Name: 'mesh-gateway-policy', Description: 'for machines', Rules: KEYS })
@@ -59,7 +59,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
       withActualRoleNames(await reconcileRoles(client, desired), desired.here),
       reviewer,
     )
-    assert.equal((await client.get(policyNamed('mesh-gateway-policy'))).Rules, KEYS)
+    assert.equal((await client.get(aclPolicyResource('mesh-gateway-policy'))).Rules, KEYS)
     assert.deepEqual(await policiesOf('consul-mesh-gateway'), ['mesh-gateway-policy-k8s'])
     assert.deepEqual(await policiesOf('consul-controller'), ['controller-policy'])
   })
@@ -115,10 +115,10 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
       })
       await put('binding-rule', rule)
     }
-    const { ID } = await client.get(roleNamed('consul-kept-acl-role'))
+    const { ID } = await client.get(aclRoleResource('consul-kept-acl-role'))
     await reconcile('kept')
     assert.deepEqual(await policiesOf('consul-kept'), ['kept-policy'])
-    assert.equal((await client.get(roleNamed('consul-kept-acl-role'))).ID, ID)
+    assert.equal((await client.get(aclRoleResource('consul-kept-acl-role'))).ID, ID)
     assert.equal((await snapshot()).roles.length, before.roles.length + 1)
     await reconcile()
     assert.deepEqual(await snapshot(), before)
@@ -131,7 +131,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     await put('policy', { Name, Description: `${Name} Token Policy`, Rules })
     const everywhere = { ...settings, apiGateways: { ...settings.apiGateways, allNamespaces: true } }
     await reconcileApiGatewayAcl(client, everywhere, [gateway('old')])
-    assert.match((await client.get(policyNamed(Name))).Rules, /service "old\/private-keys" { policy = "write" }/)
+    assert.match((await client.get(aclPolicyResource(Name))).Rules, /service "old\/private-keys" { policy = "write" }/)
     await reconcile()
     assert.deepEqual(await snapshot(), before)
   })

@@ -4,26 +4,26 @@
  */
 import { HanseError, messageOf } from '#base'
 import {
+  ACL_TOKEN_SELF,
   type ApiResource,
-  authMethodNamed,
+  aclPolicyResource,
+  aclRoleResource,
+  authMethodResource,
   BINDING_RULES,
   clientError,
   type HttpClient,
-  OWN_TOKEN,
-  policyNamed,
-  roleNamed,
 } from '#client'
 import { type ACLBindingRule, type ACLRole, ACLToken } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import {
   type AclObjects,
+  type AclPolicyOrRole,
   type AuthMethodObject,
   type BindingRuleObject,
   COMPONENT_AUTH_METHOD,
   type DesiredAcl,
   gatewayAcl,
   gatewayNameOfBindingRule,
-  type NamedObject,
   type PolicyObject,
   type RoleObject,
 } from './acl-objects.ts'
@@ -45,8 +45,8 @@ export interface TokenReviewCredentials {
  * @param client - a client of the primary, without a token
  * @throws BOOTSTRAP_TOKEN_LOST if ACLs were already bootstrapped with a different, unknown token
  */
-export async function bootstrap(client: HttpClient, secretId: string, secretName: string): Promise<void> {
-  const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
+export async function bootstrapAclsFromSecret(client: HttpClient, secretId: string, secretName: string): Promise<void> {
+  const known = await client.request('GET', ACL_TOKEN_SELF.path, { token: secretId })
   if (known.status === 200) return
   const response = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret: secretId } })
   if (response.status === 200) return
@@ -59,7 +59,7 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
  * Candidate names for a policy or role. The second name is the fallback for when a user has already created a policy or
  * role with the first name.
  */
-const namesFor = ({ Name, fallbackName = `${Name}-k8s` }: NamedObject): readonly string[] => [Name, fallbackName]
+const namesFor = ({ Name, fallbackName = `${Name}-k8s` }: AclPolicyOrRole): readonly string[] => [Name, fallbackName]
 
 /**
  * The policy or role that the controller created earlier, if any, and the name under which to write the policy or role
@@ -73,7 +73,7 @@ interface Slot<T> {
 
 async function slotOf<T extends { readonly Description: string }>(
   client: HttpClient,
-  wanted: NamedObject,
+  wanted: AclPolicyOrRole,
   named: (name: string) => ApiResource<T>,
   hasContent: (stored: T) => boolean,
 ): Promise<Slot<T>> {
@@ -106,7 +106,7 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  */
 export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
   const { Description, Rules, Datacenters } = wanted
-  const { stored, name } = await slotOf(client, wanted, policyNamed, hasEarlierRules(wanted))
+  const { stored, name } = await slotOf(client, wanted, aclPolicyResource, hasEarlierRules(wanted))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
   const body = { Name: name, Description, Rules, Datacenters }
   if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
@@ -123,7 +123,7 @@ export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject):
  */
 export async function reconcileRole(client: HttpClient, wanted: RoleObject): Promise<string> {
   const { Description, Policies } = wanted
-  const { stored, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
+  const { stored, name } = await slotOf(client, wanted, aclRoleResource, (role) => linksExactly(role, Policies))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted) })
   const body = { Name: name, Description, Policies: Policies.map((Name) => ({ Name })) }
   if (stored === undefined) await client.expect('PUT', '/v1/acl/role', { body })
@@ -197,9 +197,9 @@ async function deleteGatewayAcl(
   rule: ACLBindingRule,
 ): Promise<void> {
   const wanted = gatewayAcl(settings, { kind: 'api-gateway', name })
-  const policy = await slotOf(client, wanted.policy, policyNamed, hasEarlierRules(wanted.policy))
+  const policy = await slotOf(client, wanted.policy, aclPolicyResource, hasEarlierRules(wanted.policy))
   const linked = policy.stored === undefined ? [] : [policy.stored.Name]
-  const role = await slotOf(client, wanted.role, roleNamed, (stored) => linksExactly(stored, linked))
+  const role = await slotOf(client, wanted.role, aclRoleResource, (stored) => linksExactly(stored, linked))
   if (role.stored !== undefined) await client.expect('DELETE', `/v1/acl/role/${role.stored.ID}`)
   if (policy.stored !== undefined) await client.expect('DELETE', `/v1/acl/policy/${policy.stored.ID}`)
   await client.expect('DELETE', `/v1/acl/binding-rule/${rule.ID}`)
@@ -234,7 +234,7 @@ async function reconcileAuthMethod(
   query: { readonly dc?: string },
 ): Promise<void> {
   const Config = { Host: host, CACert: caPem, ServiceAccountJWT: jwt }
-  const method = authMethodNamed(wanted.Name)
+  const method = authMethodResource(wanted.Name)
   const stored = await find(client, method, query)
   const same = (key: keyof typeof Config) => stored?.Config?.[key] === Config[key]
   if (
@@ -279,7 +279,7 @@ export async function reconcileAnonymousPolicy(client: HttpClient, policy: Polic
 
 /** Whether an ACL token exists on the servers. @throws SERVERS_NOT_READY if the lookup fails */
 export async function isKnownToken(client: HttpClient, token: string): Promise<boolean> {
-  const { status, body } = await client.request('GET', OWN_TOKEN.path, { token })
+  const { status, body } = await client.request('GET', ACL_TOKEN_SELF.path, { token })
   const text = body.toString('utf8').trim()
   if (status === 200) return true
   if (status === 403 && /ACL not found/.test(text)) return false

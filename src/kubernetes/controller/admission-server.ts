@@ -6,7 +6,7 @@
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import { PodAdmissions } from '../injection/pod-admissions.ts'
 import { reconcileWebhookCertificate } from './certificates.ts'
 import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
@@ -56,7 +56,7 @@ export class AdmissionServer {
     this.#webhook = new Webhook({
       port,
       datacenter,
-      naming: namingOf(settings),
+      naming: serviceNamingOf(settings),
       log: dependencies.log,
       ...admissions,
       probes,

@@ -10,15 +10,15 @@ import type { InformerDependencies } from '../api/informer.ts'
 import type { GatewayApiPlan } from '../gateway-api/plan.ts'
 import type { RoutePlan } from '../gateway-api/planned-route.ts'
 import type { RoutesPlan } from '../gateway-api/route-plan.ts'
-import { withRecordGaps, withRejection } from '../gateway-api/route-status.ts'
+import { applyServerRejection, rejectUnservableParents } from '../gateway-api/route-status.ts'
 import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import type { EntryDatacenters } from './config-entries.ts'
 import { GatewayApiEntries } from './gateway-api-entries.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecords } from './gateway-api-records.ts'
 import { GatewayApiRoutes } from './gateway-api-routes.ts'
-import { GatewayWorkloads, type WantedGateway } from './gateway-workloads.ts'
-import type { RecordLookup } from './service-parents.ts'
+import { type DesiredGateway, GatewayWorkloads } from './gateway-workloads.ts'
+import type { ServiceRecordLookup } from './service-parents.ts'
 import { type ControllerSettings, isInvited } from './settings.ts'
 
 /** Resync interval: cached Gateway and route records older than this are read again from the servers. */
@@ -51,7 +51,7 @@ export class ApiGateways {
   }
 
   /** The gateways that should exist. */
-  get wanted(): readonly WantedGateway[] {
+  get wanted(): readonly DesiredGateway[] {
     return this.#gateways.wanted
   }
 
@@ -94,7 +94,9 @@ export class ApiGateways {
       foreignEntries: this.#plan.foreignEntries,
       writesEntries: !isInvited(this.#settings),
     }
-    const routes = this.#plan.routes.map((plan) => withRecordGaps(withRejection(plan, this.#rejectionOf(plan)), gaps))
+    const routes = this.#plan.routes.map((plan) =>
+      rejectUnservableParents(applyServerRejection(plan, this.#rejectionOf(plan)), gaps),
+    )
     await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
   }
 
@@ -132,7 +134,7 @@ export class ApiGateways {
   }
 
   /** Sets the lookup for the cluster's KubernetesService records. Call it whenever the records may have changed. */
-  setServiceRecords(recordsOf: RecordLookup): void {
+  setServiceRecords(recordsOf: ServiceRecordLookup): void {
     this.#routes.setServiceRecords(recordsOf)
   }
 

@@ -9,7 +9,7 @@ import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
-import type { Naming } from '../definitions/naming.ts'
+import type { ServiceNaming } from '../definitions/naming.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
 import { RepeatFilter } from './repeat-filter.ts'
@@ -43,7 +43,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     objects.set(id, { metadata, spec })
   }
   /** Reconciles the kinds in the worst order: routers before the protocols that they need. */
-  const reconcile = (mode: Naming['mode'], datacenter = 'dc1') =>
+  const reconcile = (mode: ServiceNaming['mode'], datacenter = 'dc1') =>
     eventually('all kinds are reconciled', async () => {
       const naming = { mode, releaseNamespace: 'mesh', reservedNames: ['consul'] }
       const failures: unknown[] = []
@@ -54,7 +54,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
       }
       assert.deepEqual(failures, [])
     })
-  const remove = async (id: string, mode: Naming['mode']) => {
+  const remove = async (id: string, mode: ServiceNaming['mode']) => {
     apply(id, objects.get(id)?.spec ?? {}, { deletionTimestamp: '2026-03-01T00:00:00Z' })
     await reconcile(mode)
     objects.delete(id)

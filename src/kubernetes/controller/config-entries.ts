@@ -6,7 +6,7 @@
  * entry's owner. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
 import { type Clock, foldCase, HanseError, type Logger, messageOf } from '#base'
-import { type HttpClient, listOf, segment } from '#client'
+import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryFromValue, entryHash, normalizeEntry } from '#mesh'
 import type { KubeApi, KubeObject } from '../api/kube-api.ts'
@@ -22,10 +22,10 @@ import {
   SOURCE_META,
 } from '../definitions/custom-resources.ts'
 import { type DesiredEntry, resourceKey } from '../definitions/desired-entries.ts'
-import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
-import { type Claim, EntryClaims, FINALIZER, hasFinalizer, isDeleted } from './entry-claims.ts'
+import { FLAT_NAMING, type ServiceNaming } from '../definitions/naming.ts'
+import { type EntryClaim, EntryClaims, FINALIZER, hasFinalizer, isDeleted } from './entry-claims.ts'
 import type { RepeatFilter } from './repeat-filter.ts'
-import { flatNameUse } from './replaced-entries.ts'
+import { reasonToRetainFlatEntry } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
@@ -77,7 +77,7 @@ export async function reconcileConfigEntries(
   objects: readonly CustomObject[],
   place: EntryDatacenters,
   dependencies: ConfigEntriesDependencies,
-  naming: Naming = FLAT_NAMING,
+  naming: ServiceNaming = FLAT_NAMING,
 ): Promise<boolean> {
   if (objects.length === 0) return false
   const held = await readStoredEntries(kind, place, dependencies.client)
@@ -113,7 +113,7 @@ export async function readStoredEntries(
   client: HttpClient,
 ): Promise<ReconcileContext['held']> {
   try {
-    const question = { path: `/v1/config/${entryKind}`, kind: listOf(any) }
+    const question = { path: `/v1/config/${entryKind}`, kind: nonNullList(any) }
     const found = await client.get(question, { query: { dc: primaryDatacenter } })
     const entries = found.map((entry) => normalizeEntry(entryFromValue(entry)))
     return new Map(entries.map((entry) => [foldCase(nameOf(entry)), entry]))
@@ -129,7 +129,7 @@ export async function readStoredEntries(
  * @returns whether an abandoned entry is still waiting to be deleted
  */
 async function reconcileResource(
-  claim: Claim,
+  claim: EntryClaim,
   abandoned: readonly ConfigEntry[],
   round: ReconcileContext,
 ): Promise<boolean> {
@@ -166,7 +166,7 @@ async function reconcileResource(
 
 /** Writes a custom resource's config entries. If one write fails, the remaining entries are still written. */
 async function writeEntries(
-  claim: Claim,
+  claim: EntryClaim,
   held: ReadonlyMap<string, ConfigEntry>,
   round: ReconcileContext,
 ): Promise<void> {
@@ -200,7 +200,7 @@ async function writeEntries(
  */
 async function removeReplacedEntry(
   entry: ConfigEntry,
-  { object, entries }: Claim,
+  { object, entries }: EntryClaim,
   { kind, place, dependencies: { client } }: ReconcileContext,
 ): Promise<readonly string[]> {
   const name = nameOf(entry)
@@ -208,7 +208,7 @@ async function removeReplacedEntry(
   try {
     const isFlatName = foldCase(name) === foldCase(entryNameOf(kind, object)) && name !== '*'
     const replacements = entries.map((each) => each.name)
-    const use = isFlatName ? await flatNameUse(name, replacements, client) : undefined
+    const use = isFlatName ? await reasonToRetainFlatEntry(name, replacements, client) : undefined
     if (use !== undefined) return kept(use)
     await removeEntry(entry, place, client)
     return []
@@ -251,7 +251,7 @@ export async function removeEntry(
   client: HttpClient,
 ): Promise<void> {
   // Use check-and-set, so that the entry is not deleted if it has changed since its owner was checked.
-  const question = { path: `/v1/config/${entry.Kind}/${segment(nameOf(entry))}`, kind: bool }
+  const question = { path: `/v1/config/${entry.Kind}/${encodePathSegment(nameOf(entry))}`, kind: bool }
   const deleted = await client.send('DELETE', question, { query: { dc: primaryDatacenter, cas: entry.ModifyIndex } })
   if (!deleted) throw new Error('the config entry was modified concurrently')
 }

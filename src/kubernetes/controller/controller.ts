@@ -8,18 +8,18 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, sleep, uuid } from '#base'
-import { type HttpClient, OWN_TOKEN } from '#client'
+import { ACL_TOKEN_SELF, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
 import { APPLICATION_AUTH_METHOD, desiredAcl } from './acl-objects.ts'
 import {
-  bootstrap,
+  bootstrapAclsFromSecret,
   type RoleNames,
   reconcileAnonymousPolicy,
   reconcileAuthMethods,
@@ -265,7 +265,7 @@ class Leader {
     const names = this.#tasks.names
     await this.#tasks.secrets.ready
     if (!isSecondary(settings)) {
-      await bootstrap(
+      await bootstrapAclsFromSecret(
         this.#tasks.servers.as('nobody'),
         this.#tasks.secrets.required(names.bootstrapToken),
         names.bootstrapToken.secretName,
@@ -284,7 +284,7 @@ class Leader {
   }
 
   async #checkReplicationToken(client: HttpClient): Promise<void> {
-    const { status, body } = await client.request('GET', OWN_TOKEN.path)
+    const { status, body } = await client.request('GET', ACL_TOKEN_SELF.path)
     if (status !== 403 || !/ACL not found/.test(body.toString('utf8'))) return
     const { secretName: secret, secretKey: key } = this.#tasks.names.replicationToken
     throw kubernetesError('REPLICATION_TOKEN_UNKNOWN', { secret, key })
@@ -335,7 +335,7 @@ class Leader {
   }
 
   #startCustomResourceTasks(): void {
-    const naming = namingOf(this.#options.settings)
+    const naming = serviceNamingOf(this.#options.settings)
     for (const kind of CUSTOM_RESOURCES) {
       let isRecheckScheduled = false
       const repeatFilter = new RepeatFilter(this.#tasks.dependencies.clock)

@@ -6,12 +6,12 @@ import { type ConfigEntry, configEntryName } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type CustomObject, type CustomResourceKind, entryNameOf, GROUP } from '../definitions/custom-resources.ts'
 import { type DesiredEntries, desiredEntries, RESOURCE_META, resourceKey } from '../definitions/desired-entries.ts'
-import type { Naming } from '../definitions/naming.ts'
+import type { ServiceNaming } from '../definitions/naming.ts'
 
 export const FINALIZER = `finalizers.${GROUP}`
 
 /** A custom resource and the config entries that it defines. */
-export interface Claim extends DesiredEntries {
+export interface EntryClaim extends DesiredEntries {
   readonly object: CustomObject
 }
 
@@ -28,12 +28,12 @@ function byAge(a: CustomObject, b: CustomObject): number {
 
 export class EntryClaims {
   /** Oldest first, with the resources that are being deleted last. */
-  readonly all: readonly Claim[]
-  readonly #owners = new Map<string, Claim>()
-  readonly #byKey = new Map<string, Claim>()
-  readonly #byFlatName = new Map<string, Claim>()
+  readonly all: readonly EntryClaim[]
+  readonly #owners = new Map<string, EntryClaim>()
+  readonly #byKey = new Map<string, EntryClaim>()
+  readonly #byFlatName = new Map<string, EntryClaim>()
 
-  constructor(kind: CustomResourceKind, objects: readonly CustomObject[], datacenter: string, naming: Naming) {
+  constructor(kind: CustomResourceKind, objects: readonly CustomObject[], datacenter: string, naming: ServiceNaming) {
     this.all = objects
       .toSorted(byAge)
       .map((object) => ({ object, ...desiredEntries({ kind, object }, datacenter, naming) }))
@@ -55,7 +55,7 @@ export class EntryClaims {
   }
 
   /** The resource that may write the entry with this name. */
-  ownerOf(name: string): Claim | undefined {
+  ownerOf(name: string): EntryClaim | undefined {
     return this.#owners.get(foldCase(name))
   }
 
@@ -63,7 +63,7 @@ export class EntryClaims {
    * Finds the stored entries that no resource owns any longer, and groups them by the resource that wrote them. The key
    * is undefined if that resource no longer exists.
    */
-  abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<Claim | undefined, readonly ConfigEntry[]> {
+  abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<EntryClaim | undefined, readonly ConfigEntry[]> {
     const unowned = stored.filter((entry) => this.ownerOf(configEntryName(entry)) === undefined)
     return Map.groupBy(unowned, (entry) => {
       const key = entry.Meta?.[RESOURCE_META]
@@ -71,7 +71,7 @@ export class EntryClaims {
       if (key === undefined) return this.#byFlatName.get(name)
       // If the original writer no longer exists, fall back to a terminating resource that defines the same entry. That
       // resource may have been deleted before it could overwrite the entry, and must still clean it up.
-      const isSuccessor = ({ entries }: Claim) => entries.some((desired) => foldCase(desired.name) === name)
+      const isSuccessor = ({ entries }: EntryClaim) => entries.some((desired) => foldCase(desired.name) === name)
       return this.#byKey.get(key) ?? this.all.find((claim) => isDeleted(claim.object) && isSuccessor(claim))
     })
   }

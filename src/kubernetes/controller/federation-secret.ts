@@ -12,7 +12,7 @@ import type { ControllerSettings } from './settings.ts'
 import type { ServerCAs } from './trust-api.ts'
 
 /** The credentials that the servers currently use. An undefined field falls back to the release's Kubernetes Secret. */
-export interface MaterialInUse {
+export interface ActiveServerCredentials {
   readonly gossipKey: string | undefined
   readonly replicationToken: string | undefined
   readonly serverCAs: ServerCAs | undefined
@@ -28,7 +28,7 @@ export async function reconcileFederationSecret(
   { datacenter, acls }: ControllerSettings,
   names: SecretNames,
   gateways: readonly GatewayInstance[],
-  { gossipKey, replicationToken, serverCAs }: MaterialInUse,
+  { gossipKey, replicationToken, serverCAs }: ActiveServerCredentials,
   secrets: Secrets,
 ): Promise<void> {
   const addresses = [...new Set(gateways.map(({ wan }) => formatHostPort(wan.host, wan.port)))].sort()

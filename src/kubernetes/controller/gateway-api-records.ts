@@ -15,7 +15,7 @@ const MAX_BATCH_CHARACTERS = 256 * 1024
 /** HTTP status codes that mean a record is invalid or too large. Other errors are not caused by the record. */
 const REJECTED: readonly unknown[] = [400, 413]
 
-export interface WantedRecords {
+export interface DesiredGatewayApiRecords {
   readonly gateways: readonly KubernetesGateway[]
   readonly routes: readonly KubernetesRoute[]
 }
@@ -43,7 +43,7 @@ const gatewayText = (gateway: KubernetesGateway): string => {
   return textOf(KubernetesGateway.toJson({ ...gateway, Certificates }))
 }
 
-const putsOf = ({ gateways, routes }: WantedRecords): readonly Change[] => [
+const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change[] => [
   // Routes come first, because a gateway stops using this controller's config entries as soon as it has a record.
   ...routes.map((route): Change => {
     const json = KubernetesRoute.toJson(route)
@@ -108,7 +108,7 @@ export class GatewayApiRecords {
    *
    * @throws the servers' errors, including the rejection of a gateway; see rejectionOf() for routes
    */
-  async write(client: HttpClient, wanted: WantedRecords): Promise<void> {
+  async write(client: HttpClient, wanted: DesiredGatewayApiRecords): Promise<void> {
     const stored = this.#stored
     if (stored === undefined) return
     const puts = new Map(putsOf(wanted).map((put) => [idOf(put), put]))

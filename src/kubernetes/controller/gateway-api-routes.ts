@@ -5,7 +5,7 @@ import type { HttpClient } from '#client'
 import type { Informer, InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
 import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../gateway-api/backend-tls.ts'
 import { BACKEND_IMPORTS, type BackendService, trimBackendService } from '../gateway-api/backends.ts'
@@ -21,7 +21,7 @@ import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
 import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
 import { MeshServiceNames } from './mesh-service-names.ts'
 import { ReferencedObjects } from './referenced-objects.ts'
-import { type RecordLookup, ServiceParents } from './service-parents.ts'
+import { ServiceParents, type ServiceRecordLookup } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 const NO_LABELS = {}
@@ -104,7 +104,7 @@ export class GatewayApiRoutes {
     const { HTTPRoute, GRPCRoute, TCPRoute } = this.#routes
     return {
       datacenter,
-      naming: namingOf(this.#settings),
+      naming: serviceNamingOf(this.#settings),
       routes: { HTTPRoute: HTTPRoute.all, GRPCRoute: GRPCRoute.all, TCPRoute: TCPRoute.all },
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
@@ -123,7 +123,7 @@ export class GatewayApiRoutes {
     return this.#serviceParents.hasNewParents
   }
 
-  setServiceRecords(recordsOf: RecordLookup): void {
+  setServiceRecords(recordsOf: ServiceRecordLookup): void {
     if (this.#serviceParents.setRecords(recordsOf)) this.#onChange()
   }
 

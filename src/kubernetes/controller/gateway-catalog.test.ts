@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { instancesOf } from '#client'
+import { serviceInstancesResource } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import type { Pod, Service } from '../api/resources.ts'
 import { PodCatalog } from '../registration/pod-catalog.ts'
@@ -99,7 +99,8 @@ test("a service that takes a gateway's name does not block the registration of i
       { kind, name },
       edgeGatewayInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),
     )
-  const idsOf = async (name: string) => (await client.get(instancesOf(name))).map(({ ServiceID }) => ServiceID).sort()
+  const idsOf = async (name: string) =>
+    (await client.get(serviceInstancesResource(name))).map(({ ServiceID }) => ServiceID).sort()
 
   await register('mesh-gateway')
   await keep('mesh-gateway', 'mesh-gateway', 'm-1')
@@ -124,7 +125,7 @@ test("a gateway outside the release's namespace is registered for its pod, under
   await keep('shop', 'first')
   await keep('shop', 'second')
   await keep('blog', 'third')
-  assert.partialDeepStrictEqual(await client.get(instancesOf('shop_edge')), [
+  assert.partialDeepStrictEqual(await client.get(serviceInstancesResource('shop_edge')), [
     { ServiceID: 'shop:edge-1', ServiceMeta: { 'pod-uid': 'second', 'k8s-namespace': 'shop' } },
   ])
   // The pod catalog sync must not mistake a gateway instance for an injected pod's instance and delete it.
@@ -137,7 +138,7 @@ test('a gateway is registered with the setting for fast statistics tags only if 
   for (const hasFastStatsTags of [true, false]) {
     const name = `gateway-${hasFastStatsTags}`
     await reconcileGatewayInstances(client, { kind: 'mesh-gateway', name, hasFastStatsTags }, instances)
-    const [found] = await client.get(instancesOf(name))
+    const [found] = await client.get(serviceInstancesResource(name))
     assert.deepEqual({ ...found!.ServiceProxy?.Config }, hasFastStatsTags ? { envoy_fast_stats_tags: true } : {})
   }
 })

@@ -6,7 +6,7 @@
  * Kubernetes node.
  */
 import { formatHostPort, type HostPort } from '#base'
-import { type HttpClient, instancesOf, listOf } from '#client'
+import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
 import { FAST_STATS_TAGS_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
 import { isReady, type Pod, type Service } from '../api/resources.ts'
@@ -136,7 +136,7 @@ export async function reconcileGatewayInstances(
   service: GatewayService,
   instances: readonly GatewayInstance[],
 ): Promise<void> {
-  const all = await client.get(instancesOf(service.name))
+  const all = await client.get(serviceInstancesResource(service.name))
   const held = all.filter(isManaged)
   // A new gateway must not capture the traffic of an existing service with the same name. An already registered gateway
   // stays, even if a service takes its name later.
@@ -162,12 +162,15 @@ export async function reconcileGatewayInstances(
  */
 export async function deregisterObsoleteGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
   const filter = `CheckID matches "^${READY_CHECK_ID_PREFIX}"`
-  const checks = await client.get({ path: '/v1/health/state/any', kind: listOf(HealthCheck) }, { query: { filter } })
+  const checks = await client.get(
+    { path: '/v1/health/state/any', kind: nonNullList(HealthCheck) },
+    { query: { filter } },
+  )
   for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
     if (name === '' || namesOf().includes(name)) continue
     // The check ID alone does not identify a gateway: the checks of application pods in a namespace named
     // "kubernetes-readiness" have the same prefix.
-    const instances = (await client.get(instancesOf(name))).filter(isManaged)
+    const instances = (await client.get(serviceInstancesResource(name))).filter(isManaged)
     for (const { Node, ServiceID } of instances) {
       if (!namesOf().includes(name)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
     }

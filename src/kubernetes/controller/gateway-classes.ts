@@ -3,7 +3,7 @@
  */
 import type { InformerDependencies } from '../api/informer.ts'
 import { kubeTime } from '../api/resources.ts'
-import { isOwnClass, otherReleaseOf } from '../gateway-api/class-owner.ts'
+import { isGatewayClassOfRelease, otherOwningRelease } from '../gateway-api/class-owner.ts'
 import { supportedFeatures } from '../gateway-api/features.ts'
 import { acceptedCondition, condition, GATEWAY_CLASSES, type GatewayClass } from '../gateway-api/objects.ts'
 import { type ListenersStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
@@ -37,12 +37,12 @@ export class GatewayClasses {
    */
   isOwn(name: string): boolean {
     const found = this.#classes.get(name)
-    return found ? isOwnClass(found, this.#release) : name === this.#settings.className
+    return found ? isGatewayClassOfRelease(found, this.#release) : name === this.#settings.className
   }
 
   isOfOtherRelease(name: string): boolean {
     const found = this.#classes.get(name)
-    return found !== undefined && otherReleaseOf(found, this.#release) !== undefined
+    return found !== undefined && otherOwningRelease(found, this.#release) !== undefined
   }
 
   /**
@@ -58,7 +58,7 @@ export class GatewayClasses {
   async updateStatus(): Promise<readonly Error[]> {
     const { api, clock } = this.#dependencies
     const refusals: Error[] = []
-    for (const each of this.#classes.all.filter((each) => isOwnClass(each, this.#release))) {
+    for (const each of this.#classes.all.filter((each) => isGatewayClassOfRelease(each, this.#release))) {
       const problem = this.problemOf(each.metadata.name)
       const conditions = withTransitionTimes(
         [problem === undefined ? acceptedCondition() : condition('Accepted', false, 'InvalidParameters', problem)],

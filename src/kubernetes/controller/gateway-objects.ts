@@ -17,10 +17,15 @@ import {
   secretValue,
 } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import type { Placement } from '../gateway-api/gateway-names.ts'
+import type { GatewayPlacement } from '../gateway-api/gateway-names.ts'
 import { GATEWAY_GROUP } from '../gateway-api/objects.ts'
 import type { GatewayPlan } from '../gateway-api/plan.ts'
-import { CONTENT_HASH_ANNOTATION, isWorkloadOf, type PodCredentials, workloadsOf } from '../gateway-api/workloads.ts'
+import {
+  buildGatewayWorkloads,
+  CONTENT_HASH_ANNOTATION,
+  isWorkloadOf,
+  type PodCredentials,
+} from '../gateway-api/workloads.ts'
 import { APPLICATION_AUTH_METHOD } from './acl-objects.ts'
 import type { GatewayApiInformers } from './gateway-api-informers.ts'
 import type { ControllerSettings } from './settings.ts'
@@ -87,20 +92,20 @@ export class GatewayObjects {
     }
   }
 
-  #own<T extends KubeObject>(cache: Informer<T>, { objectName, namespace }: Placement): T | undefined {
+  #own<T extends KubeObject>(cache: Informer<T>, { objectName, namespace }: GatewayPlacement): T | undefined {
     const object = cache.get(objectName, namespace)
     return object && isWorkloadOf(this.#settings.release, object) ? object : undefined
   }
 
-  isRunning(placement: Placement): boolean {
+  isRunning(placement: GatewayPlacement): boolean {
     return this.#own(this.#deployments, placement) !== undefined
   }
 
-  serviceOf(placement: Placement): Service | undefined {
+  serviceOf(placement: GatewayPlacement): Service | undefined {
     return this.#own(this.#services, placement)
   }
 
-  podsOf({ namespace, shortName }: Placement): readonly Pod[] {
+  podsOf({ namespace, shortName }: GatewayPlacement): readonly Pod[] {
     return this.#pods.all.filter(
       ({ metadata }) => metadata.namespace === namespace && metadata.labels?.['gateway'] === shortName,
     )
@@ -115,7 +120,7 @@ export class GatewayObjects {
   /**
    * Returns an error message if an unrelated Deployment, Service or ServiceAccount has the name that the gateway needs.
    */
-  clashOf({ objectName, namespace }: Placement): string | undefined {
+  clashOf({ objectName, namespace }: GatewayPlacement): string | undefined {
     const clash = this.#kinds.find(({ cache }) => {
       const there = cache.get(objectName, namespace)
       return there !== undefined && !isWorkloadOf(this.#settings.release, there)
@@ -130,7 +135,12 @@ export class GatewayObjects {
     const { placement, addresses } = plan
     if (addresses.withholds === 'all') return
     const credentials = placement.isNamespaced ? this.#credentials() : undefined
-    const objects = workloadsOf(this.#settings.apiGateways.manifests, plan, await this.#ownerOf(plan), credentials)
+    const objects = buildGatewayWorkloads(
+      this.#settings.apiGateways.manifests,
+      plan,
+      await this.#ownerOf(plan),
+      credentials,
+    )
     const contentOf = (object?: KubeObject) => object?.metadata.annotations?.[CONTENT_HASH_ANNOTATION]
     for (const { resource, cache } of this.#kinds) {
       const object = objects.find(({ kind }) => kind === resource.kind)

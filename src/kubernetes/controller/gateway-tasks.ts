@@ -20,11 +20,11 @@ import {
   reconcileGatewayInstances,
   withLocalities,
 } from './gateway-catalog.ts'
-import type { WantedGateway } from './gateway-workloads.ts'
+import type { DesiredGateway } from './gateway-workloads.ts'
 import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
-import type { RecordLookup } from './service-parents.ts'
+import type { ServiceRecordLookup } from './service-parents.ts'
 import { isInvited } from './settings.ts'
 import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
@@ -73,7 +73,7 @@ export class GatewayTasks {
   }
 
   /** Provides the records of the cluster's Services, for the routes that have a Service as their parent. */
-  setServiceRecords(recordsOf: RecordLookup): void {
+  setServiceRecords(recordsOf: ServiceRecordLookup): void {
     this.#apiGateways?.setServiceRecords(recordsOf)
   }
 
@@ -185,7 +185,7 @@ export class GatewayTasks {
   }
 
   /** The gateways listed in the Helm values, plus those defined through the Gateway API. */
-  get edgeGateways(): readonly WantedGateway[] {
+  get edgeGateways(): readonly DesiredGateway[] {
     return [...this.#tasks.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
   }
 

@@ -5,17 +5,22 @@ import { messageOf } from '#base'
 import type { InformerDependencies } from '../api/informer.ts'
 import { FIELD_MANAGER, type KubeObject, type Resource } from '../api/kube-api.ts'
 import { isReady, kubeTime, SECRETS } from '../api/resources.ts'
-import { namingOf } from '../definitions/naming.ts'
+import { serviceNamingOf } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
-import { addressesOf } from '../gateway-api/addresses.ts'
+import { gatewayServiceAddresses } from '../gateway-api/addresses.ts'
 import { CA_KEY, CERTIFICATE_KEYS, CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { entryKey } from '../gateway-api/entries.ts'
-import { type Placement, shortened } from '../gateway-api/gateway-names.ts'
-import { parentKeyOf } from '../gateway-api/listener-sets.ts'
+import { type GatewayPlacement, toUniqueDnsLabel } from '../gateway-api/gateway-names.ts'
+import { parentGatewayKey } from '../gateway-api/listener-sets.ts'
 import { byAge, GATEWAYS, type Gateway, LISTENER_SETS, type ListenerSet } from '../gateway-api/objects.ts'
 import { type GatewayApiObjects, type GatewayApiPlan, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
-import { type GatewayState, gatewayStatus, listenerSetStatus, orphanStatus } from '../gateway-api/statuses.ts'
-import { GATEWAY_UID_ANNOTATION, portsOf } from '../gateway-api/workloads.ts'
+import {
+  type GatewayState,
+  gatewayStatus,
+  listenerSetStatus,
+  orphanedListenerSetStatus,
+} from '../gateway-api/statuses.ts'
+import { GATEWAY_UID_ANNOTATION, gatewayListenerPorts } from '../gateway-api/workloads.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { reservedNameReason } from '../registration/pod-authorization.ts'
 import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
@@ -29,9 +34,9 @@ const KIND = 'api-gateway'
 const MAX_FAILURE_LENGTH = 1_000
 
 /** A gateway that should exist. */
-export interface WantedGateway extends EdgeGateway {
+export interface DesiredGateway extends EdgeGateway {
   /** Set if the gateway runs outside the release's namespace. Its pods then log in like injected pods. */
-  readonly placement?: Placement
+  readonly placement?: GatewayPlacement
 }
 
 const stays = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp === undefined
@@ -68,9 +73,9 @@ export class GatewayWorkloads {
   }
 
   /** The gateways that should exist. */
-  get wanted(): readonly WantedGateway[] {
+  get wanted(): readonly DesiredGateway[] {
     return this.#deployable().map((plan) => ({
-      ...{ kind: KIND, name: plan.name, ports: portsOf(plan) },
+      ...{ kind: KIND, name: plan.name, ports: gatewayListenerPorts(plan) },
       ...(plan.placement.isNamespaced && { placement: plan.placement }),
     }))
   }
@@ -82,9 +87,9 @@ export class GatewayWorkloads {
     const objects: GatewayApiObjects = {
       ...{ ...shared, datacenter, namespace, prefix, allNamespaces: apiGateways.allNamespaces, gateways },
       listenerSets: this.#listenerSets.all.filter(stays),
-      naming: namingOf(this.#settings),
+      naming: serviceNamingOf(this.#settings),
       isRunning: (placement) => this.#objects.isRunning(placement),
-      addressesOf: (placement) => addressesOf(this.#objects.serviceOf(placement)).map(({ value }) => value),
+      addressesOf: (placement) => gatewayServiceAddresses(this.#objects.serviceOf(placement)).map(({ value }) => value),
       secretOf: this.#secrets.get,
       configMapOf: this.#configMaps.get,
       rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
@@ -144,7 +149,8 @@ export class GatewayWorkloads {
         refusals.push(await writeStatus(api, LISTENER_SETS, set.listenerSet, listenerSetStatus(set, plan, state, now)))
       }
     }
-    for (const set of this.#orphans) refusals.push(await writeStatus(api, LISTENER_SETS, set, orphanStatus(set, now)))
+    for (const set of this.#orphans)
+      refusals.push(await writeStatus(api, LISTENER_SETS, set, orphanedListenerSetStatus(set, now)))
     for (const refusal of refusals) if (refusal) throw refusal
   }
 
@@ -152,7 +158,7 @@ export class GatewayWorkloads {
   parentsOfOtherReleases(): ReadonlySet<string> {
     const isTheirs = ({ spec }: Gateway) => this.#classes.isOfOtherRelease(spec.gatewayClassName)
     const gateways = new Set(this.#gateways.all.filter(isTheirs).map(keyOf))
-    const sets = this.#listenerSets.all.filter((set) => gateways.has(parentKeyOf(set)))
+    const sets = this.#listenerSets.all.filter((set) => gateways.has(parentGatewayKey(set)))
     return new Set([...[...gateways].map((key) => `Gateway/${key}`), ...sets.map((set) => `ListenerSet/${keyOf(set)}`)])
   }
 
@@ -163,7 +169,7 @@ export class GatewayWorkloads {
   #findOrphans(): readonly ListenerSet[] {
     const gateways = new Set(this.#gateways.all.filter(stays).map(keyOf))
     return this.#listenerSets.all.filter((set) => {
-      const [parent, managers] = [parentKeyOf(set), set.metadata.managedFields ?? []]
+      const [parent, managers] = [parentGatewayKey(set), set.metadata.managedFields ?? []]
       return parent !== '' && !gateways.has(parent) && managers.some(({ manager }) => manager === FIELD_MANAGER)
     })
   }
@@ -183,14 +189,14 @@ export class GatewayWorkloads {
 
   /** Gateways without ports cannot be deployed, because Kubernetes rejects a Service without ports. */
   #deployable(): readonly GatewayPlan[] {
-    return this.#plans.filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
+    return this.#plans.filter((plan) => plan.problem === undefined && gatewayListenerPorts(plan).length > 0)
   }
 
   /**
    * Returns why a Gateway is rejected, if so. A gateway has a mesh identity, so a Gateway is only allowed in namespaces
    * that may join the mesh.
    */
-  #rejectionReason(gateway: Gateway, placement: Placement): string | undefined {
+  #rejectionReason(gateway: Gateway, placement: GatewayPlacement): string | undefined {
     const { name, namespace = '' } = gateway.metadata
     const { namespace: own, apiGateways, injection } = this.#settings
     const { service, isNamespaced } = placement
@@ -202,8 +208,8 @@ export class GatewayWorkloads {
     if (problem !== undefined || !isNamespaced) return problem
     // A Service with the same name conflicts only if it is older, so that creating a Service cannot take a gateway
     // down.
-    const sameName = this.#objects.foreignService(shortened(name), namespace)
+    const sameName = this.#objects.foreignService(toUniqueDnsLabel(name), namespace)
     if (sameName === undefined || byAge(gateway, sameName) < 0) return reservedNameReason(service, [])
-    return `the identity "${service}" belongs to the older Service "${namespace}/${shortened(name)}": rename the Gateway`
+    return `the identity "${service}" belongs to the older Service "${namespace}/${toUniqueDnsLabel(name)}": rename the Gateway`
   }
 }

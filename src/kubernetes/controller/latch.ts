@@ -2,7 +2,7 @@
  * A precondition that reconcilers wait for, such as "components can log in". Waits are canceled when the leadership
  * term ends.
  */
-import { untilAborted } from '#base'
+import { raceWithAbort } from '#base'
 import { awaitWithoutStuckTimer } from '../api/progress.ts'
 
 export class Latch {
@@ -10,7 +10,7 @@ export class Latch {
   readonly #promise: Promise<void>
 
   constructor(signal: AbortSignal) {
-    this.#promise = untilAborted(this.#opened.promise, signal)
+    this.#promise = raceWithAbort(this.#opened.promise, signal)
     this.#promise.catch(() => undefined)
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { messageOf } from '#base'
-import { type HttpClient, OWN_TOKEN } from '#client'
+import { ACL_TOKEN_SELF, type HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { managementTokenKey, secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
@@ -113,7 +113,7 @@ export class LeaderTasks {
   /** Whether the controller can log in, which may be possible although the ACL setup fails. */
   async canLogIn(): Promise<boolean> {
     try {
-      await this.servers.as('local').get(OWN_TOKEN)
+      await this.servers.as('local').get(ACL_TOKEN_SELF)
       return true
     } catch {
       return false

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { aborted, ManualClock, silentLogger } from '#base'
+import { ManualClock, silentLogger, waitForAbort } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
@@ -27,7 +27,7 @@ function controller(
     async (signal) => {
       state.works = true
       const isFirst = ++state.terms === 1
-      await aborted(signal)
+      await waitForAbort(signal)
       state.works = false
       if (hangs && isFirst) await new Promise(() => {})
     },

@@ -7,7 +7,7 @@
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
-import { aborted, type Clock, type Logger, messageOf, sleep } from '#base'
+import { type Clock, type Logger, messageOf, sleep, waitForAbort } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
 
@@ -94,7 +94,7 @@ export async function runWithLeaderElection(
  */
 async function stopsInTime(working: Promise<void>, signal: AbortSignal, clock: Clock): Promise<boolean> {
   const over = new AbortController()
-  const timeout = aborted(signal).then(() => sleep(clock, STOP_TIMEOUT_MS, over.signal))
+  const timeout = waitForAbort(signal).then(() => sleep(clock, STOP_TIMEOUT_MS, over.signal))
   try {
     return await Promise.race([working.then(() => true), timeout.then(() => false)])
   } finally {

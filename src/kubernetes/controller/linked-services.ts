@@ -2,7 +2,7 @@
  * Finds the external services linked to each terminating gateway. A gateway only gets certificates for services on
  * which it has `service:write`, so the gateway's ACL policy must be updated whenever its config entry changes.
  */
-import { type HttpClient, listOf, segment } from '#client'
+import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { GatewayService } from '#codec'
 import type { ControllerSettings } from './settings.ts'
 
@@ -10,8 +10,8 @@ import type { ControllerSettings } from './settings.ts'
 export type LinkedServices = Readonly<Record<string, readonly string[]>>
 
 const servicesBehind = (gateway: string) => ({
-  path: `/v1/catalog/gateway-services/${segment(gateway)}`,
-  kind: listOf(GatewayService),
+  path: `/v1/catalog/gateway-services/${encodePathSegment(gateway)}`,
+  kind: nonNullList(GatewayService),
 })
 
 /** Queries the current linked services of each terminating gateway. */

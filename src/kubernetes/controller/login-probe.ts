@@ -5,13 +5,13 @@
  * account, so after a successful TokenReview the servers deny the login and create no token. Both datacenters run the
  * probe, so a problem is visible in either.
  */
-import { authMethodNamed, type HttpClient, LOGIN, listOf } from '#client'
+import { authMethodResource, type HttpClient, LOGIN, nonNullList } from '#client'
 import { ACLAuthMethodListStub } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 import { readDatacentersWithoutGlobalTokens } from './trust-api.ts'
 
-const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodListStub) } as const
+const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: nonNullList(ACLAuthMethodListStub) } as const
 const SECONDARY_METHOD_PREFIX = `${COMPONENT_AUTH_METHOD}-`
 /** The servers' response to a valid token that matches no binding rule. */
 const EXPECTED_DENIAL = /Permission denied$/
@@ -64,7 +64,7 @@ export async function deleteObsoleteAuthMethods(client: HttpClient): Promise<voi
   const obsolete = await readDatacentersWithoutGlobalTokens(client)
   if (obsolete.length === 0) return
   for (const secondary of await secondariesWithAuthMethod(client)) {
-    const { path } = authMethodNamed(`${SECONDARY_METHOD_PREFIX}${secondary}`)
+    const { path } = authMethodResource(`${SECONDARY_METHOD_PREFIX}${secondary}`)
     if (obsolete.includes(secondary)) await client.expect('DELETE', path)
   }
 }
@@ -75,7 +75,7 @@ export async function deleteObsoleteAuthMethods(client: HttpClient): Promise<voi
  */
 export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
   const probes = (await secondariesWithAuthMethod(client)).map(async (secondary) => {
-    const { Config } = await client.get(authMethodNamed(`${SECONDARY_METHOD_PREFIX}${secondary}`))
+    const { Config } = await client.get(authMethodResource(`${SECONDARY_METHOD_PREFIX}${secondary}`))
     const jwt = Config?.ServiceAccountJWT
     if (typeof jwt === 'string') await probeLogin(client, { primary, secondary, jwt })
   })

@@ -3,11 +3,11 @@
  * config entry that redirects to another service or datacenter. The result affects only route status.
  */
 import { foldCase } from '#base'
-import { type HttpClient, listOf, SERVICES } from '#client'
+import { type HttpClient, nonNullList, SERVICES } from '#client'
 import { string, struct } from '#codec'
 
 const CHAIN_KINDS = ['service-resolver', 'service-splitter', 'service-router']
-const NAMED_ENTRIES = listOf(struct('NamedEntry', { Name: string }))
+const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
 export class MeshServiceNames {
   #answers: ReadonlyMap<string, boolean> = new Map()

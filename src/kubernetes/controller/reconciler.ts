@@ -4,7 +4,7 @@
  *
  * Runs never overlap. A failure is reported once it has lasted a few seconds, and then repeated periodically.
  */
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, sleep, untilAborted } from '#base'
+import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, raceWithAbort, sleep } from '#base'
 import { Progress } from '../api/progress.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 
@@ -99,7 +99,7 @@ export class Reconciler {
     this.#triggered = Promise.withResolvers<void>()
     this.#progress = new Progress(this.#dependencies.clock)
     try {
-      await untilAborted(
+      await raceWithAbort(
         this.#progress.track(() => this.#task.run(signal)),
         signal,
       )

@@ -13,7 +13,7 @@ const MAX_VALUE_LENGTH = 384 * 1024
 /** A valid object name. Names are checked because they are inserted into a field selector. */
 const OBJECT_NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/
 
-export interface DataObject extends KubeObject {
+export interface SecretOrConfigMap extends KubeObject {
   readonly data?: Readonly<Record<string, string>>
 }
 
@@ -21,7 +21,7 @@ export interface DataObject extends KubeObject {
  * Returns a Secret or ConfigMap, or an error message if it is unavailable. The same instance is returned until the
  * object changes, so it can serve as a cache key.
  */
-export type DataLookup = (namespace: string, name: string) => DataObject | string
+export type ReferencedObjectLookup = (namespace: string, name: string) => SecretOrConfigMap | string
 
 export interface ReferencedObjectsOptions {
   readonly resource: Resource
@@ -34,7 +34,7 @@ export interface ReferencedObjectsOptions {
 
 interface Watch {
   readonly namespace: string
-  readonly informer: Informer<DataObject>
+  readonly informer: Informer<SecretOrConfigMap>
   readonly ending: AbortController
   isListed: boolean
 }
@@ -55,7 +55,7 @@ export class ReferencedObjects {
    * Looks up an object, starting a watch for it if necessary. The result is valid only if the next settle() returns
    * true.
    */
-  readonly get: DataLookup = (namespace, name) => {
+  readonly get: ReferencedObjectLookup = (namespace, name) => {
     const { resource, namespace: only = namespace } = this.#options
     const key = `${namespace}/${name}`
     const what = `${resource.kind} "${key}"`
@@ -105,13 +105,13 @@ export class ReferencedObjects {
     const { resource, keys, onChange } = this.#options
     const ending = new AbortController()
     const signal = AbortSignal.any([this.#dependencies.signal, ending.signal])
-    const trim = ({ data = {} }: DataObject): DataObject => ({
+    const trim = ({ data = {} }: SecretOrConfigMap): SecretOrConfigMap => ({
       metadata: { name, namespace },
       data: Object.fromEntries(
         Object.entries(data).filter(([key, value]) => keys.includes(key) && value.length <= MAX_VALUE_LENGTH),
       ),
     })
-    const filter = ({ metadata }: DataObject) => metadata.name === name
+    const filter = ({ metadata }: SecretOrConfigMap) => metadata.name === name
     const informer = new Informer(
       { resource, namespace, fieldSelector: `metadata.name=${name}`, filter, trim, onChange },
       { ...this.#dependencies, signal },

@@ -1,7 +1,7 @@
 /**
  * Decides when a config entry with a flat service name can be deleted, after a migration to qualified names.
  */
-import { type HttpClient, instancesOf, listOf } from '#client'
+import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { string } from '#codec'
 import { DEFAULT_NAMESPACE } from '#mesh'
 
@@ -14,15 +14,15 @@ const NAMESPACE_META = 'k8s-namespace'
  * @param replacements - the names of the entries that replace it
  * @throws if a datacenter does not respond, because it may have such instances
  */
-export async function flatNameUse(
+export async function reasonToRetainFlatEntry(
   name: string,
   replacements: readonly string[],
   client: HttpClient,
 ): Promise<string | undefined> {
-  const datacenters = await client.get({ path: '/v1/catalog/datacenters', kind: listOf(string) })
+  const datacenters = await client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) })
   let unqualifiedIn: string | undefined
   for (const dc of datacenters) {
-    const instances = await client.get(instancesOf(name), { query: { dc } })
+    const instances = await client.get(serviceInstancesResource(name), { query: { dc } })
     const namespaces = instances.map(({ ServiceMeta }) => ServiceMeta?.[NAMESPACE_META] ?? DEFAULT_NAMESPACE)
     if (namespaces.some((namespace) => namespace !== DEFAULT_NAMESPACE))
       return `pods in datacenter "${dc}" are still registered under that name`
@@ -33,7 +33,7 @@ export async function flatNameUse(
   // was meant for such a service, so the old entry must stay.
   for (const dc of datacenters) {
     for (const each of replacements) {
-      if ((await client.get(instancesOf(each), { query: { dc } })).length > 0) return undefined
+      if ((await client.get(serviceInstancesResource(each), { query: { dc } })).length > 0) return undefined
     }
   }
   return `it configures a service of namespace "${DEFAULT_NAMESPACE}" in datacenter "${unqualifiedIn}", and the new name has no instances: apply the resource in "${DEFAULT_NAMESPACE}"`

@@ -7,10 +7,10 @@ import { secretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import { REPLICATION_POLICY } from './acl-objects.ts'
 import { createToken, isKnownToken, reconcilePolicy } from './acl-setup.ts'
-import { generatedNames } from './secret-ownership.ts'
+import { generatedSecretNames } from './secret-ownership.ts'
 import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
-import { readRotatedReplicationToken, readSecretsStatus } from './trust-api.ts'
+import { readRotatedReplicationToken, readSecretRotationStatus } from './trust-api.ts'
 
 /**
  * Creates the replication token with the SecretID from its Secret, if the token does not exist on the servers. After a
@@ -30,7 +30,7 @@ export async function reconcileReplicationToken(
   await reconcilePolicy(client, REPLICATION_POLICY)
   if (await isKnownToken(client, held)) return
   // Read the rotation status after the token lookup, so that it includes any rotation that deleted the token.
-  const status = await readSecretsStatus(client)
+  const status = await readSecretRotationStatus(client)
   if (!status?.Rotation) return await createToken(client, held, REPLICATION_POLICY)
   // During a rotation, rotated-secrets.ts updates the Secret.
   if (status.Step !== '') return
@@ -41,5 +41,5 @@ export async function reconcileReplicationToken(
     token = uuid(random)
     await createToken(client, token, REPLICATION_POLICY)
   }
-  await secrets.update(key, token, generatedNames(settings).includes(secret))
+  await secrets.update(key, token, generatedSecretNames(settings).includes(secret))
 }

@@ -1,10 +1,10 @@
 /**
  * The validating webhook's decision on a custom resource. No I/O.
  */
-import { newEnvoyProblem } from '#mesh'
+import { findIntroducedEnvoyProblem } from '#mesh'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { type DesiredEntries, desiredEntries } from '../definitions/desired-entries.ts'
-import type { Naming } from '../definitions/naming.ts'
+import type { ServiceNaming } from '../definitions/naming.ts'
 import { hasFinalizer } from './entry-claims.ts'
 
 /** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
@@ -20,7 +20,7 @@ export function reviewCustomResource(
   object: CustomObject,
   before: CustomObject | null | undefined,
   datacenter: string,
-  naming: Naming,
+  naming: ServiceNaming,
 ): Omit<DesiredEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName)
@@ -32,7 +32,8 @@ export function reviewCustomResource(
   if (rejection !== undefined) return rejected(rejection)
   const earlier = before ? desiredEntries({ kind, object: before }, datacenter, naming).entries : []
   for (const { name, entry } of entries) {
-    const problem = entry && newEnvoyProblem(entry, earlier.find((each) => each.name === name)?.entry, datacenter)
+    const problem =
+      entry && findIntroducedEnvoyProblem(entry, earlier.find((each) => each.name === name)?.entry, datacenter)
     if (problem !== undefined) return rejected(problem)
   }
   const [old] = earlier

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { codeOf, messageOf, silentLogger, systemClock, systemRandom } from '#base'
-import { type HttpClient, ROTATION } from '#client'
+import { type HttpClient, ROTATION_STATUS } from '#client'
 import { certificatesFromPem, ZERO_TIME } from '#codec'
 import { gossipKeyInUse } from '#federation'
 import { newCa } from '../../../test/support/datacenter.ts'
@@ -18,7 +18,7 @@ import { secretData } from '../api/resources.ts'
 import { isKnownToken } from './acl-setup.ts'
 import { caForSecondaries } from './federation-secret.ts'
 import { reconcileReplicationToken } from './replication-token.ts'
-import { RotatedSecrets } from './rotated-secrets.ts'
+import { SecretRotationReconciler } from './rotated-secrets.ts'
 import { MANAGED_BY, Secrets } from './secrets.ts'
 import { ControllerSettings, type SecretKey } from './settings.ts'
 import { SECRETS_STATUS } from './trust-api.ts'
@@ -43,7 +43,7 @@ async function primary(context: TestContext) {
   const dc1 = await bed.make({ name: 'dc1', token: bootstrap, settings: { acl } })
   dc1.startServer()
   await dc1.ready()
-  await eventually('the trust record exists', () => dc1.client.get(ROTATION))
+  await eventually('the trust record exists', () => dc1.client.get(ROTATION_STATUS))
 
   const kube = await KubeServer.start(context)
   const end = new AbortController()
@@ -74,7 +74,7 @@ async function primary(context: TestContext) {
   const login = { client: dc1.client }
   const management = () => clientWith(secrets.required(NAMES.bootstrapToken))
   const time = { skippedMs: 0 }
-  const rotated = new RotatedSecrets(SETTINGS, {
+  const rotated = new SecretRotationReconciler(SETTINGS, {
     ...{ ...dependencies, secrets, management, component: () => login.client, recovery: () => login.client },
     clock: { ...systemClock, nowMs: () => systemClock.nowMs() + time.skippedMs },
     isPrimary: () => true,
@@ -84,7 +84,7 @@ async function primary(context: TestContext) {
   await ensureReplicationToken()
   assert.equal(await rotated.reconcile(), false)
 
-  const rotation = async () => (await login.client.get(ROTATION)).Rotation
+  const rotation = async () => (await login.client.get(ROTATION_STATUS)).Rotation
   /** Runs the controller until the rotation satisfies a condition. */
   const runUntil = (what: string, isReached: (text: string, isFinished: boolean) => boolean) =>
     eventually(what, async () => {
@@ -97,7 +97,7 @@ async function primary(context: TestContext) {
   return {
     ...{ bed, secrets, put, login, time, rotated, rotation, runUntil, bootstrap, replication },
     ...{ clientWith, management, ensureReplicationToken },
-    rotate: (body: object) => login.client.expect('PUT', ROTATION.path, { body }),
+    rotate: (body: object) => login.client.expect('PUT', ROTATION_STATUS.path, { body }),
     finish: () => runUntil('the rotation finishes', (_, isFinished) => isFinished),
   }
 }

@@ -8,15 +8,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import type { HttpClient } from '#client'
-import type { Rotation, SecretsCheck } from '#codec'
+import type { Rotation, StaleSecretsReport } from '#codec'
 import { managementTokenKey, secretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import { isKnownToken } from './acl-setup.ts'
 import { gossipKeyForSecret } from './gossip-key.ts'
-import { generatedNames } from './secret-ownership.ts'
+import { generatedSecretNames } from './secret-ownership.ts'
 import type { Secrets } from './secrets.ts'
 import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
-import { readRotatedReplicationToken, readSecretsStatus, SECRETS_STATUS } from './trust-api.ts'
+import { readRotatedReplicationToken, readSecretRotationStatus, SECRETS_STATUS } from './trust-api.ts'
 
 const USER_WAIT_MINUTES = 10
 /**
@@ -26,7 +26,7 @@ const USER_WAIT_MINUTES = 10
 const MAX_WRITES = 2
 const MAX_NAME_LENGTH = 100
 
-export interface RotatedSecretsDependencies {
+export interface SecretRotationDependencies {
   readonly secrets: Secrets
   /** A client that has logged in with the controller's own role. */
   readonly component: () => HttpClient
@@ -49,9 +49,9 @@ interface StaleSecret {
   readonly needsUser: boolean
 }
 
-export class RotatedSecrets {
+export class SecretRotationReconciler {
   readonly #settings: ControllerSettings
-  readonly #dependencies: RotatedSecretsDependencies
+  readonly #dependencies: SecretRotationDependencies
   #rotationId = ''
   /** How often each value has been written during this rotation. */
   readonly #writes = new Map<string, number>()
@@ -60,7 +60,7 @@ export class RotatedSecrets {
   /** The newly created management token, remembered so that no second token is created before the Secret is updated. */
   #replacement: string | undefined
 
-  constructor(settings: ControllerSettings, dependencies: RotatedSecretsDependencies) {
+  constructor(settings: ControllerSettings, dependencies: SecretRotationDependencies) {
     this.#settings = settings
     this.#dependencies = dependencies
   }
@@ -74,10 +74,10 @@ export class RotatedSecrets {
   async reconcile(): Promise<boolean> {
     const { secrets, component } = this.#dependencies
     await secrets.ready
-    const status = await readSecretsStatus(component())
+    const status = await readSecretRotationStatus(component())
     if (status === undefined) return false
     const { Step, Rotation, Check } = status
-    const report = (body: SecretsCheck) => component().expect('PUT', SECRETS_STATUS.path, { body })
+    const report = (body: StaleSecretsReport) => component().expect('PUT', SECRETS_STATUS.path, { body })
     if (Step === '' || Rotation === null) {
       // Send an initial report even without a rotation. It makes future rotations wait for this controller.
       if (Check === null) await report({ Step, StaleSecrets: [] })
@@ -162,7 +162,7 @@ export class RotatedSecrets {
     const write = JSON.stringify([name, secretKey, value])
     const writes = this.#writes.get(write) ?? 0
     if (writes >= MAX_WRITES || !secrets.canUpdate(name)) return [{ name, needsUser: true }]
-    if (await secrets.update(key, value, generatedNames(this.#settings).includes(name))) {
+    if (await secrets.update(key, value, generatedSecretNames(this.#settings).includes(name))) {
       this.#writes.set(write, writes + 1)
       log.info('updated a Secret for the rotation', { secret: name, key: secretKey })
     }

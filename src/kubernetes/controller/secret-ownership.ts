@@ -37,14 +37,14 @@ export function isManagedByRelease(release: string, { metadata }: KubeObject): b
  */
 export function isLegacyGeneratedSecret(settings: ControllerSettings, { metadata }: KubeObject): boolean {
   return (
-    generatedNames(settings).includes(metadata.name) &&
+    generatedSecretNames(settings).includes(metadata.name) &&
     metadata.annotations?.[LAST_APPLIED_ANNOTATION] === undefined &&
     metadata.managedFields?.every(({ manager }) => manager === UNNAMED_FIELD_MANAGER) === true
   )
 }
 
 /** Names of the Secrets that the controller generates. Secrets named in the Helm values are user-managed. */
-export function generatedNames(settings: ControllerSettings): readonly string[] {
+export function generatedSecretNames(settings: ControllerSettings): readonly string[] {
   const { tls, gossip, acls, federation } = settings
   const names = secretNames(settings)
   const made: readonly (readonly [boolean, string])[] = [

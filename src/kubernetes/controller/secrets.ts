@@ -5,7 +5,7 @@
  * from other Secrets are rewritten whenever they are out of date.
  */
 
-import { aborted } from '#base'
+import { waitForAbort } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { EXCLUDE_HELM_SECRETS, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
@@ -73,7 +73,7 @@ export class Secrets {
 
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
-    void aborted(this.#signal).then(() => this.#listeners.delete(listener))
+    void waitForAbort(this.#signal).then(() => this.#listeners.delete(listener))
   }
 
   /** Returns a decoded value; undefined if the Secret or key is missing, or if `secretName` is empty. */

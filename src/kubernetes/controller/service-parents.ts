@@ -4,22 +4,22 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
-import { type HttpClient, listOf } from '#client'
+import { type HttpClient, nonNullList } from '#client'
 import { type KubernetesService, string, struct } from '#codec'
-import { OVERRIDING_KINDS } from '#mesh'
-import { type ServiceParentObjects, serviceAttacher } from '../gateway-api/service-parents.ts'
+import { ROUTE_OVERRIDING_ENTRY_KINDS } from '#mesh'
+import { createServiceRouteAttacher, type ServiceParentObjects } from '../gateway-api/service-parents.ts'
 
-const NAMED_ENTRIES = listOf(struct('NamedEntry', { Name: string }))
+const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
 /** Returns the records of the Service `<namespace>/<name>`. */
-export type RecordLookup = (key: string) => readonly KubernetesService[]
+export type ServiceRecordLookup = (key: string) => readonly KubernetesService[]
 
 /** The parts of a Service's records that routes depend on. */
 const summaryOf = (records: readonly KubernetesService[]) =>
   records.map(({ ID, Service, ClusterIPs }) => [ID, Service, ClusterIPs?.length ?? 0])
 
 export class ServiceParents {
-  #recordsOf: RecordLookup = () => []
+  #recordsOf: ServiceRecordLookup = () => []
   /** Records of the last plan's parent Services, by `namespace/name`. `#services` holds their mesh service names. */
   #records = new Map<string, ReturnType<typeof summaryOf>>()
   #services = new Set<string>()
@@ -29,7 +29,7 @@ export class ServiceParents {
   #entries: ReadonlyMap<string, string> = new Map()
 
   /** Sets the record lookup. @returns whether the records of a parent have changed since the last plan */
-  setRecords(recordsOf: RecordLookup): boolean {
+  setRecords(recordsOf: ServiceRecordLookup): boolean {
     this.#recordsOf = recordsOf
     return [...this.#records].some(([key, before]) => !isDeepStrictEqual(summaryOf(recordsOf(key)), before))
   }
@@ -38,7 +38,7 @@ export class ServiceParents {
   attacher(objects: Omit<ServiceParentObjects, 'recordsOf' | 'overridingKindOf'>) {
     this.#records = new Map()
     this.#services = new Set()
-    return serviceAttacher({
+    return createServiceRouteAttacher({
       ...objects,
       recordsOf: (key) => {
         const records = this.#recordsOf(key)
@@ -61,7 +61,7 @@ export class ServiceParents {
   async readEntries(client: HttpClient): Promise<boolean> {
     const services = this.#services
     const lists = await Promise.all(
-      (services.size === 0 ? [] : OVERRIDING_KINDS).map(async (kind) => {
+      (services.size === 0 ? [] : ROUTE_OVERRIDING_ENTRY_KINDS).map(async (kind) => {
         const entries = await client.get({ path: `/v1/config/${kind}`, kind: NAMED_ENTRIES })
         return entries.map(({ Name }) => [foldCase(Name), kind] as const)
       }),

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { listOf } from '#client'
+import { nonNullList } from '#client'
 import { any, bool, type Infer, int, list, string, struct } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
@@ -28,7 +28,7 @@ const EdgeGateway = struct('EdgeGateway', {
    * The gateway's listener ports. For an ingress gateway these are all ports of its Kubernetes Service, even ports
    * without a listener in the config entry.
    */
-  ports: listOf(int),
+  ports: nonNullList(int),
 })
 export type EdgeGateway = Infer<typeof EdgeGateway>
 
@@ -86,16 +86,16 @@ export const ControllerSettings = struct('ControllerSettings', {
   }),
   meshGateway: struct('MeshGateway', { enabled: bool, service: string, port: int, wanAddress: WAN_ADDRESS }),
   /** Ingress and terminating gateways. */
-  gateways: listOf(EdgeGateway),
+  gateways: nonNullList(EdgeGateway),
   /** Gateways defined through the Kubernetes Gateway API. */
   apiGateways: struct('ApiGateways', {
     enabled: bool,
     /** Name of the GatewayClass. */
     className: string,
     /** Workload templates, with a placeholder for the gateway's name. */
-    manifests: listOf(any),
+    manifests: nonNullList(any),
     /** Reserved names that no gateway may use. */
-    taken: listOf(string),
+    taken: nonNullList(string),
     /** Whether Gateways of all namespaces are served, and the controller may read Secrets and ConfigMaps everywhere. */
     allNamespaces: bool,
     /** Whether routes whose parent is a Service or ServiceImport are served. */

@@ -4,7 +4,7 @@
  */
 import { HanseError } from '#base'
 import type { ApiResource, HttpClient } from '#client'
-import { listOf } from '#client'
+import { nonNullList } from '#client'
 import { type Infer, SecretsStatus, string, struct } from '#codec'
 
 export const SECRETS_STATUS: ApiResource<SecretsStatus> = {
@@ -18,12 +18,12 @@ const REPLICATION_TOKEN = {
 }
 
 /** The fields of GET /v1/federation/members that the controller and `hanse k8s` use. */
-export const Members = struct('Members', {
-  Members: listOf(struct('Member', { Datacenter: string, Status: string, JoinedBy: string })),
-  ServerCAs: listOf(struct('ServerCA', { Source: string })),
+export const FederationMembersReply = struct('Members', {
+  Members: nonNullList(struct('Member', { Datacenter: string, Status: string, JoinedBy: string })),
+  ServerCAs: nonNullList(struct('ServerCA', { Source: string })),
 })
-export type Members = Infer<typeof Members>
-const MEMBERS = { path: '/v1/federation/members', kind: Members }
+export type FederationMembersReply = Infer<typeof FederationMembersReply>
+const MEMBERS = { path: '/v1/federation/members', kind: FederationMembersReply }
 
 const ServerCAs = struct('ServerCAs', { CertPEM: string, KeyPEM: string })
 export type ServerCAs = Infer<typeof ServerCAs>
@@ -40,7 +40,7 @@ async function readIfSupported<T>(client: HttpClient, resource: ApiResource<T>):
   }
 }
 
-export const readSecretsStatus = (client: HttpClient): Promise<SecretsStatus | undefined> =>
+export const readSecretRotationStatus = (client: HttpClient): Promise<SecretsStatus | undefined> =>
   readIfSupported(client, SECRETS_STATUS)
 
 /** Returns the replication token that a rotation has created; undefined if there has been no such rotation. */
@@ -59,10 +59,11 @@ export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined
  * Whether the federation has a server CA that did not come from the servers' `tls` configuration, e.g. after a
  * rotation. If so, a datacenter's configured CA may be trusted only within that datacenter.
  */
-export const hasIssuedServerCA = (members: Members | undefined): boolean =>
+export const hasIssuedServerCA = (members: FederationMembersReply | undefined): boolean =>
   members?.ServerCAs.some(({ Source }) => Source !== 'tls') === true
 
-export const readMembers = (client: HttpClient): Promise<Members | undefined> => readIfSupported(client, MEMBERS)
+export const readMembers = (client: HttpClient): Promise<FederationMembersReply | undefined> =>
+  readIfSupported(client, MEMBERS)
 
 /** Returns the datacenters that have no use for a global token: those that were invited, have left or were evicted. */
 export async function readDatacentersWithoutGlobalTokens(client: HttpClient): Promise<readonly string[]> {

@@ -4,7 +4,7 @@
  */
 import { sleep } from '#base'
 import type { LeaderTasks } from './leader-tasks.ts'
-import { RotatedSecrets } from './rotated-secrets.ts'
+import { SecretRotationReconciler } from './rotated-secrets.ts'
 import { mayFederate } from './settings.ts'
 
 /** Poll interval. Polling is needed because the servers send no notification of a promotion or a rotation. */
@@ -23,7 +23,7 @@ export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () =>
     await tasks.localAclReady.promise
     await tasks.primary.refresh(servers.as('local'))
   })
-  const rotated = new RotatedSecrets(settings, {
+  const rotated = new SecretRotationReconciler(settings, {
     ...dependencies,
     secrets: tasks.secrets,
     component: () => servers.as('local'),

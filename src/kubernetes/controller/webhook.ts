@@ -10,9 +10,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { type Logger, messageOf } from '#base'
 import type { PemPair } from '#codec'
-import { LimitedLog, listenOn } from '#net'
+import { listenOn, RateLimitedLog } from '#net'
 import type { CustomObject } from '../definitions/custom-resources.ts'
-import { FLAT_NAMING, type Naming } from '../definitions/naming.ts'
+import { FLAT_NAMING, type ServiceNaming } from '../definitions/naming.ts'
 import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { InFlightReviews } from './in-flight-reviews.ts'
@@ -56,7 +56,7 @@ interface WebhookOptions {
   readonly port: number
   readonly datacenter: string
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
-  readonly naming?: Naming
+  readonly naming?: ServiceNaming
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmission | undefined
@@ -73,11 +73,11 @@ export class Webhook {
   #server: Server | undefined
   readonly #reviews = new InFlightReviews()
   /** A rate-limited logger, because any pod can send requests to the webhook. */
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
 
   constructor(options: WebhookOptions) {
     this.#options = options
-    this.#log = new LimitedLog(options.log)
+    this.#log = new RateLimitedLog(options.log)
   }
 
   /**

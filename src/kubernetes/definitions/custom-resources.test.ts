@@ -5,7 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { reviewCustomResource } from '../controller/resource-review.ts'
 import { crdManifest, specName } from './crd-manifests.ts'
-import { CUSTOM_RESOURCES, type CustomObject, type CustomResourceKind, entryOf } from './custom-resources.ts'
+import {
+  CUSTOM_RESOURCES,
+  type CustomObject,
+  type CustomResourceKind,
+  resourceToConfigEntry,
+} from './custom-resources.ts'
 import { FLAT_NAMING } from './naming.ts'
 
 const validateCustomResource = (kind: string, object: CustomObject, datacenter: string, before?: CustomObject) =>
@@ -36,20 +41,20 @@ interface CustomDefinition {
   }
 }
 
-test('entryOf() maps spec fields to config entry fields, and records the source in Meta', () => {
+test('resourceToConfigEntry() maps spec fields to config entry fields, and records the source in Meta', () => {
   const object = {
     metadata: { name: 'global' },
     spec: { meshGateway: { mode: 'local' }, config: { protocol: 'http' } },
   }
-  const entry = entryOf(kindOf('ProxyDefaults'), object, 'dc2')
+  const entry = resourceToConfigEntry(kindOf('ProxyDefaults'), object, 'dc2')
   assert.equal(entry.Kind, 'proxy-defaults')
   assert.equal('MeshGateway' in entry && entry.MeshGateway.Mode, 'local')
   assert.deepEqual(entry.Meta, { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' })
 })
 
-test('entryOf() names intentions by their destination, whatever namespace they are in', () => {
+test('resourceToConfigEntry() names intentions by their destination, whatever namespace they are in', () => {
   const spec = { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] }
-  const entry = entryOf(
+  const entry = resourceToConfigEntry(
     kindOf('ServiceIntentions'),
     { metadata: { name: 'web-to-api', namespace: 'mine' }, spec },
     'dc1',
@@ -178,7 +183,7 @@ test('every CRD has the printer columns that the guide shows, and the names that
 
 test('the protocol of ProxyDefaults becomes config.protocol, unless that is set', () => {
   const protocolOf = (spec: NonNullable<CustomObject['spec']>) => {
-    const entry = entryOf(kindOf('ProxyDefaults'), { metadata: { name: 'global' }, spec }, 'dc1')
+    const entry = resourceToConfigEntry(kindOf('ProxyDefaults'), { metadata: { name: 'global' }, spec }, 'dc1')
     return entry.Kind === 'proxy-defaults' && [entry.Protocol, entry.Config?.['protocol']]
   }
   assert.deepEqual(protocolOf({ protocol: 'http' }), ['http', 'http'])

@@ -106,7 +106,7 @@ function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['s
  * @param name - overrides the entry name that is derived from the object
  * @throws HanseError ENTRY_DECODE, ENTRY_INVALID, PLACE_MISSING naming the field
  */
-export function entryOf(
+export function resourceToConfigEntry(
   kind: CustomResourceKind,
   { metadata, spec = {} }: CustomObject,
   datacenter: string,

@@ -7,12 +7,12 @@ import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { reviewCustomResource } from '../controller/resource-review.ts'
 import { CUSTOM_RESOURCES } from './custom-resources.ts'
 import { desiredEntries } from './desired-entries.ts'
-import { migrationEdits } from './migration-edits.ts'
+import { findRequiredMigrationEdits } from './migration-edits.ts'
 import type { CustomResource } from './namespace-rules.ts'
-import type { Naming } from './naming.ts'
+import type { ServiceNaming } from './naming.ts'
 import type { Spec } from './service-references.ts'
 
-const naming = (mode: Naming['mode'] = 'qualified'): Naming => ({
+const naming = (mode: ServiceNaming['mode'] = 'qualified'): ServiceNaming => ({
   mode,
   releaseNamespace: 'mesh',
   reservedNames: ['consul', 'ingress-gateway'],
@@ -27,16 +27,16 @@ const allow = (name: string, namespace = '', action = 'allow') => ({ name, names
 const intentions = (namespace: string, destination: Spec, sources: readonly Spec[] = [allow('web')]) =>
   resource('ServiceIntentions', `${namespace}/rules`, { destination, sources })
 
-function entriesOf(of: CustomResource, mode?: Naming['mode']): readonly ConfigEntry[] {
+function entriesOf(of: CustomResource, mode?: ServiceNaming['mode']): readonly ConfigEntry[] {
   const { rejection, warnings } = review(of, mode)
   assert.equal(rejection, undefined)
   return desiredEntries(of, 'dc1', naming(mode)).entries.map(({ entry }) => entry ?? assert.fail(String(warnings)))
 }
-const review = ({ kind, object }: CustomResource, mode?: Naming['mode']) =>
+const review = ({ kind, object }: CustomResource, mode?: ServiceNaming['mode']) =>
   reviewCustomResource(kind.kind, object, undefined, 'dc1', naming(mode))
 
 /** For each entry, its name and then the names that it refers to. */
-const namesIn = (of: CustomResource, mode?: Naming['mode']) =>
+const namesIn = (of: CustomResource, mode?: ServiceNaming['mode']) =>
   entriesOf(of, mode).map((entry) => {
     const text = JSON.stringify(configEntryToJson({ ...entry, Name: '' } as ConfigEntry))
     const names = [...text.matchAll(/"(?:name|service)":"([^"/]+)"/gi)].map(([, name]) => name)
@@ -143,7 +143,7 @@ test('during a migration, intentions list each source under both names, and neve
   assert.deepEqual(namesIn(intentions('shop', { name: '*', namespace: 'shop' }), 'switch'), ['shop_*: shop_web web'])
 })
 
-test('migrationEdits() lists what changes its meaning with qualified names', () => {
+test('findRequiredMigrationEdits() lists what changes its meaning with qualified names', () => {
   const podNamespaces = new Map(Object.entries({ api: new Set(['shop']), web: new Set(['front']) }))
   const sources = [allow('web'), allow('api'), allow('vm'), allow('*'), allow('ingress-gateway'), allow('x', 'y')]
   const resources = [
@@ -159,7 +159,7 @@ test('migrationEdits() lists what changes its meaning with qualified names', () 
       { kind: 'HTTPRoute', route: { metadata, spec: { rules: [{ backendRefs: [{ name: 'api', port: 90 }] }] } } },
     ],
   }
-  const edits = migrationEdits({ resources, podNamespaces, ...objects }, naming('prepare'))
+  const edits = findRequiredMigrationEdits({ resources, podNamespaces, ...objects }, naming('prepare'))
   const expected = [
     /^problem ServiceIntentions shop\/rules: spec.sources\[0\] .* it is in "front"/,
     /^warning .*sources\[2\] .* no pod/,

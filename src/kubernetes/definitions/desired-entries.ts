@@ -6,21 +6,21 @@
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
 import { ALIAS_SOURCE_DESCRIPTION, DEFAULT_NAMESPACE, isL7Protocol } from '#mesh'
-import { entryNameOf, entryOf } from './custom-resources.ts'
+import { entryNameOf, resourceToConfigEntry } from './custom-resources.ts'
 import {
   type CustomResource,
-  impliedNamespace,
+  configuredService,
+  defaultReferenceNamespace,
   isIntentions,
   namespaceOf,
   qualifiedEntryName,
   qualifiedReference,
-  subjectOf,
 } from './namespace-rules.ts'
-import { isReservedName, type Naming } from './naming.ts'
+import { isReservedName, type ServiceNaming } from './naming.ts'
 import {
+  findServiceReferences,
   isSpec,
-  referenceIn,
-  referencesOf,
+  parseServiceReference,
   rewriteReferences,
   type ServiceReference,
   type Spec,
@@ -58,7 +58,7 @@ interface Form {
   readonly problem?: string
 }
 
-export function desiredEntries(resource: CustomResource, datacenter: string, naming: Naming): DesiredEntries {
+export function desiredEntries(resource: CustomResource, datacenter: string, naming: ServiceNaming): DesiredEntries {
   const { kind, object } = resource
   const formOf = (nameOf: () => string, specOf: () => Spec): Form => {
     let name: string | undefined
@@ -67,8 +67,8 @@ export function desiredEntries(resource: CustomResource, datacenter: string, nam
       if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
         return { name, problem: `metadata.name: must be "${kind.onlyName}"` }
       }
-      if (naming.mode === 'flat') return { name, entry: entryOf(kind, object, datacenter) }
-      const entry = entryOf(kind, renamedObject(resource, name, specOf()), datacenter, name)
+      if (naming.mode === 'flat') return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
+      const entry = resourceToConfigEntry(kind, renamedObject(resource, name, specOf()), datacenter, name)
       return { name, entry: { ...entry, Meta: { ...entry.Meta, [RESOURCE_META]: resourceKey(resource) } } }
     } catch (error) {
       return { ...(name === undefined ? {} : { name }), problem: messageOf(error) }
@@ -88,7 +88,7 @@ export function desiredEntries(resource: CustomResource, datacenter: string, nam
       warnings,
     )
   const qualified = qualifiedForm(() => migrationSpec(resource, naming, 'qualified'))
-  if (isIntentions(kind) && !hasFlatForm(subjectOf(resource))) return onlyForm(qualified, warnings)
+  if (isIntentions(kind) && !hasFlatForm(configuredService(resource))) return onlyForm(qualified, warnings)
   return bothForms(flatForm(), qualified, naming, warnings)
 }
 
@@ -101,7 +101,7 @@ const onlyForm = (form: Form, warnings: readonly string[]): DesiredEntries => ({
   warnings,
 })
 
-function bothForms(flat: Form, qualified: Form, { mode }: Naming, warnings: readonly string[]): DesiredEntries {
+function bothForms(flat: Form, qualified: Form, { mode }: ServiceNaming, warnings: readonly string[]): DesiredEntries {
   const [inUse, other] = mode === 'prepare' ? [flat, qualified] : [qualified, flat]
   const isOneEntry = qualified.name !== undefined && foldCase(qualified.name) === foldCase(flat.name ?? '')
   return {
@@ -123,10 +123,10 @@ function bothForms(flat: Form, qualified: Form, { mode }: Naming, warnings: read
 function renamedObject({ kind, object }: CustomResource, name: string, spec: Spec): CustomResource['object'] {
   const { destination } = spec
   if (!isIntentions(kind) || !isSpec(destination)) return { ...object, spec }
-  return { ...object, spec: { ...spec, destination: referenceIn(destination, 'name', '').renamed(name) } }
+  return { ...object, spec: { ...spec, destination: parseServiceReference(destination, 'name', '').renamed(name) } }
 }
 
-const qualifiedSpec = (resource: CustomResource, naming: Naming): Spec =>
+const qualifiedSpec = (resource: CustomResource, naming: ServiceNaming): Spec =>
   rewriteReferences(resource.kind.entryKind, resource.object.spec ?? {}, (reference) => [
     reference.renamed(qualifiedReference(reference, resource, naming)),
   ])
@@ -139,7 +139,7 @@ const hasFlatForm = ({ name, namespace }: Pick<ServiceReference, 'name' | 'names
   name !== '*' || ['', '*', DEFAULT_NAMESPACE].includes(namespace)
 
 /** Rewrites a spec for one of the two entries that a resource has during a migration. */
-function migrationSpec(resource: CustomResource, naming: Naming, form: 'flat' | 'qualified'): Spec {
+function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'flat' | 'qualified'): Spec {
   const { entryKind } = resource.kind
   const spec = resource.object.spec ?? {}
   const bothNames = (reference: ServiceReference): readonly Spec[] => {
@@ -188,13 +188,13 @@ function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
  * Qualifies the service names of an ingress gateway. The default host, `<service>.ingress.*`, changes with the name, so
  * both the old and the new host are listed until the migration ends.
  */
-function ingressSpecWithFlatHosts(resource: CustomResource, naming: Naming): Spec {
+function ingressSpecWithFlatHosts(resource: CustomResource, naming: ServiceNaming): Spec {
   const spec = resource.object.spec ?? {}
   const listeners: readonly unknown[] = Array.isArray(spec['listeners']) ? spec['listeners'] : []
   const isL7 = listeners.map((each) => isSpec(each) && isL7Protocol(String(each['protocol']).toLowerCase()))
   const listenerOf = ({ field }: ServiceReference) => Number(/\d+/.exec(field)?.[0])
   const hostKeyOf = (reference: ServiceReference) => `${listenerOf(reference)} ${foldCase(reference.name)}`
-  const byHost = Map.groupBy(referencesOf('ingress-gateway', spec), hostKeyOf)
+  const byHost = Map.groupBy(findServiceReferences('ingress-gateway', spec), hostKeyOf)
   return rewriteReferences('ingress-gateway', spec, (reference) => {
     const name = qualifiedReference(reference, resource, naming)
     const { hosts } = reference.rest
@@ -206,10 +206,10 @@ function ingressSpecWithFlatHosts(resource: CustomResource, naming: Naming): Spe
 }
 
 /** Warns of references that are valid, but probably do not mean what their author expects. */
-function referenceWarnings(resource: CustomResource, naming: Naming): readonly string[] {
-  const implied = impliedNamespace(resource)
+function referenceWarnings(resource: CustomResource, naming: ServiceNaming): readonly string[] {
+  const implied = defaultReferenceNamespace(resource)
   const impliesGateways = implied === DEFAULT_NAMESPACE || implied === naming.releaseNamespace
-  return referencesOf(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
+  return findServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
     const { field, name, namespace } = reference
     if (namespace === '' && !impliesGateways && isReservedName(name, naming)) {
       return `${field} is the service "${name}" of namespace "${implied}": for the chart's gateway, add namespace: default`

@@ -9,16 +9,16 @@ import type { Gateway } from '../gateway-api/objects.ts'
 import type { Route } from '../gateway-api/route-objects.ts'
 import {
   type CustomResource,
-  impliedNamespace,
+  configuredService,
+  defaultReferenceNamespace,
   isIntentions,
   isMeshWide,
   namespaceOf,
   qualifiedEntryName,
   qualifiedReference,
-  subjectOf,
 } from './namespace-rules.ts'
-import { isReservedName, type Naming } from './naming.ts'
-import { referencesOf, type ServiceReference } from './service-references.ts'
+import { isReservedName, type ServiceNaming } from './naming.ts'
+import { findServiceReferences, type ServiceReference } from './service-references.ts'
 
 export interface MigrationObjects {
   readonly resources: readonly CustomResource[]
@@ -45,7 +45,7 @@ type Locate = (name: string) => readonly string[]
 const problem = (text: string): readonly Finding[] => [{ level: 'problem', text }]
 const listed = (namespaces: readonly string[]) => namespaces.map((each) => `"${each}"`).join(' and ')
 
-export function migrationEdits(objects: MigrationObjects, naming: Naming): readonly MigrationEdit[] {
+export function findRequiredMigrationEdits(objects: MigrationObjects, naming: ServiceNaming): readonly MigrationEdit[] {
   const { resources, gateways = [], routes = [] } = objects
   const locate = locator(objects, naming)
   const about = (kind: string, object: Pick<Route, 'metadata'>, findings: readonly Finding[]) =>
@@ -60,7 +60,7 @@ export function migrationEdits(objects: MigrationObjects, naming: Naming): reado
   ]
 }
 
-function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, naming: Naming): Locate {
+function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, naming: ServiceNaming): Locate {
   const gatewayNames = new Set(gateways.map(({ metadata }) => metadata.name))
   // An external destination has no pods. It is in the namespace of the ServiceDefaults resource that declares it.
   const destinations = Map.groupBy(
@@ -76,17 +76,17 @@ function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, 
   }
 }
 
-function resourceFindings(resource: CustomResource, locate: Locate, naming: Naming): readonly Finding[] {
+function resourceFindings(resource: CustomResource, locate: Locate, naming: ServiceNaming): readonly Finding[] {
   const { kind, object } = resource
-  const references = referencesOf(kind.entryKind, object.spec ?? {})
+  const references = findServiceReferences(kind.entryKind, object.spec ?? {})
   try {
     qualifiedEntryName(resource, naming)
     for (const reference of references) qualifiedReference(reference, resource, naming)
   } catch (error) {
     return problem(messageOf(error))
   }
-  const implied = impliedNamespace(resource)
-  const subject = subjectOf(resource)
+  const implied = defaultReferenceNamespace(resource)
+  const subject = configuredService(resource)
   const places = isMeshWide(kind) || subject.namespace !== '' ? [] : locate(subject.name)
   if (places.length > 0 && !places.includes(implied)) {
     return problem(`service "${subject.name}" is in namespace ${listed(places)}: apply the resource there`)

@@ -6,8 +6,8 @@ import type { ConfigEntry } from '#codec'
 import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, namespaceWildcard } from '#mesh'
 import { kubernetesError } from '../errors.ts'
 import { type CustomObject, type CustomResourceKind, entryNameOf } from './custom-resources.ts'
-import { isReservedName, meshServiceName, type Naming } from './naming.ts'
-import { isSpec, referenceIn, type ServiceReference } from './service-references.ts'
+import { isReservedName, meshServiceName, type ServiceNaming } from './naming.ts'
+import { isSpec, parseServiceReference, type ServiceReference } from './service-references.ts'
 
 /** A custom resource with its kind. */
 export interface CustomResource {
@@ -32,11 +32,14 @@ export const namespaceOf = ({ metadata }: Pick<CustomObject, 'metadata'>): strin
 const violation = (problem: string, fix: string) => kubernetesError('NAMESPACE_RULE', { problem, fix })
 
 /** The service that a resource configures, with its name and namespace exactly as written in the resource. */
-export function subjectOf({ kind, object }: CustomResource): Pick<ServiceReference, 'field' | 'name' | 'namespace'> {
+export function configuredService({
+  kind,
+  object,
+}: CustomResource): Pick<ServiceReference, 'field' | 'name' | 'namespace'> {
   const destination = object.spec?.['destination']
   const name = entryNameOf(kind, object)
   if (!isIntentions(kind)) return { field: 'metadata', name, namespace: '' }
-  const { field, namespace } = referenceIn(isSpec(destination) ? destination : {}, 'name', 'spec.destination')
+  const { field, namespace } = parseServiceReference(isSpec(destination) ? destination : {}, 'name', 'spec.destination')
   return { field, name, namespace }
 }
 
@@ -44,11 +47,11 @@ export function subjectOf({ kind, object }: CustomResource): Pick<ServiceReferen
  * The default namespace for service references that omit `namespace`. This is the resource's namespace, except that an
  * intention source defaults to the destination's namespace.
  */
-export const impliedNamespace = (resource: CustomResource): string =>
-  subjectOf(resource).namespace.toLowerCase() || namespaceOf(resource.object)
+export const defaultReferenceNamespace = (resource: CustomResource): string =>
+  configuredService(resource).namespace.toLowerCase() || namespaceOf(resource.object)
 
 /** @throws NAMESPACE_RULE */
-function qualify(field: string, namespace: string, name: string, naming: Naming): string {
+function qualify(field: string, namespace: string, name: string, naming: ServiceNaming): string {
   if (namespace === '*') {
     if (name === '*') return name
     throw violation(`${field} names "${name}" in all namespaces`, `set ${field}.namespace to the service's namespace`)
@@ -63,10 +66,10 @@ function qualify(field: string, namespace: string, name: string, naming: Naming)
  * Returns the name of a resource's entry.
  * @throws NAMESPACE_RULE if the resource's namespace may not write that entry
  */
-export function qualifiedEntryName(resource: CustomResource, naming: Naming): string {
+export function qualifiedEntryName(resource: CustomResource, naming: ServiceNaming): string {
   const { kind, object } = resource
   const own = namespaceOf(object)
-  const { field, name } = subjectOf(resource)
+  const { field, name } = configuredService(resource)
   const release = `the release's namespace "${naming.releaseNamespace}"`
   const isTenant = own !== naming.releaseNamespace
   if (isMeshWide(kind)) {
@@ -77,7 +80,7 @@ export function qualifiedEntryName(resource: CustomResource, naming: Naming): st
     )
   }
   if (name === '') throw violation(`${field}.name is empty`, 'set it to the name of a service')
-  const namespace = impliedNamespace(resource)
+  const namespace = defaultReferenceNamespace(resource)
   const qualified = qualify(field, namespace, name, naming)
   if (!isTenant) return qualified
   if (namespace !== own) {
@@ -102,13 +105,17 @@ export function qualifiedEntryName(resource: CustomResource, naming: Naming): st
  * Returns the qualified name of the service that a reference denotes; empty for the resource's own service.
  * @throws NAMESPACE_RULE
  */
-export function qualifiedReference(reference: ServiceReference, resource: CustomResource, naming: Naming): string {
+export function qualifiedReference(
+  reference: ServiceReference,
+  resource: CustomResource,
+  naming: ServiceNaming,
+): string {
   const { field, rest } = reference
   // Only routing entries may omit the service. Elsewhere the entry's validation reports the missing name.
   const isRouting = !isMeshWide(resource.kind) && !/^service-(?:intentions|defaults)$/.test(resource.kind.entryKind)
   const name = reference.name || (isRouting && reference.namespace !== '' ? resource.object.metadata.name : '')
   if (name === '' || (name === '*' && rest['peer'])) return name
-  const namespace = reference.namespace.toLowerCase() || impliedNamespace(resource)
+  const namespace = reference.namespace.toLowerCase() || defaultReferenceNamespace(resource)
   if (name === '*' && namespace !== '*' && !isIntentions(resource.kind)) {
     throw violation(
       `${field} selects all services of namespace "${namespace}", which only intentions can do`,

@@ -7,7 +7,7 @@ import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
 
-export interface Naming {
+export interface ServiceNaming {
   /** `prepare` and `switch` are the steps of a migration from `flat` to `qualified`. */
   readonly mode: 'flat' | 'prepare' | 'switch' | 'qualified'
   /** The only namespace whose resources may affect other namespaces. */
@@ -16,21 +16,21 @@ export interface Naming {
   readonly reservedNames: readonly string[]
 }
 
-export const FLAT_NAMING: Naming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
+export const FLAT_NAMING: ServiceNaming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
 
-export function namingOf({ injection, namespace, meshGateway, gateways }: ControllerSettings): Naming {
+export function serviceNamingOf({ injection, namespace, meshGateway, gateways }: ControllerSettings): ServiceNaming {
   const { qualifiedNames, nameMigration } = injection
   const step = nameMigration === 'prepare' || nameMigration === 'switch' ? nameMigration : 'qualified'
   const names = [...SYSTEM_SERVICES, meshGateway.service, ...gateways.map(({ name }) => name)]
   return { mode: qualifiedNames ? step : 'flat', releaseNamespace: namespace, reservedNames: names.map(foldCase) }
 }
 
-export const isReservedName = (name: string, { reservedNames }: Naming): boolean =>
+export const isReservedName = (name: string, { reservedNames }: ServiceNaming): boolean =>
   reservedNames.includes(foldCase(name))
 
 /**
  * Returns a service's qualified name. The chart's gateways run in the release's namespace, but their names stay
  * unqualified.
  */
-export const meshServiceName = (namespace: string, name: string, naming: Naming): string =>
+export const meshServiceName = (namespace: string, name: string, naming: ServiceNaming): string =>
   namespace === naming.releaseNamespace && isReservedName(name, naming) ? name : qualifiedName(namespace, name)

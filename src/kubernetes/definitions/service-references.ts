@@ -58,7 +58,7 @@ const isKey = (key: string, wanted: string): boolean =>
 type Rewrite = (reference: ServiceReference) => readonly Spec[]
 
 /** Reads the reference in an object whose field `nameKey` holds the service name. */
-export function referenceIn(object: Spec, nameKey: string, field: string): ServiceReference {
+export function parseServiceReference(object: Spec, nameKey: string, field: string): ServiceReference {
   const fields = Object.entries(object)
   const textOf = (wanted: string) => String(fields.findLast(([key]) => isKey(key, wanted))?.[1] ?? '')
   const rest = Object.fromEntries(fields.filter(([key]) => !isKey(key, nameKey) && !isKey(key, 'namespace')))
@@ -70,7 +70,7 @@ function rewriteAt(value: unknown, path: readonly string[], field: string, rewri
   if (Array.isArray(value)) return [value.flatMap((item, at) => rewriteAt(item, path, `${field}[${at}]`, rewrite))]
   if (!isSpec(value)) return [value]
   const [next = '', ...below] = path
-  if (below.length === 0) return rewrite(referenceIn(value, next, field))
+  if (below.length === 0) return rewrite(parseServiceReference(value, next, field))
   const fields = Object.entries(value).map(([key, inside]) => [
     key,
     isKey(key, next) ? rewriteAt(inside, below, `${field}.${key}`, rewrite)[0] : inside,
@@ -86,7 +86,7 @@ export function rewriteReferences(kind: ConfigEntry['Kind'], spec: Spec, rewrite
   )
 }
 
-export function referencesOf(kind: ConfigEntry['Kind'], spec: Spec): readonly ServiceReference[] {
+export function findServiceReferences(kind: ConfigEntry['Kind'], spec: Spec): readonly ServiceReference[] {
   const found: ServiceReference[] = []
   rewriteReferences(kind, spec, (reference) => {
     found.push(reference)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
-import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficFigures } from '#codec'
+import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficStats } from '#codec'
 import { entryFromValue, normalizeEntry, suggestIntentions } from '#mesh'
 import { clusterIntentions } from '../commands/cluster-intentions.ts'
 import { runInServer } from '../commands/server-shell.ts'
@@ -13,12 +13,12 @@ import { crdManifest } from './crd-manifests.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from './custom-resources.ts'
 import { desiredEntries, resourceKey } from './desired-entries.ts'
 import { isIntentions } from './namespace-rules.ts'
-import { FLAT_NAMING, type Naming } from './naming.ts'
+import { FLAT_NAMING, type ServiceNaming } from './naming.ts'
 import { isSpec } from './service-references.ts'
 import { resourcesYaml, suggestedResources, type TargetCluster } from './suggested-resources.ts'
 
 const kind = CUSTOM_RESOURCES.find(isIntentions)!
-const QUALIFIED: Naming = { mode: 'qualified', releaseNamespace: 'consul', reservedNames: ['ingress-gateway'] }
+const QUALIFIED: ServiceNaming = { mode: 'qualified', releaseNamespace: 'consul', reservedNames: ['ingress-gateway'] }
 const at = (value: unknown, path: string): unknown =>
   path.split('.').reduce((inside, key) => (inside as Record<string, unknown> | undefined)?.[key], value)
 const SPEC_SCHEMA = at(crdManifest(kind), 'spec.versions.0.schema.openAPIV3Schema.properties.spec')
@@ -31,12 +31,12 @@ function assertDeclared(value: unknown, schema: unknown, path: string): void {
       assertDeclared(inside, at(schema, `properties.${key}`), `${path}.${key}`)
 }
 
-const stored = (object: CustomObject, naming: Naming, datacenter = 'dc1') =>
+const stored = (object: CustomObject, naming: ServiceNaming, datacenter = 'dc1') =>
   desiredEntries({ kind, object }, datacenter, naming).entries[0]?.entry as ServiceIntentions
 const service = (Namespace: string, Service: string) => KubernetesService.of({ Namespace, Service })
 
 /** Suggests resources for calls such as `web>api`, and checks what the controller makes of their YAML. */
-function resourcesFor(calls: readonly string[], naming: Naming, given: Partial<TargetCluster>) {
+function resourcesFor(calls: readonly string[], naming: ServiceNaming, given: Partial<TargetCluster>) {
   const cluster = {
     datacenter: 'dc1',
     releaseNamespace: 'consul',
@@ -47,7 +47,7 @@ function resourcesFor(calls: readonly string[], naming: Naming, given: Partial<T
   }
   const edges = calls.map((call) => {
     const [Source = '', Destination = ''] = call.split('>')
-    return TrafficEdge.of({ Source, SourceDatacenter: 'dc1', Destination, Figures: TrafficFigures.of({ Requests: 1 }) })
+    return TrafficEdge.of({ Source, SourceDatacenter: 'dc1', Destination, Figures: TrafficStats.of({ Requests: 1 }) })
   })
   const { entries } = suggestIntentions({
     edges,

@@ -3,7 +3,7 @@
  */
 import { createHash } from 'node:crypto'
 import { Document, visit } from 'yaml'
-import { DEFAULT_NAMESPACE, foldCase, qualifiedName, splitQualifiedName, wildcardNamespace } from '#base'
+import { DEFAULT_NAMESPACE, foldCase, parseNamespaceWildcard, qualifiedName, splitQualifiedName } from '#base'
 import { JwtRequirement, type KubernetesService, type ServiceIntentions, SourceIntention } from '#codec'
 import { ALIAS_SOURCE_DESCRIPTION, type SuggestedEntry } from '#mesh'
 import { kubernetesError } from '../errors.ts'
@@ -17,13 +17,13 @@ import {
   SOURCE_META,
 } from './custom-resources.ts'
 import { desiredEntries, RESOURCE_META, resourceKey } from './desired-entries.ts'
-import { impliedNamespace, isIntentions, namespaceOf, qualifiedReference } from './namespace-rules.ts'
-import { isReservedName, type Naming } from './naming.ts'
-import { isSpec, referenceIn, type Spec } from './service-references.ts'
+import { defaultReferenceNamespace, isIntentions, namespaceOf, qualifiedReference } from './namespace-rules.ts'
+import { isReservedName, type ServiceNaming } from './naming.ts'
+import { isSpec, parseServiceReference, type Spec } from './service-references.ts'
 
 /** A cluster's ServiceIntentions resources and naming mode, as read from the Kubernetes API. */
 export interface ClusterIntentions {
-  readonly naming: Naming
+  readonly naming: ServiceNaming
   /** All ServiceIntentions resources. */
   readonly objects: readonly CustomObject[]
 }
@@ -176,7 +176,7 @@ class ResourceWriter {
   #reference(qualified: string): { readonly name: string; readonly namespace: string } {
     if (qualified === '*') return { name: '*', namespace: '*' }
     if (!this.#isQualified) return { name: qualified, namespace: DEFAULT_NAMESPACE }
-    const namespace = wildcardNamespace(qualified)
+    const namespace = parseNamespaceWildcard(qualified)
     const split = splitQualifiedName(qualified)
     if (namespace !== undefined) return { name: '*', namespace }
     const { known, releaseNamespace } = this.#cluster
@@ -235,7 +235,7 @@ class ResourceWriter {
    * Applies the suggested changes to an existing resource and preserves everything else. Labels and annotations are
    * copied too, because `kubectl apply` would remove any that are omitted.
    */
-  #amended(object: CustomObject, { before, changes }: SuggestedEntry, naming: Naming): CustomObject[] {
+  #amended(object: CustomObject, { before, changes }: SuggestedEntry, naming: ServiceNaming): CustomObject[] {
     const { metadata, spec = {} } = object
     const resource = { kind: KIND, object }
     const { rejection, entries } = desiredEntries(resource, this.#cluster.datacenter, naming)
@@ -257,11 +257,11 @@ class ResourceWriter {
     const sources = (Array.isArray(spec['sources']) ? spec['sources'] : []).filter(isSpec)
     const keyOf = (...parts: readonly unknown[]) => foldCase(JSON.stringify(parts))
     const keys = sources.map((source) => {
-      const reference = referenceIn(source, 'name', '')
+      const reference = parseServiceReference(source, 'name', '')
       const name = this.#isQualified ? qualifiedReference(reference, resource, naming) : reference.name
       return keyOf(name, source['datacenter'] ?? '', source['peer'] ?? '')
     })
-    const implied = this.#isQualified ? impliedNamespace(resource) : DEFAULT_NAMESPACE
+    const implied = this.#isQualified ? defaultReferenceNamespace(resource) : DEFAULT_NAMESPACE
     for (const { source } of changes) {
       const index = keys.indexOf(keyOf(source.Name, source.Datacenter, ''))
       sources[index < 0 ? sources.length : index] = this.#sourceOf(source, implied)

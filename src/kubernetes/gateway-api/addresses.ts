@@ -6,7 +6,7 @@ import { createCidrMatcher } from '#base'
 import type { Service } from '../api/resources.ts'
 import type { Gateway } from './objects.ts'
 
-export function addressesOf(
+export function gatewayServiceAddresses(
   service: Service | undefined,
 ): readonly { readonly type: string; readonly value: string }[] {
   const { type, clusterIP = '' } = service?.spec ?? {}

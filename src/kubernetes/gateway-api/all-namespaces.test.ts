@@ -9,7 +9,7 @@ import { type Condition, GATEWAY_GROUP, type Gateway, type GatewayListener, type
 import { type GatewayApiObjects, planGateways } from './plan.ts'
 import { type GatewayState, gatewayStatus, listenerSetStatus } from './statuses.ts'
 import { CA_PEM, LEAF, lookupOf, TLS_DATA } from './testing/certificates.ts'
-import { portsOf, workloadsOf } from './workloads.ts'
+import { buildGatewayWorkloads, gatewayListenerPorts } from './workloads.ts'
 
 const http = (name: string, hostname?: string): GatewayListener => ({
   ...{ name, port: 80, protocol: 'HTTP' },
@@ -78,7 +78,7 @@ test('a certificate is served only if it is permitted and valid, and only Secret
     assert.deepEqual(status.listeners.map(reasons), [`ResolvedRefs=False:${reason} Programmed=False:Invalid`])
     assert.match(reasons(status), /^Accepted=False:ListenersNotValid Programmed=False:Invalid/)
     assert.doesNotMatch(JSON.stringify(status), /not-a-key/)
-    assert.deepEqual([records[0]?.Listeners, portsOf(plan)], [[], [443]])
+    assert.deepEqual([records[0]?.Listeners, gatewayListenerPorts(plan)], [[], [443]])
   }
   const granted = listenerWith({ namespace: 'vault' }, { grants: [grant('Gateway', 'vault')] })
   assert.partialDeepStrictEqual(granted.records[0]?.Certificates, [{ AreFiles: false, PrivateKey: LEAF.keyPem }])
@@ -247,7 +247,7 @@ test("a gateway's pods need nothing from the release's namespace, and a tenant's
   const labels = { team: 'shop', gateway: 'other', 'consul.hashicorp.com/connect-inject-status': 'injected' }
   const annotations = { note: 'a', 'mesh.test/image': 'b', 'consul.hashicorp.com/connect-inject': 'true' }
   const { plan } = planned(gateway({ infrastructure: { labels, annotations } }))
-  const text = JSON.stringify(workloadsOf(manifests, plan, {}, { caPem: 'PEM', authMethod: 'pods' }))
+  const text = JSON.stringify(buildGatewayWorkloads(manifests, plan, {}, { caPem: 'PEM', authMethod: 'pods' }))
   const [service, deployment] = JSON.parse(text)
   const { metadata: pod, spec } = deployment.spec.template
   assert.deepEqual(spec.initContainers, [

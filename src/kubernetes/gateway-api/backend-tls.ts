@@ -5,7 +5,7 @@
  */
 import type { GatewayBackendTls } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import type { DataLookup } from '../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup } from '../controller/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
 import { caBundleOf, isReferenceProblem } from './certificates.ts'
 import {
@@ -20,7 +20,7 @@ import {
 } from './objects.ts'
 import type { ParentReference } from './route-objects.ts'
 import type { RouteParent } from './route-parents.ts'
-import { type Fields, fields, unlisted } from './supported-fields.ts'
+import { type FieldAllowlist, fields, findUnsupportedFields } from './supported-fields.ts'
 
 export const BACKEND_TLS_POLICIES = gatewayApiResource('backendtlspolicies', 'BackendTLSPolicy')
 
@@ -43,18 +43,18 @@ export interface BackendTlsPolicy extends KubeObject {
   readonly status?: { readonly ancestors?: readonly AncestorStatus[] }
 }
 
-export interface PolicyObjects {
+export interface BackendTlsPolicyInputs {
   readonly policies?: readonly BackendTlsPolicy[]
-  readonly configMapOf?: DataLookup
+  readonly configMapOf?: ReferencedObjectLookup
 }
 
-export interface PolicyPlan {
+export interface BackendTlsPolicyPlan {
   readonly policy: BackendTlsPolicy
   /** The Gateways that have a route to a target of the policy. */
   readonly ancestors: readonly { readonly parentRef: ParentReference; readonly conditions: readonly Condition[] }[]
 }
 
-const FIELDS: Fields = {
+const FIELDS: FieldAllowlist = {
   targetRefs: fields('group', 'kind', 'name', 'sectionName'),
   validation: {
     ...fields('hostname', 'wellKnownCACertificates'),
@@ -82,14 +82,14 @@ interface PolicyState {
 const refused = (reason: string, message: string) => condition('Accepted', false, reason, message)
 
 export class BackendTlsPolicies {
-  readonly #configMapOf: DataLookup
+  readonly #configMapOf: ReferencedObjectLookup
   readonly #states: readonly PolicyState[]
   /** The policies that target each Service, oldest first, keyed by the Service's `namespace/name`. */
   readonly #targets: ReadonlyMap<string, readonly { readonly state: PolicyState; readonly section: string }[]>
   /** The accepted Gateways by their mesh service. */
   readonly #gateways: ReadonlyMap<string, RouteParent>
 
-  constructor({ policies = [], configMapOf }: PolicyObjects, parents: readonly RouteParent[]) {
+  constructor({ policies = [], configMapOf }: BackendTlsPolicyInputs, parents: readonly RouteParent[]) {
     this.#configMapOf = configMapOf ?? ((namespace, name) => `ConfigMap "${namespace}/${name}" does not exist`)
     this.#states = policies.toSorted(byAge).map((policy) => ({ policy, gateways: new Map() }))
     const targets = this.#states.flatMap((state) =>
@@ -134,7 +134,7 @@ export class BackendTlsPolicies {
   }
 
   /** Returns the conditions of all policies. Call it after the last use(). */
-  plans(): readonly PolicyPlan[] {
+  plans(): readonly BackendTlsPolicyPlan[] {
     return this.#states.map((state) => ({
       policy: state.policy,
       ancestors: [...state.gateways].map(([{ namespace, name }, refusal]) => {
@@ -151,9 +151,9 @@ export class BackendTlsPolicies {
   }
 }
 
-function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: DataLookup): Validation {
+function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: ReferencedObjectLookup): Validation {
   const { hostname, caCertificateRefs = [], wellKnownCACertificates = '', subjectAltNames = [] } = spec.validation
-  const { rejected, ignored } = unlisted(spec, FIELDS, 'spec')
+  const { rejected, ignored } = findUnsupportedFields(spec, FIELDS, 'spec')
   const found = caCertificateRefs.map((ref) => certificatesOf(metadata.namespace ?? '', ref, configMapOf))
   const bundles = found.filter((each) => typeof each === 'string')
   const problem = found.find((each) => typeof each !== 'string')
@@ -177,7 +177,7 @@ function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: DataLookup)
 function certificatesOf(
   namespace: string,
   { group = '', kind, name }: ObjectReference,
-  configMapOf: DataLookup,
+  configMapOf: ReferencedObjectLookup,
 ): string | Condition {
   if (group !== '' || kind !== 'ConfigMap') {
     return condition(

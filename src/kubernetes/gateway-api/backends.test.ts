@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService, ServiceConfigResponse } from '#codec'
 import { routeTargetResolver } from '#mesh'
-import type { Naming } from '../definitions/naming.ts'
+import type { ServiceNaming } from '../definitions/naming.ts'
 import { TestCluster, testPod, testService } from '../registration/testing/cluster-fixture.ts'
 import { backendResolver } from './backends.ts'
 import type { ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
 import type { Backend } from './route-objects.ts'
 
-const namingIn = (mode: Naming['mode']): Naming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
+const namingIn = (mode: ServiceNaming['mode']): ServiceNaming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
 const grant: ReferenceGrant = {
   metadata: { name: 'grant', namespace: 'data' },
   spec: {
@@ -22,7 +22,7 @@ const grant: ReferenceGrant = {
 }
 const services = [{ metadata: { name: 'api', namespace: 'shop' }, spec: { ports: [{ port: 80 }, { port: 90 }] } }]
 
-const resolve = (backend: Backend, mode: Naming['mode'] = 'qualified', namespace = 'shop') =>
+const resolve = (backend: Backend, mode: ServiceNaming['mode'] = 'qualified', namespace = 'shop') =>
   backendResolver({ grants: [grant], services, naming: namingIn(mode) })(
     'HTTPRoute',
     { metadata: { name: 'route', namespace }, spec: {} },
@@ -60,7 +60,7 @@ test("a route to a Service's second port calls that port, which a config entry c
 })
 
 test("a tenant's Gateway cannot take the identity of a service in the default namespace", () => {
-  const problemOf = (namespace: string, mode: Naming['mode']) => {
+  const problemOf = (namespace: string, mode: ServiceNaming['mode']) => {
     const spec = { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] }
     return planGateways({
       ...{ datacenter: 'dc1', namespace: 'mesh', naming: namingIn(mode), httpRoutes: [], tcpRoutes: [], grants: [] },

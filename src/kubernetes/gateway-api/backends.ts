@@ -9,7 +9,7 @@ import { foldCase } from '#base'
 import { GatewayTarget } from '#codec'
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { FLAT_NAMING, meshServiceName, type Naming } from '../definitions/naming.ts'
+import { FLAT_NAMING, meshServiceName, type ServiceNaming } from '../definitions/naming.ts'
 import { type Condition, condition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
 import type { Backend, Route } from './route-objects.ts'
 
@@ -44,7 +44,7 @@ export function trimBackendService({ metadata, spec }: BackendService): BackendS
 export interface BackendObjects {
   readonly grants: readonly ReferenceGrant[]
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
-  readonly naming?: Naming
+  readonly naming?: ServiceNaming
   /** The Services of the namespaces that may join the mesh. */
   readonly services?: readonly BackendService[]
   /** The ServiceImports of those namespaces; undefined unless Multi-Cluster Services are enabled. */
@@ -92,7 +92,7 @@ const portFields = (port: BackendPort | undefined) =>
  * Returns why a namespace cannot have a Gateway when names are qualified. A gateway's identity is its unqualified name,
  * so a Gateway in any other namespace could impersonate a service of `default`.
  */
-export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }: Naming): string | undefined {
+export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }: ServiceNaming): string | undefined {
   if (namespace === releaseNamespace || namespace === DEFAULT_NAMESPACE) return undefined
   return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway: create it in the release's namespace "${releaseNamespace}", and admit routes with allowedRoutes; or set connectInject.apiGateway.allNamespaces`
 }

@@ -6,7 +6,7 @@ import { GatewayCertificate, KubernetesGateway, KubernetesListener } from '#code
 import { kubernetesGatewayEnvoyProblem } from '#mesh'
 import type { Resource } from '../api/kube-api.ts'
 import { secretValue } from '../api/resources.ts'
-import type { DataLookup, DataObject } from '../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup, SecretOrConfigMap } from '../controller/referenced-objects.ts'
 import { isReferenceGranted, type ObjectReference, type ReferenceGrant } from './objects.ts'
 
 export const CONFIG_MAPS: Resource = {
@@ -21,12 +21,12 @@ export interface CertificateObjects {
   /** The release's namespace. */
   readonly namespace: string
   readonly grants: readonly ReferenceGrant[]
-  readonly secretOf?: DataLookup
-  readonly configMapOf?: DataLookup
+  readonly secretOf?: ReferencedObjectLookup
+  readonly configMapOf?: ReferencedObjectLookup
 }
 
 /** The Gateway or ListenerSet that references a Secret or ConfigMap. */
-export interface Referrer {
+export interface CertificateReferrer {
   readonly kind: 'Gateway' | 'ListenerSet'
   readonly namespace: string
   /**
@@ -44,14 +44,14 @@ export interface ReferenceProblem {
 
 export const isReferenceProblem = (value: object): value is ReferenceProblem => 'cause' in value
 
-const NO_OBJECTS: DataLookup = (namespace, name) => `"${namespace}/${name}" does not exist`
+const NO_OBJECTS: ReferencedObjectLookup = (namespace, name) => `"${namespace}/${name}" does not exist`
 
 function find(
   wanted: 'Secret' | 'ConfigMap',
   { group = '', kind = wanted, name, namespace }: ObjectReference,
-  from: Referrer,
+  from: CertificateReferrer,
   objects: CertificateObjects,
-): DataObject | ReferenceProblem {
+): SecretOrConfigMap | ReferenceProblem {
   if (group !== '' || kind !== wanted) {
     return { cause: 'kind', message: `"${name}" must be a ${wanted}, not a "${kind}${group && `.${group}`}"` }
   }
@@ -64,13 +64,13 @@ function find(
 }
 
 /** Caches of parse results, because Gateways are planned on every change, and parsing keys is expensive. */
-const parsedSecrets = new WeakMap<DataObject, GatewayCertificate | ReferenceProblem>()
-const parsedBundles = new WeakMap<DataObject, { readonly pem: string } | ReferenceProblem>()
+const parsedSecrets = new WeakMap<SecretOrConfigMap, GatewayCertificate | ReferenceProblem>()
+const parsedBundles = new WeakMap<SecretOrConfigMap, { readonly pem: string } | ReferenceProblem>()
 
 const envoyProblem = (fields: Partial<KubernetesGateway>) =>
   kubernetesGatewayEnvoyProblem(KubernetesGateway.of({ Service: 'gateway', Namespace: 'default', ...fields }))
 
-function parseSecret(secret: DataObject): GatewayCertificate | ReferenceProblem {
+function parseSecret(secret: SecretOrConfigMap): GatewayCertificate | ReferenceProblem {
   const Name = `${secret.metadata.namespace}/${secret.metadata.name}`
   const [Certificate, PrivateKey] = CERTIFICATE_KEYS.map((key) => secretValue(secret, key))
   if (Certificate === undefined || PrivateKey === undefined) {
@@ -84,7 +84,7 @@ function parseSecret(secret: DataObject): GatewayCertificate | ReferenceProblem 
 /** Resolves a reference to a Secret with a certificate and its key. A mounted certificate is named like its Secret. */
 export function resolveCertificate(
   ref: ObjectReference,
-  from: Referrer,
+  from: CertificateReferrer,
   objects: CertificateObjects,
 ): GatewayCertificate | ReferenceProblem {
   const secret = find('Secret', ref, from, objects)
@@ -101,13 +101,13 @@ export function resolveCertificate(
 }
 
 /** Returns the certificates in a ConfigMap's `ca.crt`, without any other text. */
-export function caBundleOf(configMap: DataObject): { readonly pem: string } | ReferenceProblem {
+export function caBundleOf(configMap: SecretOrConfigMap): { readonly pem: string } | ReferenceProblem {
   const parsed = parsedBundles.get(configMap) ?? parseBundle(configMap)
   parsedBundles.set(configMap, parsed)
   return parsed
 }
 
-function parseBundle({ metadata, data }: DataObject): { readonly pem: string } | ReferenceProblem {
+function parseBundle({ metadata, data }: SecretOrConfigMap): { readonly pem: string } | ReferenceProblem {
   const blocks = data?.[CA_KEY]?.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
   const what = `ConfigMap "${metadata.namespace}/${metadata.name}"`
   const invalid = { cause: 'content', message: `${what} has no valid PEM certificates in ${CA_KEY}` } as const
@@ -123,7 +123,7 @@ function parseBundle({ metadata, data }: DataObject): { readonly pem: string } |
 /** Resolves a reference to a ConfigMap with CA certificates. */
 export function resolveCaBundle(
   ref: ObjectReference,
-  from: Referrer,
+  from: CertificateReferrer,
   objects: CertificateObjects,
 ): { readonly pem: string } | ReferenceProblem {
   const configMap = find('ConfigMap', ref, from, objects)

@@ -4,7 +4,7 @@
 import type { KubeObject } from '../api/kube-api.ts'
 import { CONTROLLER_NAME } from './statuses.ts'
 
-export interface ClassObject extends KubeObject {
+export interface GatewayClassObject extends KubeObject {
   readonly spec?: { readonly controllerName?: string }
 }
 
@@ -12,9 +12,9 @@ export interface ClassObject extends KubeObject {
  * Returns the name of the other Helm release that owns a GatewayClass, if any. The `release` label counts only together
  * with `app=consul`, because unrelated charts use a `release` label too.
  */
-export function otherReleaseOf({ metadata: { labels = {} } }: KubeObject, release: string): string | undefined {
+export function otherOwningRelease({ metadata: { labels = {} } }: KubeObject, release: string): string | undefined {
   return labels['app'] === 'consul' && labels['release'] !== release ? labels['release'] : undefined
 }
 
-export const isOwnClass = (gatewayClass: ClassObject, release: string): boolean =>
-  gatewayClass.spec?.controllerName === CONTROLLER_NAME && otherReleaseOf(gatewayClass, release) === undefined
+export const isGatewayClassOfRelease = (gatewayClass: GatewayClassObject, release: string): boolean =>
+  gatewayClass.spec?.controllerName === CONTROLLER_NAME && otherOwningRelease(gatewayClass, release) === undefined

@@ -3,7 +3,7 @@
  */
 import { foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { entryFromValue, entryHash, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
+import { entryFromValue, entryHash, findIntroducedEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { DATACENTER_META, KUBERNETES_SOURCE, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
@@ -42,7 +42,7 @@ export function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, o
 const envoyChecks = new WeakMap<KubeObject, { readonly hash: bigint; readonly problem: string | undefined }>()
 
 /** Throws if an operator or another cluster already wrote a config entry with this name. @throws ENTRY_TAKEN */
-export function rejectTaken(kind: string, name: string, { foreignEntries }: EntryContext): void {
+export function assertEntryNameAvailable(kind: string, name: string, { foreignEntries }: EntryContext): void {
   const key = entryKey(kind, name)
   if (foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
 }
@@ -56,7 +56,7 @@ export function rejectTaken(kind: string, name: string, { foreignEntries }: Entr
 export function assertEnvoyAccepts(source: KubeObject, made: ConfigEntry, objects: EntryContext): ConfigEntry {
   const hash = entryHash(made)
   const last = envoyChecks.get(source)
-  const problem = last?.hash === hash ? last.problem : newEnvoyProblem(made, undefined, objects.datacenter)
+  const problem = last?.hash === hash ? last.problem : findIntroducedEnvoyProblem(made, undefined, objects.datacenter)
   envoyChecks.set(source, { hash, problem })
   if (problem !== undefined) throw new Error(problem)
   return made

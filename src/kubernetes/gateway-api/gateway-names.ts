@@ -16,7 +16,7 @@ export interface PlacementSettings {
   readonly allNamespaces?: boolean
 }
 
-export interface Placement {
+export interface GatewayPlacement {
   /** The gateway's mesh identity. */
   readonly service: string
   /** The namespace of the gateway's Deployment, Service and ServiceAccount. */
@@ -32,18 +32,18 @@ export interface Placement {
 /**
  * Converts an object name to a DNS label. A name that is too long or contains dots gets a hash suffix to stay unique.
  */
-export function shortened(name: string, maxLength = MAX_LABEL_LENGTH): string {
+export function toUniqueDnsLabel(name: string, maxLength = MAX_LABEL_LENGTH): string {
   if (name.length <= maxLength && !name.includes('.')) return name
   const stem = name.replaceAll('.', '-').slice(0, Math.max(maxLength - HASH_LENGTH - 1, 1))
   return `${stem}-${hash('sha256', name).slice(0, HASH_LENGTH)}`
 }
 
-export function placementOf({ metadata }: KubeObject, settings: PlacementSettings): Placement {
+export function gatewayPlacement({ metadata }: KubeObject, settings: PlacementSettings): GatewayPlacement {
   const { name, namespace = '' } = metadata
   const { prefix, allNamespaces = false } = settings
-  const shortName = shortened(name, MAX_LABEL_LENGTH - prefix.length - 1)
+  const shortName = toUniqueDnsLabel(name, MAX_LABEL_LENGTH - prefix.length - 1)
   const names = { shortName, objectName: `${prefix}-${shortName}` }
   return allNamespaces && namespace !== settings.namespace && namespace !== DEFAULT_NAMESPACE
-    ? { ...names, service: qualifiedName(namespace, shortened(name)), namespace, isNamespaced: true }
+    ? { ...names, service: qualifiedName(namespace, toUniqueDnsLabel(name)), namespace, isNamespaced: true }
     : { ...names, service: shortName, namespace: settings.namespace, isNamespaced: false }
 }

@@ -40,7 +40,7 @@ const select = (texts: Texts = {}, isCopied: (key: string, value: string) => boo
  * Returns the labels and annotations to copy to a gateway's objects.
  * @param isNamespaced - whether the objects are created in the Gateway's namespace instead of the Helm release's
  */
-export function infrastructureOf({ spec }: Gateway, isNamespaced: boolean) {
+export function infrastructureMetadata({ spec }: Gateway, isNamespaced: boolean) {
   const { labels, annotations } = spec.infrastructure ?? {}
   return {
     labels: select(labels, (key) => isNamespaced && !OWN_KEY.test(key) && !RESERVED_LABEL.test(key)),

@@ -5,7 +5,7 @@
  */
 import { GATEWAY_API_LIMITS } from '#mesh'
 import type { CertificateObjects } from './certificates.ts'
-import { conflictOf, type ListenerPlan, planListener } from './listeners.ts'
+import { findListenerConflict, type ListenerPlan, planListener } from './listeners.ts'
 import {
   byAge,
   type Condition,
@@ -40,12 +40,16 @@ export interface ListenerSetObjects extends CertificateObjects {
 }
 
 /** The `namespace/name` of a ListenerSet's Gateway; empty if its parent is of another kind. */
-export function parentKeyOf({ metadata, spec }: ListenerSet): string {
+export function parentGatewayKey({ metadata, spec }: ListenerSet): string {
   const { group = GATEWAY_GROUP, kind = 'Gateway', name, namespace = metadata.namespace } = spec.parentRef
   return group === GATEWAY_GROUP && kind === 'Gateway' ? `${namespace}/${name}` : ''
 }
 
-export const refusedListenerSet = (listenerSet: ListenerSet, reason: string, message: string): ListenerSetPlan => ({
+export const rejectedListenerSetPlan = (
+  listenerSet: ListenerSet,
+  reason: string,
+  message: string,
+): ListenerSetPlan => ({
   ...{ listenerSet, refusal: condition('Accepted', false, reason, message), listeners: [], ignored: [] },
 })
 
@@ -96,10 +100,10 @@ export function planListenerSets(
     const { name, namespace = '' } = listenerSet.metadata
     if (!isAllowed(gateway, namespace, objects.labelsOf)) {
       const message = `spec.allowedListeners of the Gateway does not allow namespace "${namespace}"`
-      return refusedListenerSet(listenerSet, 'NotAllowed', message)
+      return rejectedListenerSetPlan(listenerSet, 'NotAllowed', message)
     }
     const [field] = unsupportedListenerSetFields(listenerSet).rejected
-    if (field !== undefined) return refusedListenerSet(listenerSet, 'Invalid', `${field} is not supported`)
+    if (field !== undefined) return rejectedListenerSetPlan(listenerSet, 'Invalid', `${field} is not supported`)
     const from = { kind: 'ListenerSet', namespace, mountsSecrets: objects.allNamespaces !== true } as const
     const listeners = listenerSet.spec.listeners.map((listener): ListenerPlan => {
       const plan = {
@@ -107,7 +111,7 @@ export function planListenerSets(
         recordName: `${namespace}/${name}/${listener.name}`,
       }
       const rejected = (...problems: Condition[]) => ({ ...plan, problems: [...problems, ...plan.problems] })
-      const conflict = conflictOf(listener, claimed)
+      const conflict = findListenerConflict(listener, claimed)
       if (conflict !== undefined) {
         // The other listener may belong to another tenant, so the message does not name it.
         const message = `a listener with higher precedence has the same port ${conflict.what}`

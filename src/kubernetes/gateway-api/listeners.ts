@@ -6,8 +6,8 @@ import { hostNameProblem, hostnameCovers } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
   type CertificateObjects,
+  type CertificateReferrer,
   isReferenceProblem,
-  type Referrer,
   resolveCaBundle,
   resolveCertificate,
 } from './certificates.ts'
@@ -50,7 +50,7 @@ const PROTOCOLS: ReadonlyMap<string, { readonly isHttp: boolean; readonly tls: b
 export const isHttp = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.isHttp === true
 const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.tls === true
 
-export const isSupported = (listener: GatewayListener): boolean =>
+export const isSupportedListener = (listener: GatewayListener): boolean =>
   PROTOCOLS.has(listener.protocol) && (!hasTls(listener) || (listener.tls?.mode ?? 'Terminate') === 'Terminate')
 
 /**
@@ -60,19 +60,23 @@ export const isSupported = (listener: GatewayListener): boolean =>
 export const hostnameProblemOf = ({ hostname }: GatewayListener): string | undefined =>
   hostname ? hostNameProblem(hostname, { wildcard: true }) : undefined
 
-export const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
+export const isListenerServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
-export const versionsOf = ({ tls }: GatewayListener) => ({
+export const listenerTlsVersions = ({ tls }: GatewayListener) => ({
   MinVersion: tls?.options?.[TLS_MIN_VERSION_OPTION] ?? '',
   MaxVersion: tls?.options?.[TLS_MAX_VERSION_OPTION] ?? '',
 })
 
 /** Plans a Gateway's own listeners. The Gateway API rejects all conflicting listeners, instead of picking a winner. */
-export function planListeners(gateway: Gateway, from: Referrer, objects: CertificateObjects): readonly ListenerPlan[] {
+export function planListeners(
+  gateway: Gateway,
+  from: CertificateReferrer,
+  objects: CertificateObjects,
+): readonly ListenerPlan[] {
   const { listeners } = gateway.spec
   return listeners.map((listener) => {
     const plan = planListener(listener, gateway, from, objects)
-    const found = conflictOf(listener, listeners)
+    const found = findListenerConflict(listener, listeners)
     if (found === undefined) return plan
     const message = `listener "${found.other.name}" has the same port ${found.what}`
     const conflict = [
@@ -84,15 +88,15 @@ export function planListeners(gateway: Gateway, from: Referrer, objects: Certifi
 }
 
 /** Finds a listener that cannot share its port with this one. All listeners on a port share one Envoy listener. */
-export function conflictOf(listener: GatewayListener, others: readonly GatewayListener[]) {
-  if (!isSupported(listener)) return undefined
+export function findListenerConflict(listener: GatewayListener, others: readonly GatewayListener[]) {
+  if (!isSupportedListener(listener)) return undefined
   for (const other of others) {
-    if (other === listener || other.port !== listener.port || !isSupported(other)) continue
+    if (other === listener || other.port !== listener.port || !isSupportedListener(other)) continue
     const conflict = (reason: string, what: string) => ({ other, reason, what })
     if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
     if (!isHttp(listener)) return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
     if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
-    const [ours, theirs] = [versionsOf(listener), versionsOf(other)]
+    const [ours, theirs] = [listenerTlsVersions(listener), listenerTlsVersions(other)]
     if (ours.MinVersion !== theirs.MinVersion || ours.MaxVersion !== theirs.MaxVersion) {
       return conflict('ProtocolConflict', 'and different TLS versions')
     }
@@ -104,13 +108,13 @@ export function conflictOf(listener: GatewayListener, others: readonly GatewayLi
 export function planListener(
   listener: GatewayListener,
   gateway: Gateway,
-  from: Referrer,
+  from: CertificateReferrer,
   objects: CertificateObjects,
 ): ListenerPlan {
   const { kinds, warnings } = routeKindsOf(listener)
   const problems = [...fieldProblems(listener)]
   const plan = { listener, recordName: listener.name, kinds, problems, warnings, routes: 0 }
-  if (!isSupported(listener) || !hasTls(listener)) {
+  if (!isSupportedListener(listener) || !hasTls(listener)) {
     return { ...plan, certificates: [], clientCAs: '', allowsInsecureClients: false }
   }
   const resolved = (listener.tls?.certificateRefs ?? []).map((ref) => resolveCertificate(ref, from, objects))
@@ -128,7 +132,11 @@ export function planListener(
 const unresolved = (reason: string, message: string) => condition('ResolvedRefs', false, reason, message)
 
 function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[]; warnings: Condition[] } {
-  const possible: readonly RouteKind[] = !isSupported(listener) ? [] : isHttp(listener) ? HTTP_KINDS : ['TCPRoute']
+  const possible: readonly RouteKind[] = !isSupportedListener(listener)
+    ? []
+    : isHttp(listener)
+      ? HTTP_KINDS
+      : ['TCPRoute']
   const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_GROUP, kind }) =>
     group === GATEWAY_GROUP ? kind : `${kind}.${group}`,
   )
@@ -143,7 +151,7 @@ function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[];
 function* fieldProblems(listener: GatewayListener): Generator<Condition> {
   const { protocol, tls, port } = listener
   const unsupported = (reason: string, what: string) => condition('Accepted', false, reason, `${what} is not supported`)
-  if (!isSupported(listener)) {
+  if (!isSupportedListener(listener)) {
     const what = PROTOCOLS.has(protocol) ? `tls.mode "${tls?.mode}"` : `protocol "${protocol}"`
     return yield unsupported('UnsupportedProtocol', what)
   }
@@ -155,7 +163,7 @@ function* fieldProblems(listener: GatewayListener): Generator<Condition> {
   const [field] =
     !hasTls(listener) && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
-  const { MinVersion, MaxVersion } = versionsOf(listener)
+  const { MinVersion, MaxVersion } = listenerTlsVersions(listener)
   if (MaxVersion.startsWith('TLSv') && MinVersion.startsWith('TLSv') && MaxVersion < MinVersion) {
     yield unsupported('UnsupportedValue', `the TLS version range from ${MinVersion} to ${MaxVersion}`)
   }
@@ -193,10 +201,10 @@ export function withOverlapWarning(plan: ListenerPlan, all: readonly ListenerPla
   const { protocol, port, hostname = '' } = plan.listener
   const overlaps = (other: ListenerPlan) => {
     const { port: otherPort, hostname: name = '' } = other.listener
-    if (otherPort !== port || name === hostname || !isServed(other)) return false
+    if (otherPort !== port || name === hostname || !isListenerServed(other)) return false
     return hostnameCovers(name, hostname) || hostnameCovers(hostname, name)
   }
-  if (protocol !== 'HTTPS' || !isServed(plan) || !all.some(overlaps)) return plan
+  if (protocol !== 'HTTPS' || !isListenerServed(plan) || !all.some(overlaps)) return plan
   const message = `the hostname overlaps with that of another listener on port ${port}`
   return {
     ...plan,

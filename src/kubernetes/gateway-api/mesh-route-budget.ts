@@ -5,7 +5,7 @@
  * service. Limits on route size and route count alone do not bound these two costs.
  */
 import type { KubernetesRoute } from '#codec'
-import { bytesPerHost } from '#mesh'
+import { estimateRouteBytesPerHost } from '#mesh'
 import { type Condition, condition } from './objects.ts'
 
 const MAX_BYTES = 8 * 1024 * 1024
@@ -31,7 +31,7 @@ export class MeshRouteBudget {
   take(route: KubernetesRoute, ports: number): Condition | undefined {
     if (ports === 0) return undefined
     const used = this.#used.get(route.Namespace) ?? { bytes: 0, backends: new Set<string>() }
-    const bytes = used.bytes + ports * bytesPerHost(route)
+    const bytes = used.bytes + ports * estimateRouteBytesPerHost(route)
     const added = new Set(backendsOf(route).filter((backend) => !used.backends.has(backend)))
     const exceeded = (what: string) =>
       condition('Accepted', false, 'LimitExceeded', `the mesh routes of namespace "${route.Namespace}" would ${what}`)

@@ -8,7 +8,7 @@ import type { Gateway, GatewayListener } from './objects.ts'
 import { type GatewayApiObjects, planGateways } from './plan.ts'
 import { gatewayStatus } from './statuses.ts'
 import { secretsWith } from './testing/certificates.ts'
-import { portsOf, workloadsOf } from './workloads.ts'
+import { buildGatewayWorkloads, gatewayListenerPorts } from './workloads.ts'
 
 const gateway = (name: string, listeners: readonly GatewayListener[], namespace = 'edge', age = 1): Gateway => ({
   metadata: { name, namespace, creationTimestamp: `2026-01-0${age}T00:00:00Z` },
@@ -102,7 +102,7 @@ test('a Gateway or listener with an unsupported field that may restrict access i
     const { wrong, listeners, plan } = gatewayWith(spec)
     assert.match(wrong, reason)
     assert.deepEqual(listeners, [])
-    assert.ok(plan.problem !== undefined || portsOf(plan).length === 0)
+    assert.ok(plan.problem !== undefined || gatewayListenerPorts(plan).length === 0)
   }
 })
 
@@ -131,7 +131,7 @@ test('a Gateway with an unsupported field that restricts nothing is served, and 
     const { wrong, listeners, plan } = gatewayWith(spec, { addressesOf: () => ['10.0.0.1'] })
     assert.match(wrong, reason)
     assert.equal(listeners.length, 1)
-    const [made] = workloadsOf([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
+    const [made] = buildGatewayWorkloads([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
     assert.deepEqual(Object.keys(made?.metadata.annotations ?? {}), ['hanse/content'])
   }
   const { listeners, status } = gatewayWith(
@@ -149,7 +149,7 @@ test('TLS versions and the request for an internal load balancer are honoured', 
     infrastructure: { annotations },
   })
   assert.deepEqual([wrong, listeners[0]?.TLS.MinVersion], ['', 'TLSv1_3'])
-  const [made] = workloadsOf([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
+  const [made] = buildGatewayWorkloads([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
   assert.partialDeepStrictEqual(made?.metadata.annotations, annotations)
 })
 

@@ -6,23 +6,34 @@
 import { messageOf } from '#base'
 import { type ConfigEntry, type GatewayCertificate, KubernetesGateway } from '#codec'
 import { GATEWAY_API_LIMITS, kubernetesGatewayEnvoyProblem, kubernetesGatewayProblem } from '#mesh'
-import type { Naming } from '../definitions/naming.ts'
+import type { ServiceNaming } from '../definitions/naming.ts'
 import { type AddressPlan, planAddresses } from './addresses.ts'
 import { gatewayNamespaceProblem } from './backends.ts'
-import { CERTIFICATES_MOUNT_PATH, isReferenceProblem, type Referrer, resolveCertificate } from './certificates.ts'
-import { assertEnvoyAccepts, type EntryContext, entry, entryKey, rejectTaken } from './entries.ts'
-import { type Placement, placementOf } from './gateway-names.ts'
+import {
+  CERTIFICATES_MOUNT_PATH,
+  type CertificateReferrer,
+  isReferenceProblem,
+  resolveCertificate,
+} from './certificates.ts'
+import { assertEntryNameAvailable, assertEnvoyAccepts, type EntryContext, entry, entryKey } from './entries.ts'
+import { type GatewayPlacement, gatewayPlacement } from './gateway-names.ts'
 import {
   type ListenerSetObjects,
   type ListenerSetPlan,
-  parentKeyOf,
+  parentGatewayKey,
   planListenerSets,
-  refusedListenerSet,
+  rejectedListenerSetPlan,
 } from './listener-sets.ts'
-import { isServed, type ListenerPlan, planListeners, withOverlapWarning } from './listeners.ts'
+import { isListenerServed, type ListenerPlan, planListeners, withOverlapWarning } from './listeners.ts'
 import { byAge, type Condition, condition, type Gateway, type ListenerSet } from './objects.ts'
 import type { RouteParent } from './route-parents.ts'
-import { certificatesOf, entryListener, fitsEntry, recordListener, servedListeners } from './served-listeners.ts'
+import {
+  certificatesOf,
+  isExpressibleInConfigEntry,
+  servedListeners,
+  toConfigEntryListener,
+  toRecordListener,
+} from './served-listeners.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
 const REPLACED = 'an operator or another cluster wrote the config entry of this name'
@@ -30,25 +41,25 @@ const REPLACED = 'an operator or another cluster wrote the config entry of this 
 /** All inputs of planGateways(). */
 export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
-  readonly naming?: Naming
+  readonly naming?: ServiceNaming
   /** The name prefix of the release's objects; defaults to `consul`. */
   readonly prefix?: string
   /** The Gateways of this release's GatewayClasses. */
   readonly gateways: readonly Gateway[]
   readonly listenerSets?: readonly ListenerSet[]
   /** Returns the reason to reject a Gateway, if any. */
-  readonly rejectionReason: (gateway: Gateway, placement: Placement) => string | undefined
+  readonly rejectionReason: (gateway: Gateway, placement: GatewayPlacement) => string | undefined
   /** Whether a gateway has a Deployment. */
-  readonly isRunning?: (placement: Placement) => boolean
+  readonly isRunning?: (placement: GatewayPlacement) => boolean
   /** Returns the addresses of a gateway's Service. */
-  readonly addressesOf?: (placement: Placement) => readonly string[]
+  readonly addressesOf?: (placement: GatewayPlacement) => readonly string[]
 }
 
 export interface GatewayPlan {
   readonly gateway: Gateway
   /** The gateway's mesh identity. */
   readonly name: string
-  readonly placement: Placement
+  readonly placement: GatewayPlacement
   /** Why the Gateway is rejected; undefined if it is accepted. */
   readonly problem: string | undefined
   /** The `reason` of the `Accepted` condition if the Gateway is rejected. */
@@ -79,11 +90,11 @@ export interface GatewayApiPlan {
 
 /** Computes the records, config entries and statuses for all Gateways. */
 export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
-  const listenerSets = Map.groupBy(objects.listenerSets ?? [], parentKeyOf)
+  const listenerSets = Map.groupBy(objects.listenerSets ?? [], parentGatewayKey)
   const claims = new NameClaims()
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
     const { name, namespace = '' } = gateway.metadata
-    const placement = placementOf(gateway, { prefix: 'consul', ...objects })
+    const placement = gatewayPlacement(gateway, { prefix: 'consul', ...objects })
     // A rejected Gateway does not reserve its name.
     const rejection =
       objects.rejectionReason(gateway, placement) ??
@@ -113,7 +124,10 @@ class NameClaims {
   readonly #counts = new Map<string, number>()
 
   /** Reserves a Gateway's names. @returns an error message if a name is taken or a Gateway limit is reached */
-  claim(namespace: string, { service, namespace: place, objectName, isNamespaced }: Placement): string | undefined {
+  claim(
+    namespace: string,
+    { service, namespace: place, objectName, isNamespaced }: GatewayPlacement,
+  ): string | undefined {
     if (this.#services.has(service) || this.#objects.has(`${place}/${objectName}`)) {
       return isNamespaced
         ? `an older Gateway already has the identity "${service}" or the objects "${objectName}"`
@@ -139,11 +153,13 @@ function routeParentsOf({
   listenerSets,
   entry,
 }: GatewayPlan): readonly RouteParent[] {
-  const shadowed = servedListeners(listeners, fitsEntry).flatMap(({ plan, source }) => (plan === source ? [] : [plan]))
+  const shadowed = servedListeners(listeners, isExpressibleInConfigEntry).flatMap(({ plan, source }) =>
+    plan === source ? [] : [plan],
+  )
   const parentListeners = (plans: readonly ListenerPlan[], hasEntry: boolean) =>
     plans.map((plan) => ({
       plan,
-      recordName: isServed(plan) ? plan.recordName : undefined,
+      recordName: isListenerServed(plan) ? plan.recordName : undefined,
       isInEntry: hasEntry && !shadowed.includes(plan),
     }))
   const named = ({ metadata }: Gateway | ListenerSet) => ({
@@ -160,7 +176,7 @@ function routeParentsOf({
 
 function gatewayPlan(
   gateway: Gateway,
-  placement: Placement,
+  placement: GatewayPlacement,
   listenerSets: readonly ListenerSet[],
   rejection: string | undefined,
   objects: GatewayApiObjects,
@@ -181,7 +197,7 @@ function gatewayPlan(
   const rejected = (reason: GatewayPlan['reason'], problem: string): GatewayPlan => ({
     ...{ ...plan, reason, problem, listeners: own, record: undefined, entry: undefined, secrets: [] },
     listenerSets: listenerSets.map((each) =>
-      refusedListenerSet(each, 'ParentNotAccepted', 'the Gateway is not accepted'),
+      rejectedListenerSetPlan(each, 'ParentNotAccepted', 'the Gateway is not accepted'),
     ),
   })
   if (rejection !== undefined) return rejected('Invalid', rejection)
@@ -194,7 +210,9 @@ function gatewayPlan(
   // supports neither client certificates nor ListenerSets.
   const isReplaced = objects.foreignEntries?.has(entryKey('api-gateway', name)) === true
   const sets = isReplaced
-    ? listenerSets.map((each) => refusedListenerSet(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`))
+    ? listenerSets.map((each) =>
+        rejectedListenerSetPlan(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`),
+      )
     : planListenerSets(gateway, own, listenerSets, objects)
   const all = [...own, ...sets.flatMap(({ listeners }) => listeners)]
   const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withOverlapWarning(each, all))
@@ -202,7 +220,7 @@ function gatewayPlan(
     // Reject the Gateway if someone else wrote an `api-gateway` config entry with the same name, because routes bind to
     // a gateway by name alone. A gateway that is already running is exempt: the entry may come from the same Gateway in
     // another cluster, or an operator may have taken the entry over.
-    if (!isRunning || gateway.spec.tls?.frontend !== undefined) rejectTaken('api-gateway', name, objects)
+    if (!isRunning || gateway.spec.tls?.frontend !== undefined) assertEntryNameAvailable('api-gateway', name, objects)
     if (isReplaced) ignored.unshift(`spec.listeners (${REPLACED})`)
     const record = recordOf(gateway, name, all, certificate)
     return {
@@ -217,7 +235,7 @@ function gatewayPlan(
 }
 
 /** Resolves the certificate that a gateway presents to backends that have a BackendTLSPolicy. */
-function clientCertificateOf({ spec }: Gateway, from: Referrer, objects: GatewayApiObjects) {
+function clientCertificateOf({ spec }: Gateway, from: CertificateReferrer, objects: GatewayApiObjects) {
   const ref = spec.tls?.backend?.clientCertificateRef
   const resolved = ref && resolveCertificate(ref, from, objects)
   if (resolved === undefined || !isReferenceProblem(resolved)) return { certificate: resolved, unresolved: undefined }
@@ -236,7 +254,7 @@ function recordOf(
   const certificates = [...certificatesOf(served), ...(clientCertificate ? [clientCertificate] : [])]
   const record = KubernetesGateway.of({
     ...{ Service, Namespace: metadata.namespace ?? '', Name: metadata.name },
-    Listeners: served.map(recordListener),
+    Listeners: served.map(toRecordListener),
     Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
     ClientCertificate: clientCertificate?.Name ?? '',
   })
@@ -256,7 +274,7 @@ function entryOf(
   own: readonly ListenerPlan[],
   objects: GatewayApiObjects,
 ): ConfigEntry {
-  const Listeners = servedListeners(own, fitsEntry).map(entryListener)
+  const Listeners = servedListeners(own, isExpressibleInConfigEntry).map(toConfigEntryListener)
   return assertEnvoyAccepts(gateway, entry('api-gateway', name, { Listeners }, objects), objects)
 }
 

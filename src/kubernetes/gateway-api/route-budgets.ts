@@ -5,13 +5,13 @@
  * The servers also enforce the per-gateway limit, but only the controller can report a violation in a route's status.
  */
 import type { KubernetesRoute } from '#codec'
-import { fittingRoutes, MAX_GATEWAY_BYTES, routeSizesIn } from '#mesh'
+import { createRouteSizeEstimator, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from '#mesh'
 import type { RoutePlan } from './planned-route.ts'
 import type { RouteParent } from './route-parents.ts'
-import { refused } from './route-status.ts'
+import { markParentNotAccepted } from './route-status.ts'
 
 /** The limit for one namespace's routes on all gateways, so that more Gateways do not give a tenant more memory. */
-const MAX_NAMESPACE_BYTES = 4 * MAX_GATEWAY_BYTES
+const MAX_NAMESPACE_BYTES = 4 * MAX_GATEWAY_ROUTE_BYTES
 
 const tooLarge = (what: string, limit: number): string =>
   `${what} would take more than ${limit / 1024 ** 2} MiB when repeated for each listener, hostname, match and backend`
@@ -24,7 +24,10 @@ const gatewaysOf = ({ Gateways }: KubernetesRoute) => new Set(Gateways?.map(({ G
  *
  * @param plans - from the oldest route to the newest
  */
-export function withinBudgets(plans: readonly RoutePlan[], parents: readonly RouteParent[]): readonly RoutePlan[] {
+export function enforceRouteSizeLimits(
+  plans: readonly RoutePlan[],
+  parents: readonly RouteParent[],
+): readonly RoutePlan[] {
   const records = plans.flatMap(({ record }) => record ?? [])
   const attached = Map.groupBy(
     records.flatMap((record) => [...gatewaysOf(record)].map((gateway) => ({ gateway, record }))),
@@ -38,8 +41,8 @@ export function withinBudgets(plans: readonly RoutePlan[], parents: readonly Rou
       const listeners = new Map(served.map(({ recordName = '', plan }) => [recordName, plan]))
       const Listeners = [...listeners].map(([Name, { listener }]) => ({ Name, Hostname: listener.hostname ?? '' }))
       const routes = attached.get(Service)?.map(({ record }) => record) ?? []
-      const omitted = new Set(fittingRoutes({ Service, Listeners }, routes).omitted)
-      return [Service, { listeners, omitted, sizeOf: routeSizesIn({ Service, Listeners }) }]
+      const omitted = new Set(selectRoutesWithinSizeLimit({ Service, Listeners }, routes).omitted)
+      return [Service, { listeners, omitted, sizeOf: createRouteSizeEstimator({ Service, Listeners }) }]
     }),
   )
   const used = new Map<string, number>()
@@ -51,7 +54,7 @@ export function withinBudgets(plans: readonly RoutePlan[], parents: readonly Rou
     for (const name of gatewaysOf(record)) {
       const gateway = gateways.get(name)
       const bytes = (used.get(Namespace) ?? 0) + (gateway?.sizeOf(record) ?? 0)
-      if (gateway?.omitted.has(record)) reasons.set(name, tooLarge("the Gateway's routes", MAX_GATEWAY_BYTES))
+      if (gateway?.omitted.has(record)) reasons.set(name, tooLarge("the Gateway's routes", MAX_GATEWAY_ROUTE_BYTES))
       else if (bytes <= MAX_NAMESPACE_BYTES) used.set(Namespace, bytes)
       else reasons.set(name, tooLarge(`the routes of namespace "${Namespace}" on all Gateways`, MAX_NAMESPACE_BYTES))
     }
@@ -65,7 +68,7 @@ export function withinBudgets(plans: readonly RoutePlan[], parents: readonly Rou
       ...plan,
       parents: plan.parents.map((parent) => {
         const reason = reasons.get(parent.gateway)
-        return reason === undefined ? parent : refused(parent, 'LimitExceeded', reason)
+        return reason === undefined ? parent : markParentNotAccepted(parent, 'LimitExceeded', reason)
       }),
       record: Gateways.length > 0 || record.Services?.length ? { ...record, Gateways } : undefined,
       // Drop the config entry too, because it would reattach the route to those gateways.

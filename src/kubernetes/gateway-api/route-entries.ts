@@ -6,7 +6,7 @@
  * a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
-import { assertEnvoyAccepts, type EntryContext, entry, rejectTaken } from './entries.ts'
+import { assertEntryNameAvailable, assertEnvoyAccepts, type EntryContext, entry } from './entries.ts'
 import type { RouteKind } from './objects.ts'
 import type { Backend, RequestMatch, Route, RouteFilter, RouteRule } from './route-objects.ts'
 
@@ -46,7 +46,7 @@ export function routeEntry(
         ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
         : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
     const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, context)
-    rejectTaken(made.Kind, Name, context)
+    assertEntryNameAvailable(made.Kind, Name, context)
     return assertEnvoyAccepts(route, made, context)
   } catch {
     // The entry is optional: the route is still served from its record, and real errors appear in the route's status.

@@ -3,38 +3,44 @@
  */
 import type { RouteKind } from './objects.ts'
 import type { Route, RouteRule } from './route-objects.ts'
-import { type Fields, fields, REFERENCE, type UnsupportedFields, unlisted } from './supported-fields.ts'
+import {
+  type FieldAllowlist,
+  fields,
+  findUnsupportedFields,
+  OBJECT_REFERENCE_FIELDS,
+  type UnsupportedFields,
+} from './supported-fields.ts'
 
-const HEADER_CHANGES: Fields = { set: fields('name', 'value'), add: fields('name', 'value'), remove: true }
+const HEADER_CHANGES: FieldAllowlist = { set: fields('name', 'value'), add: fields('name', 'value'), remove: true }
 const PATH_MODIFIER = fields('type', 'replacePrefixMatch', 'replaceFullPath')
-const FILTER: Fields = {
+const FILTER: FieldAllowlist = {
   type: true,
   requestHeaderModifier: HEADER_CHANGES,
   responseHeaderModifier: HEADER_CHANGES,
   urlRewrite: { hostname: true, path: PATH_MODIFIER },
   requestRedirect: { ...fields('scheme', 'hostname', 'port', 'statusCode'), path: PATH_MODIFIER },
   requestMirror: {
-    backendRef: { ...REFERENCE, port: true },
+    backendRef: { ...OBJECT_REFERENCE_FIELDS, port: true },
     percent: true,
     fraction: fields('numerator', 'denominator'),
   },
   cors: fields('allowOrigins', 'allowMethods', 'allowHeaders', 'exposeHeaders', 'allowCredentials', 'maxAge'),
   extensionRef: true,
 }
-const BACKEND: Fields = { ...REFERENCE, ...fields('port', 'weight') }
+const BACKEND: FieldAllowlist = { ...OBJECT_REFERENCE_FIELDS, ...fields('port', 'weight') }
 const VALUE_MATCH = fields('type', 'name', 'value')
-const ROUTE: Fields = {
-  parentRefs: { ...REFERENCE, ...fields('sectionName', 'port') },
+const ROUTE: FieldAllowlist = {
+  parentRefs: { ...OBJECT_REFERENCE_FIELDS, ...fields('sectionName', 'port') },
   ...fields('useDefaultGateways', 'hostnames', 'rules'),
 }
-const REQUEST_RULE: Fields = {
+const REQUEST_RULE: FieldAllowlist = {
   name: true,
   filters: FILTER,
   backendRefs: { ...BACKEND, filters: FILTER },
   sessionPersistence: 'ignored',
 }
 
-const RULES: Readonly<Record<RouteKind, Fields>> = {
+const RULES: Readonly<Record<RouteKind, FieldAllowlist>> = {
   HTTPRoute: {
     ...REQUEST_RULE,
     matches: { path: fields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
@@ -46,7 +52,7 @@ const RULES: Readonly<Record<RouteKind, Fields>> = {
 }
 
 /** The unsupported fields of a route outside its rules. */
-export const unsupportedRouteFields = ({ spec }: Route): UnsupportedFields => unlisted(spec, ROUTE, 'spec')
+export const unsupportedRouteFields = ({ spec }: Route): UnsupportedFields => findUnsupportedFields(spec, ROUTE, 'spec')
 
 export const unsupportedRuleFields = (kind: RouteKind, rule: RouteRule, path: string): UnsupportedFields =>
-  unlisted(rule, RULES[kind], path)
+  findUnsupportedFields(rule, RULES[kind], path)

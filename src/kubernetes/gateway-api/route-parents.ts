@@ -40,7 +40,7 @@ export interface RouteParent {
 }
 
 /** Returns the Gateway listeners that a route can attach to, or the reason why there are none. */
-export function listenersFor(
+export function findAttachableListeners(
   kind: RouteKind,
   { metadata, spec }: Route,
   { sectionName, port }: ParentReference,

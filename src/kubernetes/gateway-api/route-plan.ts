@@ -3,7 +3,7 @@
  */
 import type { GatewayTarget, ServiceParent } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
-import { BackendTlsPolicies, type PolicyObjects, type PolicyPlan } from './backend-tls.ts'
+import { BackendTlsPolicies, type BackendTlsPolicyInputs, type BackendTlsPolicyPlan } from './backend-tls.ts'
 import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
 import type { EntryContext } from './entries.ts'
 import { MeshRouteBudget } from './mesh-route-budget.ts'
@@ -18,10 +18,10 @@ import {
   type RouteKind,
 } from './objects.ts'
 import type { RoutePlan } from './planned-route.ts'
-import { withinBudgets } from './route-budgets.ts'
+import { enforceRouteSizeLimits } from './route-budgets.ts'
 import { routeEntry } from './route-entries.ts'
 import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './route-objects.ts'
-import { listenersFor, type ParentListener, type RouteParent } from './route-parents.ts'
+import { findAttachableListeners, type ParentListener, type RouteParent } from './route-parents.ts'
 import { translateRoute } from './route-record.ts'
 
 /** The result of attaching a route to a parent that is a Service or a ServiceImport. */
@@ -43,7 +43,7 @@ export interface ServiceAttachment {
   readonly isPending?: boolean
 }
 
-export interface RouteObjects extends BackendObjects, EntryContext, PolicyObjects {
+export interface RouteObjects extends BackendObjects, EntryContext, BackendTlsPolicyInputs {
   readonly routes: Readonly<Partial<Record<RouteKind, readonly Route[]>>>
   readonly labelsOf: NamespaceLabelLookup
   /**
@@ -59,7 +59,7 @@ export interface RouteObjects extends BackendObjects, EntryContext, PolicyObject
 
 export interface RoutesPlan {
   readonly routes: readonly RoutePlan[]
-  readonly policies: readonly PolicyPlan[]
+  readonly policies: readonly BackendTlsPolicyPlan[]
 }
 
 interface Attachment extends ServiceAttachment {
@@ -94,7 +94,7 @@ export function planRoutes(parents: readonly RouteParent[], objects: RouteObject
   const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
     .sort((a, b) => byAge(a.route, b.route))
     .map(({ kind, route }) => planRoute(kind, route, context))
-  return { routes: withinBudgets(routes, parents), policies: context.policies.plans() }
+  return { routes: enforceRouteSizeLimits(routes, parents), policies: context.policies.plans() }
 }
 
 function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Context): readonly Attachment[] {
@@ -106,7 +106,9 @@ function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Cont
     }
     const parent = parents.get(`${of}/${namespace}/${name}`)
     if (parent === undefined) return []
-    return [{ parentRef, parent, services: [], ...listenersFor(kind, route, parentRef, parent, objects.labelsOf) }]
+    return [
+      { parentRef, parent, services: [], ...findAttachableListeners(kind, route, parentRef, parent, objects.labelsOf) },
+    ]
   })
 }
 

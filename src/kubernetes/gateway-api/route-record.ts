@@ -7,7 +7,7 @@ import { kubernetesRouteEnvoyProblem, kubernetesRouteProblem } from '#mesh'
 import { type Condition, condition, type RouteKind } from './objects.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
-import { matchesOf, RuleProblem, type RuleReferences, ruleOf } from './route-rules.ts'
+import { buildGatewayRule, InvalidRuleError, type RuleReferences, translateRuleMatches } from './route-rules.ts'
 
 export interface TranslatedRoute {
   /** The record without its parents. */
@@ -54,7 +54,7 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
     kind === 'TCPRoute' ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })] : served
   const faults = translated.flatMap(({ path, problem }) => (problem ? [{ path, problem }] : []))
   const whole = rejected[0] === undefined ? problemOf({ Hostnames, Rules }) : `${rejected[0]} is not supported`
-  const fatal = whole ? new RuleProblem(whole) : faults.length === rules.length ? faults[0]?.problem : undefined
+  const fatal = whole ? new InvalidRuleError(whole) : faults.length === rules.length ? faults[0]?.problem : undefined
   const dropped = faults.map(({ path, problem }) => `${path}: ${problem.message}`).join('; ')
   return {
     record: { ...base, Hostnames, Rules },
@@ -76,21 +76,21 @@ function translateRule(
   rejected: readonly string[],
   references: RuleReferences,
   problemOf: (part: Partial<KubernetesRoute>) => string | undefined,
-): { readonly rule: GatewayRule | undefined; readonly problem?: RuleProblem } {
+): { readonly rule: GatewayRule | undefined; readonly problem?: InvalidRuleError } {
   const check = (rule: GatewayRule, field: string | undefined) => {
     const problem = field === undefined ? problemOf({ Rules: [rule] }) : `${field} is not supported`
     // Strip the `Rules[0].` prefix: the rule was validated on its own, so 0 is not its real index.
-    if (problem !== undefined) throw new RuleProblem(problem.replace(/^Rules\[0\]\./, ''))
+    if (problem !== undefined) throw new InvalidRuleError(problem.replace(/^Rules\[0\]\./, ''))
     return rule
   }
   let failing: GatewayRule | undefined
   try {
-    const Matches = matchesOf(kind, source)
+    const Matches = translateRuleMatches(kind, source)
     const inMatches = rejected.find((field) => field.startsWith(`${path}.matches`))
     failing = check(GatewayRule.of({ Name: source.name ?? '', Matches }), inMatches)
-    return { rule: check(ruleOf(source, Matches, references), rejected[0]) }
+    return { rule: check(buildGatewayRule(source, Matches, references), rejected[0]) }
   } catch (error) {
-    if (error instanceof RuleProblem) return { rule: failing, problem: error }
+    if (error instanceof InvalidRuleError) return { rule: failing, problem: error }
     throw error
   }
 }

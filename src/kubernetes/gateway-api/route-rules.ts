@@ -23,7 +23,7 @@ import type {
 } from './route-objects.ts'
 
 /** The error for a rule that cannot be served. */
-export class RuleProblem extends Error {
+export class InvalidRuleError extends Error {
   /** The reason of the condition that reports the problem. */
   readonly reason: string
 
@@ -33,7 +33,7 @@ export class RuleProblem extends Error {
   }
 }
 
-const unsupported = (what: string) => new RuleProblem(`${what} is not supported`)
+const unsupported = (what: string) => new InvalidRuleError(`${what} is not supported`)
 
 export interface RuleReferences {
   targetOf(backend: Backend): GatewayTarget
@@ -49,8 +49,8 @@ const PATH_TYPES = new Map(Object.entries({ Exact: 'exact', PathPrefix: 'prefix'
 const REDIRECT_CODES = [301, 302, 303, 307, 308]
 const UNIT_MS = new Map(Object.entries({ h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }))
 
-/** Translates the `matches` of a route rule. @throws RuleProblem */
-export function matchesOf(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {
+/** Translates the `matches` of a route rule. @throws InvalidRuleError */
+export function translateRuleMatches(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {
   if (kind === 'TCPRoute') return []
   return (matches.length === 0 ? [{}] : matches).map(({ path = {}, method, headers = [], queryParams = [] }) => {
     const Headers = firstOfEachHeader(headers).map(valueMatchOf)
@@ -93,8 +93,8 @@ function grpcPathOf({ type = 'Exact', service = '', method = '' }: GrpcMethod): 
 const segmentPattern = (pattern: string): string =>
   pattern === '' ? '[^/]+' : `(?:${pattern.replace(/^\^|(?<!\\)\$$/g, '')})`
 
-/** Translates a route rule's backends, filters, timeouts and retries. @throws RuleProblem */
-export function ruleOf(
+/** Translates a route rule's backends, filters, timeouts and retries. @throws InvalidRuleError */
+export function buildGatewayRule(
   rule: RouteRule,
   Matches: readonly GatewayRouteMatch[],
   references: RuleReferences,
@@ -144,9 +144,9 @@ function filtersOf(
   }
   const types = filters.map(({ type }) => type)
   const twice = types.find((type, at) => type !== 'RequestMirror' && types.indexOf(type) !== at)
-  if (twice !== undefined) throw new RuleProblem(`filter "${twice}" is listed twice`, 'IncompatibleFilters')
+  if (twice !== undefined) throw new InvalidRuleError(`filter "${twice}" is listed twice`, 'IncompatibleFilters')
   if (types.includes('URLRewrite') && types.includes('RequestRedirect')) {
-    throw new RuleProblem('filters "URLRewrite" and "RequestRedirect" cannot be combined', 'IncompatibleFilters')
+    throw new InvalidRuleError('filters "URLRewrite" and "RequestRedirect" cannot be combined', 'IncompatibleFilters')
   }
   const made = { ...GatewayFilters.of({}) }
   for (const filter of filters) Object.assign(made, filterFields(filter, made, matches, references))

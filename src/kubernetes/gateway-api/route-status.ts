@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeObject } from '../api/kube-api.ts'
-import type { PolicyPlan } from './backend-tls.ts'
+import type { BackendTlsPolicyPlan } from './backend-tls.ts'
 import { entryKey } from './entries.ts'
 import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
 import type { ParentPlan, RoutePlan } from './planned-route.ts'
@@ -22,13 +22,13 @@ type Entry<K extends string> = { readonly controllerName: string; readonly condi
 }
 
 /** Marks a route as not accepted if the servers rejected its record. Does nothing if `reason` is undefined. */
-export function withRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
+export function applyServerRejection(plan: RoutePlan, reason: string | undefined): RoutePlan {
   if (reason === undefined) return plan
-  return { ...plan, parents: plan.parents.map((each) => refused(each, 'UnsupportedValue', reason)) }
+  return { ...plan, parents: plan.parents.map((each) => markParentNotAccepted(each, 'UnsupportedValue', reason)) }
 }
 
 /** The facts that decide whether a gateway ignores KubernetesRoute records and must fall back to config entries. */
-export interface RecordGaps {
+export interface RouteRecordSupport {
   /** Whether the servers are too old to support KubernetesRoute records. */
   readonly areServersOld: boolean
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
@@ -38,15 +38,17 @@ export interface RecordGaps {
 }
 
 /** Sets `Accepted=False` for each parent that cannot use the route's record and has no config entry to fall back on. */
-export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
+export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSupport): RoutePlan {
   const parents = plan.parents.map((parent) => {
     const { gateway, isInEntry } = parent
     if (isInEntry && plan.entry !== undefined && gaps.writesEntries) return parent
     if (gateway !== undefined && gaps.foreignEntries.has(entryKey('api-gateway', gateway))) {
       const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only config entries, and this route has none of its own`
-      return refused(parent, 'UnsupportedValue', message)
+      return markParentNotAccepted(parent, 'UnsupportedValue', message)
     }
-    return gaps.areServersOld ? refused(parent, 'Pending', 'the servers must be upgraded to serve this route') : parent
+    return gaps.areServersOld
+      ? markParentNotAccepted(parent, 'Pending', 'the servers must be upgraded to serve this route')
+      : parent
   })
   return { ...plan, parents }
 }
@@ -54,7 +56,7 @@ export function withRecordGaps(plan: RoutePlan, gaps: RecordGaps): RoutePlan {
 /**
  * Sets a route's `Accepted` condition to false for one parent. If it is already false, the existing reason is retained.
  */
-export function refused(parent: ParentPlan, reason: string, message: string): ParentPlan {
+export function markParentNotAccepted(parent: ParentPlan, reason: string, message: string): ParentPlan {
   const changed = (each: Condition) => {
     if (each.type === 'PartiallyInvalid') return []
     return each.type === 'Accepted' && each.status === 'True' ? condition('Accepted', false, reason, message) : each
@@ -85,7 +87,7 @@ export function routeStatus(
 }
 
 /** Returns a policy's new status; undefined if nothing has changed. */
-export function policyStatus({ policy, ancestors: planned }: PolicyPlan, now: string, theirs?: ParentKeys) {
+export function policyStatus({ policy, ancestors: planned }: BackendTlsPolicyPlan, now: string, theirs?: ParentKeys) {
   const moment = { now, generation: policy.metadata.generation ?? 0 }
   const ancestors = merged(
     'ancestorRef',

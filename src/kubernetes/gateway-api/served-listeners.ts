@@ -4,7 +4,7 @@
 import { type GatewayCertificate, KubernetesListener } from '#codec'
 import { hostnameCovers } from '#mesh'
 import { TOO_MANY_LISTENERS } from './listener-sets.ts'
-import { hostnameProblemOf, isHttp, isServed, type ListenerPlan, versionsOf } from './listeners.ts'
+import { hostnameProblemOf, isHttp, isListenerServed, type ListenerPlan, listenerTlsVersions } from './listeners.ts'
 
 /**
  * A listener that the gateway serves: either a valid listener, or a placeholder that returns 404 for an invalid one.
@@ -22,7 +22,7 @@ export interface ServedListener {
  * another listener on the same port would otherwise receive its hostname's requests. Those requests then get a 404
  * instead of matching another namespace's routes.
  */
-export function servedListeners(all: readonly ListenerPlan[], canServe = isServed): readonly ServedListener[] {
+export function servedListeners(all: readonly ListenerPlan[], canServe = isListenerServed): readonly ServedListener[] {
   const served = all.filter(canServe)
   const hosts = new Set(served.map(({ listener }) => `${listener.hostname ?? ''}:${listener.port}`))
   return all.flatMap((plan) => {
@@ -49,7 +49,7 @@ const claimsHostname = ({ problems, listener, recordName }: ListenerPlan): boole
 export const certificatesOf = (listeners: readonly ServedListener[]): readonly GatewayCertificate[] =>
   listeners.flatMap(({ source }) => source.certificates)
 
-export const recordListener = ({ plan, source }: ServedListener): KubernetesListener =>
+export const toRecordListener = ({ plan, source }: ServedListener): KubernetesListener =>
   KubernetesListener.of({
     Name: plan.recordName,
     Port: plan.listener.port,
@@ -57,18 +57,18 @@ export const recordListener = ({ plan, source }: ServedListener): KubernetesList
     Hostname: plan.listener.hostname ?? '',
     // A placeholder listener only returns 404, so it needs just one certificate.
     Certificates: source.certificates.slice(0, plan === source ? undefined : 1).map(({ Name }) => Name),
-    ...versionsOf(source.listener),
+    ...listenerTlsVersions(source.listener),
     ClientCAs: source.clientCAs,
     AllowsInsecureClients: source.allowsInsecureClients,
   })
 
 /** Whether a config entry can express a listener. Config entries support only mounted certificates, and no mTLS. */
-export const fitsEntry = (plan: ListenerPlan): boolean =>
-  isServed(plan) && plan.clientCAs === '' && plan.certificates.every(({ AreFiles }) => AreFiles)
+export const isExpressibleInConfigEntry = (plan: ListenerPlan): boolean =>
+  isListenerServed(plan) && plan.clientCAs === '' && plan.certificates.every(({ AreFiles }) => AreFiles)
 
-export function entryListener({ plan, source }: ServedListener): object {
+export function toConfigEntryListener({ plan, source }: ServedListener): object {
   const { name, hostname = '', port } = plan.listener
   const Certificates = source.certificates.map(({ Name }) => ({ Kind: 'file-system-certificate', Name }))
-  const TLS = { Certificates, ...versionsOf(source.listener) }
+  const TLS = { Certificates, ...listenerTlsVersions(source.listener) }
   return { Name: name, Hostname: hostname, Port: port, Protocol: isHttp(source.listener) ? 'http' : 'tcp', TLS }
 }

@@ -8,7 +8,7 @@ import type { BackendPort, BackendService } from './backends.ts'
 import type { RoutePlan } from './planned-route.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import { planRoutes } from './route-plan.ts'
-import { type ServiceParentObjects, serviceAttacher } from './service-parents.ts'
+import { createServiceRouteAttacher, type ServiceParentObjects } from './service-parents.ts'
 
 const PORTS: readonly BackendPort[] = [
   { name: 'web', port: 80, appProtocol: 'http' },
@@ -48,7 +48,12 @@ function planned(routes: ServiceParentObjects['routes'], more: Partial<ServicePa
     ],
     ...more,
   }
-  const rest = { datacenter: 'dc1', grants: [], labelsOf: () => ({}), attachToService: serviceAttacher(objects) }
+  const rest = {
+    datacenter: 'dc1',
+    grants: [],
+    labelsOf: () => ({}),
+    attachToService: createServiceRouteAttacher(objects),
+  }
   return planRoutes([], { ...objects, ...rest }).routes
 }
 const planOf = (one: Route, more?: Partial<ServiceParentObjects>) => planned({ HTTPRoute: [one] }, more)[0]!

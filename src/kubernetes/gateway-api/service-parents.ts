@@ -45,7 +45,9 @@ function parentKindOf({ group, kind }: ParentReference): 'Service' | 'ServiceImp
 }
 
 /** Returns the function that attaches a route to a Service or ServiceImport. */
-export function serviceAttacher(objects: ServiceParentObjects): NonNullable<RouteObjects['attachToService']> {
+export function createServiceRouteAttacher(
+  objects: ServiceParentObjects,
+): NonNullable<RouteObjects['attachToService']> {
   const resolve = parentResolver(objects)
   const portKey = ({ Service, Record, Port, CallerNamespace }: ServiceParent) =>
     [Service, Record, Port, CallerNamespace].join(' ')

@@ -4,9 +4,9 @@
  * Source: the reference of the Gateway API, its standard conditions and their reasons.
  */
 import type { Service } from '../api/resources.ts'
-import { addressesOf } from './addresses.ts'
+import { gatewayServiceAddresses } from './addresses.ts'
 import type { ListenerSetPlan } from './listener-sets.ts'
-import { hasInsecureFallback, isServed, type ListenerPlan } from './listeners.ts'
+import { hasInsecureFallback, isListenerServed, type ListenerPlan } from './listeners.ts'
 import {
   acceptedCondition,
   type Condition,
@@ -77,8 +77,9 @@ export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: strin
     ...ignoredFieldsConditions(plan.ignored),
   ]
   return {
-    addresses: problem === undefined && plan.addresses.withholds === undefined ? addressesOf(state.service) : [],
-    attachedListenerSets: listenerSets.filter((each) => each.listeners.some(isServed)).length,
+    addresses:
+      problem === undefined && plan.addresses.withholds === undefined ? gatewayServiceAddresses(state.service) : [],
+    attachedListenerSets: listenerSets.filter((each) => each.listeners.some(isListenerServed)).length,
     ...statusOf(gateway, conditions, listeners, plan, state, now),
   }
 }
@@ -95,7 +96,7 @@ export function listenerSetStatus(set: ListenerSetPlan, plan: GatewayPlan, state
 }
 
 /** The status of a ListenerSet whose Gateway does not exist. */
-export function orphanStatus({ metadata, status }: ListenerSet, now: string): ListenersStatus {
+export function orphanedListenerSetStatus({ metadata, status }: ListenerSet, now: string): ListenersStatus {
   const accepted = condition('Accepted', false, 'ParentNotAccepted', 'the Gateway does not exist')
   const conditions = withTransitionTimes(
     [accepted, notProgrammed(accepted.reason, accepted.message)],
@@ -165,19 +166,20 @@ function acceptedOf(plan: GatewayPlan): Condition {
 }
 
 function listenersAccepted(own: readonly ListenerPlan[], all: readonly ListenerPlan[]): Condition {
-  if (!all.some(isServed)) return condition('Accepted', false, 'ListenersNotValid', NO_LISTENER)
-  const invalid = own.filter((each) => !isServed(each)).map(({ listener }) => `"${listener.name}"`)
+  if (!all.some(isListenerServed)) return condition('Accepted', false, 'ListenersNotValid', NO_LISTENER)
+  const invalid = own.filter((each) => !isListenerServed(each)).map(({ listener }) => `"${listener.name}"`)
   if (invalid.length === 0) return acceptedCondition()
   return condition('Accepted', true, 'ListenersNotValid', `listeners that are not served: ${invalid.join(', ')}`)
 }
 
 function programmedOf(plan: GatewayPlan, { service, readyPods, isPublished, failure }: GatewayState): Condition {
   if (plan.problem !== undefined) return notProgrammed('Invalid', plan.problem)
-  if (!allListeners(plan).some(isServed)) return notProgrammed('Invalid', NO_LISTENER)
+  if (!allListeners(plan).some(isListenerServed)) return notProgrammed('Invalid', NO_LISTENER)
   if (failure !== undefined) return notProgrammed('NoResources', failure)
   if (plan.addresses.unusable !== undefined) return notProgrammed('AddressNotUsable', plan.addresses.unusable)
   if (readyPods.length === 0) return notProgrammed('Pending', 'no pod of the gateway is ready yet')
-  if (addressesOf(service).length === 0) return notProgrammed('AddressNotAssigned', 'its Service has no address yet')
+  if (gatewayServiceAddresses(service).length === 0)
+    return notProgrammed('AddressNotAssigned', 'its Service has no address yet')
   return isPublished ? condition('Programmed', true, 'Programmed') : UNPUBLISHED
 }
 

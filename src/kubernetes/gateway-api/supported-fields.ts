@@ -5,15 +5,15 @@
  * way (fail closed), since newer Gateway API versions add more. Fields that restrict nothing are ignored and reported
  * in the status.
  */
-import { infrastructureOf } from './infrastructure.ts'
+import { infrastructureMetadata } from './infrastructure.ts'
 import type { Gateway, GatewayListener, ListenerSet } from './objects.ts'
 
 /**
  * A tree of allowed field names. `true` allows a field with all its nested fields; it is used where the nested fields
  * are all implemented, or are validated by the code that reads them.
  */
-export interface Fields {
-  readonly [name: string]: Fields | true | 'ignored'
+export interface FieldAllowlist {
+  readonly [name: string]: FieldAllowlist | true | 'ignored'
 }
 
 /** Paths of the fields that are set but not implemented. */
@@ -22,14 +22,15 @@ export interface UnsupportedFields {
   readonly ignored: string[]
 }
 
-export const fields = (...names: readonly string[]): Fields => Object.fromEntries(names.map((name) => [name, true]))
+export const fields = (...names: readonly string[]): FieldAllowlist =>
+  Object.fromEntries(names.map((name) => [name, true]))
 
-export const REFERENCE = fields('group', 'kind', 'name', 'namespace')
+export const OBJECT_REFERENCE_FIELDS = fields('group', 'kind', 'name', 'namespace')
 
-const NAMESPACES: Fields = { from: true, selector: fields('matchLabels', 'matchExpressions') }
-const FRONTEND: Fields = { validation: { caCertificateRefs: REFERENCE, mode: true } }
+const NAMESPACES: FieldAllowlist = { from: true, selector: fields('matchLabels', 'matchExpressions') }
+const FRONTEND: FieldAllowlist = { validation: { caCertificateRefs: OBJECT_REFERENCE_FIELDS, mode: true } }
 
-const GATEWAY: Fields = {
+const GATEWAY: FieldAllowlist = {
   // `defaultScope` is not implemented but is safe to accept: ignoring it attaches fewer routes, never more.
   ...fields('gatewayClassName', 'listeners', 'addresses', 'defaultScope'),
   allowedListeners: { namespaces: NAMESPACES },
@@ -37,14 +38,14 @@ const GATEWAY: Fields = {
   // The experimental predecessor of `tls.backend`.
   backendTLS: 'ignored',
   tls: {
-    backend: { clientCertificateRef: REFERENCE },
+    backend: { clientCertificateRef: OBJECT_REFERENCE_FIELDS },
     frontend: { default: FRONTEND, perPort: { port: true, tls: FRONTEND } },
   },
 }
 
-const LISTENER: Fields = {
+const LISTENER: FieldAllowlist = {
   ...fields('name', 'hostname', 'port', 'protocol'),
-  tls: { ...fields('mode', 'options'), certificateRefs: REFERENCE },
+  tls: { ...fields('mode', 'options'), certificateRefs: OBJECT_REFERENCE_FIELDS },
   allowedRoutes: {
     namespaces: NAMESPACES,
     kinds: fields('group', 'kind'),
@@ -55,9 +56,9 @@ const LISTENER: Fields = {
  * Walks a value and collects the fields that are not in the allowlist. Array items are checked against the array's
  * allowlist.
  */
-export function unlisted(
+export function findUnsupportedFields(
   value: unknown,
-  listed: Fields,
+  listed: FieldAllowlist,
   path: string,
   found: UnsupportedFields = { rejected: [], ignored: [] },
 ): UnsupportedFields {
@@ -69,7 +70,7 @@ export function unlisted(
     const below = isItem ? listed : Object.hasOwn(listed, key) ? listed[key] : undefined
     if (below === undefined) found.rejected.push(at)
     else if (below === 'ignored') found.ignored.push(at)
-    else if (below !== true) unlisted(inner, below, at, found)
+    else if (below !== true) findUnsupportedFields(inner, below, at, found)
   }
   return found
 }
@@ -89,9 +90,9 @@ function mayRestrict(key: string, value: string): boolean {
 
 /** The unsupported fields of a Gateway outside its listeners. */
 export function unsupportedGatewayFields(gateway: Gateway, isNamespaced: boolean): UnsupportedFields {
-  const found = unlisted(gateway.spec, GATEWAY, 'spec')
+  const found = findUnsupportedFields(gateway.spec, GATEWAY, 'spec')
   const { labels = {}, annotations = {} } = gateway.spec.infrastructure ?? {}
-  const copied = infrastructureOf(gateway, isNamespaced)
+  const copied = infrastructureMetadata(gateway, isNamespaced)
   for (const key of Object.keys(labels)) {
     if (!Object.hasOwn(copied.labels, key)) found.ignored.push(`spec.infrastructure.labels "${key}"`)
   }
@@ -104,14 +105,14 @@ export function unsupportedGatewayFields(gateway: Gateway, isNamespaced: boolean
 
 /** The unsupported fields of a ListenerSet outside its listeners. */
 export const unsupportedListenerSetFields = ({ spec }: ListenerSet): UnsupportedFields =>
-  unlisted(spec, { parentRef: REFERENCE, listeners: true }, 'spec')
+  findUnsupportedFields(spec, { parentRef: OBJECT_REFERENCE_FIELDS, listeners: true }, 'spec')
 
 export const TLS_MIN_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_min_version'
 export const TLS_MAX_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_max_version'
 const TLS_VERSION = /^(?:TLS_AUTO|TLSv1_[0-3])$/
 
 export function unsupportedListenerFields(listener: GatewayListener): UnsupportedFields {
-  const found = unlisted(listener, LISTENER, '')
+  const found = findUnsupportedFields(listener, LISTENER, '')
   for (const [key, value] of Object.entries(listener.tls?.options ?? {})) {
     const isVersion = key === TLS_MIN_VERSION_OPTION || key === TLS_MAX_VERSION_OPTION
     if (isVersion && TLS_VERSION.test(value)) continue

@@ -6,8 +6,8 @@ import type { KubeObject, ObjectMeta } from '../api/kube-api.ts'
 import { INJECT_KEY } from '../injection/annotations.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
 import { CERTIFICATES_MOUNT_PATH } from './certificates.ts'
-import { shortened } from './gateway-names.ts'
-import { infrastructureOf } from './infrastructure.ts'
+import { toUniqueDnsLabel } from './gateway-names.ts'
+import { infrastructureMetadata } from './infrastructure.ts'
 import type { GatewayPlan } from './plan.ts'
 
 /** Placeholder for the gateway's name in the templates. */
@@ -52,7 +52,7 @@ export const isWorkloadOf = (release: string, { metadata: { labels, annotations 
  * The gateway's distinct ports. A listener whose certificate or CA is missing still counts, so that the Service does
  * not lose its address.
  */
-export const portsOf = ({ listeners, listenerSets }: GatewayPlan): readonly number[] => [
+export const gatewayListenerPorts = ({ listeners, listenerSets }: GatewayPlan): readonly number[] => [
   ...new Set(
     [...listeners, ...listenerSets.flatMap((each) => each.listeners)].flatMap(({ listener, problems }) =>
       problems.some(({ type, reason }) => type === 'Accepted' && reason !== 'NoValidCACertificate')
@@ -68,7 +68,7 @@ export const portsOf = ({ listeners, listenerSets }: GatewayPlan): readonly numb
  * @param manifests - the chart's templates, with a placeholder for the name
  * @param owner - owner reference for garbage collection
  */
-export function workloadsOf(
+export function buildGatewayWorkloads(
   manifests: readonly unknown[],
   plan: GatewayPlan,
   owner: object,
@@ -85,11 +85,11 @@ export function workloadsOf(
   })
 }
 
-const asLabel = (name: string): string => (name.length > MAX_LABEL_LENGTH ? shortened(name) : name)
+const asLabel = (name: string): string => (name.length > MAX_LABEL_LENGTH ? toUniqueDnsLabel(name) : name)
 
 function withInfrastructure<T extends Partial<ObjectMeta>>(metadata: T, plan: GatewayPlan, isService: boolean): T {
   const { gateway, placement } = plan
-  const requested = infrastructureOf(gateway, placement.isNamespaced)
+  const requested = infrastructureMetadata(gateway, placement.isNamespaced)
   const annotations = { ...metadata.annotations, ...(isService ? requested.serviceAnnotations : requested.annotations) }
   const names = placement.isNamespaced && {
     [GATEWAY_NAME_LABEL]: asLabel(gateway.metadata.name),
@@ -104,7 +104,12 @@ function withInfrastructure<T extends Partial<ObjectMeta>>(metadata: T, plan: Ga
 
 function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: PodCredentials): object {
   if (kind === 'Service') {
-    const ports = portsOf(plan).map((port) => ({ name: `gateway-${port}`, port, targetPort: port, protocol: 'TCP' }))
+    const ports = gatewayListenerPorts(plan).map((port) => ({
+      name: `gateway-${port}`,
+      port,
+      targetPort: port,
+      protocol: 'TCP',
+    }))
     const loadBalancerIP = spec?.['type'] === 'LoadBalancer' ? plan.addresses.requested : undefined
     return { spec: { ...spec, ports, ...(loadBalancerIP && { loadBalancerIP }) } }
   }

@@ -64,14 +64,14 @@ const MISPLACED: ReadonlyMap<string, string> = new Map([
 const MAX_SUGGESTIONS = 10
 
 /** Formats the warning for an annotation that has no effect. @param name - without the prefix */
-export const noEffect = (name: string, reason: string): string =>
+export const ignoredAnnotationMessage = (name: string, reason: string): string =>
   `annotation "${ANNOTATION_PREFIX}${name}" has no effect: ${reason}`
 
 /** Returns a warning for each of Consul's annotations that never has an effect. */
 export const ignoredAnnotationWarnings = (annotations: Values): readonly string[] =>
   Object.entries(IGNORED_ANNOTATIONS).flatMap(([name, instead]) => {
     const value = annotations?.[ANNOTATION_PREFIX + name] ?? ''
-    return value === '' || isFalse(value) ? [] : [noEffect(name, instead)]
+    return value === '' || isFalse(value) ? [] : [ignoredAnnotationMessage(name, instead)]
   })
 
 /** Returns a warning for each annotation with Consul's prefix that is unknown on a pod. */
@@ -84,7 +84,7 @@ export function unknownAnnotationWarnings(annotations: Values): readonly string[
     if (!key.startsWith(ANNOTATION_PREFIX) || known.includes(name) || name.startsWith('service-meta-')) return []
     if (written.includes(key)) return []
     const place = MISPLACED.get(name)
-    if (place !== undefined) return [noEffect(name, place)]
+    if (place !== undefined) return [ignoredAnnotationMessage(name, place)]
     const nearest = suggestions++ < MAX_SUGGESTIONS ? closestMatch(name, known) : ''
     return [`annotation "${key}" is unknown${nearest === '' ? '' : `: did you mean "${ANNOTATION_PREFIX}${nearest}"?`}`]
   })

@@ -12,7 +12,7 @@ import { type ExposedPath, type PodOptions, type PodService, sidecarServices } f
 import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_USERS, type SidecarUsers } from './proxy-user.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
-import { drainSecondsOf, extendedGracePeriod, sidecarPreStop, withDrain } from './termination.ts'
+import { drainSecondsOf, extendedGracePeriod, sidecarPreStop, withShutdownDelay } from './termination.ts'
 import { upstreamVariables } from './upstream-annotation.ts'
 
 export { SIDECAR_PORTS }
@@ -76,7 +76,7 @@ export function injectedPod(
       ...spec,
       ...extendedGracePeriod(pod, drainSeconds),
       containers: [
-        ...applications(spec.containers).map((container) => withDrain(container, drainSeconds)),
+        ...applications(spec.containers).map((container) => withShutdownDelay(container, drainSeconds)),
         // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { kubernetesError } from '../errors.ts'
-import { type Registration, registrarOf, type SelectingService } from '../registration/pod-instances.ts'
+import { createPodRegistrar, type Registration, type SelectingService } from '../registration/pod-instances.ts'
 import { admitPod, type InjectionContext } from './admission.ts'
 import { INJECTION_KEYS } from './annotations.ts'
 import { injectedPod } from './injected-pod.ts'
@@ -157,7 +157,7 @@ for (const [name, { what, annotations, services, error }] of Object.entries(reco
       metadata: { name, namespace: 'default' },
       spec: { clusterIP: `<cluster ip of ${name}>`, ports: [{ port: 80 }], selector: { app: name } },
     }
-    const found = registrarOf([service], SETTINGS)(pod)
+    const found = createPodRegistrar([service], SETTINGS)(pod)
     assert.deepEqual(found.map(({ Service }) => Service.ID).sort(), Object.keys(services).sort())
     for (const { Service } of found) {
       const their = services[Service.ID] as Record<string, unknown> & { readonly Proxy?: Record<string, unknown> }
@@ -217,7 +217,10 @@ test('a terminating pod is marked critical even though it is still ready', () =>
     status: { podIP: '10.1.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
   }
   assert.equal(leaving.metadata.annotations?.[INJECTION_KEYS.status], 'injected')
-  const statuses = registrarOf([], SETTINGS)(leaving).map(({ Check }) => (Check as { readonly Status: string }).Status)
+  const statuses = createPodRegistrar(
+    [],
+    SETTINGS,
+  )(leaving).map(({ Check }) => (Check as { readonly Status: string }).Status)
   assert.deepEqual(statuses, ['critical', 'critical'])
 })
 
@@ -240,7 +243,7 @@ const statusAndName = ({ Service, Check }: Registration) => [
 ]
 
 test("a Job with a service's ServiceAccount receives no traffic for that service", () => {
-  const register = registrarOf([service('api', 'api', '2026-01-01T00:00:00Z')], SETTINGS)
+  const register = createPodRegistrar([service('api', 'api', '2026-01-01T00:00:00Z')], SETTINGS)
   const [serving] = register(runningPod({ app: 'api' }, 'api')).map(statusAndName)
   assert.deepEqual(serving, ['api', 'passing'])
   const [job] = register(runningPod({ app: 'migration' }, 'api')).map(statusAndName)
@@ -257,7 +260,7 @@ test('of several matching Services, a pod uses the one named like its ServiceAcc
   ]
   for (const known of [services, services.toReversed()]) {
     const nameFor = (account: string) =>
-      registrarOf(known, SETTINGS)(runningPod({ app: 'db' }, account))[0]?.Service.Service
+      createPodRegistrar(known, SETTINGS)(runningPod({ app: 'db' }, account))[0]?.Service.Service
     assert.equal(nameFor('default'), 'db')
     assert.equal(nameFor('db-headless'), 'db-headless')
   }
@@ -347,7 +350,7 @@ test('gRPC and HTTPS probes are also exposed through the proxy, which keeps thei
   assert.deepEqual(program?.readinessProbe, { grpc: { port: 20_400, service: 'web' }, periodSeconds: 3 })
   assert.deepEqual(program?.livenessProbe, { httpGet: { path: '/live', port: 20_300, scheme: 'HTTP' } })
   const running = { ...pod, spec: { ...pod.spec, nodeName: 'n1' }, status: { podIP: '10.1.0.1' } }
-  const [, proxy] = registrarOf([], SETTINGS)(running)
+  const [, proxy] = createPodRegistrar([], SETTINGS)(running)
   const told = proxy?.Service['Proxy'] as { readonly Expose: object } | undefined
   assert.deepEqual(told?.Expose, {
     Paths: [
@@ -380,7 +383,7 @@ test('a running pod stays in the catalog despite invalid metrics annotations tha
   const own = Object.entries(said).map(([name, value]) => [`consul.hashicorp.com/${name}`, value])
   const metadata = { ...pod.metadata, annotations: { ...pod.metadata.annotations, ...Object.fromEntries(own) } }
   const running = { metadata, spec: { ...pod.spec, nodeName: 'n1' }, status: { podIP: '10.1.0.1' } }
-  assert.equal(registrarOf([], SETTINGS)(running).length, 2)
+  assert.equal(createPodRegistrar([], SETTINGS)(running).length, 2)
 })
 
 test('with the node redirector, a pod needs no privilege that the restricted Pod Security Standard forbids', () => {

@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { type Infer, int, string, struct } from '#codec'
-import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG, type PodListener, podListenersOf } from '#mesh'
+import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG, type PodListener, parsePodListeners } from '#mesh'
 import { Annotations, INJECTION_KEYS, invalidAnnotation } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { handlersToRewrite, type RewrittenHandler } from './kubelet-handlers.ts'
@@ -211,7 +211,7 @@ const storedAccess = (annotations: Annotations): PlaintextAccess => ({
   exposedPaths: annotations
     .objects('exposed-paths')
     .map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' })),
-  listeners: podListenersOf(annotations.objects('pod-listeners')),
+  listeners: parsePodListeners(annotations.objects('pod-listeners')),
   rewrittenHandlers: [],
 })
 

@@ -3,7 +3,7 @@
  * flat service name after the migration to qualified names.
  */
 import { type Clock, messageOf } from '#base'
-import { BINDING_RULES, type HttpClient, listOf, segment } from '#client'
+import { BINDING_RULES, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { ACLTokenListStub, string, struct } from '#codec'
 import { isNamespaceName, POD_UID_META } from '#mesh'
 import type { KubeApi } from '../api/kube-api.ts'
@@ -17,8 +17,8 @@ const DESCRIPTION = /^token created via login: (\{.*\})$/s
 const POD_NAME = /^[a-z0-9][a-z0-9.-]{0,252}$/
 
 const tokensOf = (method: string) => ({
-  path: `/v1/acl/tokens?authmethod=${segment(method)}`,
-  kind: listOf(ACLTokenListStub),
+  path: `/v1/acl/tokens?authmethod=${encodePathSegment(method)}`,
+  kind: nonNullList(ACLTokenListStub),
 })
 
 /** The pod that logged in. */
@@ -123,8 +123,8 @@ function canProduce(template: string, name: string): boolean {
 async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, service: string): Promise<boolean> {
   if (login?.uid === undefined || !/^[\w-]{1,64}$/.test(login.uid)) return false
   const instances = {
-    path: `/v1/catalog/connect/${segment(service)}`,
-    kind: listOf(struct('Instance', { Node: string })),
+    path: `/v1/catalog/connect/${encodePathSegment(service)}`,
+    kind: nonNullList(struct('Instance', { Node: string })),
   }
   // Ignore pods that have qualified names. They never need a service identity, and a login without a pod-bound
   // credential can falsely claim to come from such a pod.

@@ -2,7 +2,7 @@
  * Warnings about a pod as its author wrote it: what will not work in the mesh, and how to fix it. No I/O.
  */
 import { foldCase } from '#base'
-import { annotationWarnings, noEffect, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
+import { annotationWarnings, ignoredAnnotationMessage, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
 import { Annotations, INJECT_KEY, isTrue } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
@@ -96,7 +96,7 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, se
   ]
   for (const [name, value] of new Annotations(pod.metadata.annotations).all()) {
     const rule = rules.find(([prefix]) => name.startsWith(prefix))
-    if (rule?.[1] === false && value !== '' && value !== 'false') yield noEffect(name, rule[2])
+    if (rule?.[1] === false && value !== '' && value !== 'false') yield ignoredAnnotationMessage(name, rule[2])
   }
 }
 

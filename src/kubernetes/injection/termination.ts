@@ -40,7 +40,7 @@ function delayed(hook: Handler | undefined, seconds: number): Handler | undefine
   return { exec: { command: [shell, '-c', `sleep ${seconds}; exec "$@"`, shell, ...command] } }
 }
 
-/** Whether `withDrain` can delay a container's shutdown. */
+/** Whether `withShutdownDelay` can delay a container's shutdown. */
 export const canDelayShutdown = ({ lifecycle }: Container, seconds: number): boolean =>
   seconds === 0 || delayed(lifecycle?.preStop, seconds) !== undefined
 
@@ -48,7 +48,7 @@ export const canDelayShutdown = ({ lifecycle }: Container, seconds: number): boo
  * Delays an application container's shutdown with its preStop hook. An `httpGet` hook is left unchanged, because Envoy
  * delays that request instead.
  */
-export function withDrain(container: Container, seconds: number): Container {
+export function withShutdownDelay(container: Container, seconds: number): Container {
   const preStop = seconds === 0 ? undefined : delayed(container.lifecycle?.preStop, seconds)
   return preStop === undefined ? container : { ...container, lifecycle: { ...container.lifecycle, preStop } }
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MultiClusterServices, type ServiceExport } from '#codec'
 import { mergeExports, SERVICE_EXPORT_LIMITS } from '#mesh'
-import { type ExportPlan, exportConditions, planExports, textOf } from './export-plan.ts'
+import { type ExportPlan, exportConditions, planExports, serializeExport } from './export-plan.ts'
 import { exportChanges } from './export-writes.ts'
 import { type ExportableService, type ServiceExportObject, type SliceObject, trimSlice } from './objects.ts'
 
@@ -110,7 +110,7 @@ test('a namespace that exceeds its size loses ClusterIP endpoints first, and its
       serviceOf: (key) => (key === 'shop/z' ? { metadata, spec: { clusterIP: 'None' } } : SERVICE),
       slicesOf: () => slices,
     })
-    const own = plans.flatMap(({ record }) => (record?.Namespace === 'shop' ? textOf(record) : []))
+    const own = plans.flatMap(({ record }) => (record?.Namespace === 'shop' ? serializeExport(record) : []))
     assert.ok(own.join('').length <= SERVICE_EXPORT_LIMITS.bytesPerNamespace)
     return plans.slice(-3).map(({ record }) => (record ? (record.EndpointsOmitted ? 'bare' : 'whole') : 'refused'))
   }

@@ -3,7 +3,7 @@
  */
 import { ExportedPort, type ExportedSlice, encode, type MultiClusterServices, ServiceExport } from '#codec'
 import { exportIdOf, isEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
-import { keyOf } from '../registration/trimmed-objects.ts'
+import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { Condition, ExportableService, PortSpec, ServiceExportObject, SliceObject } from './objects.ts'
 
 /** The timeout of a session affinity if the Service sets none. */
@@ -79,7 +79,7 @@ function planExport(object: ServiceExportObject, context: ExportContext): Export
   })
   const { name, namespace = '', creationTimestamp = '' } = object.metadata
   if (!context.isInMesh(namespace)) return invalid('NotInMesh', `The mesh excludes the namespace "${namespace}".`)
-  const service = context.serviceOf(keyOf(object))
+  const service = context.serviceOf(namespacedNameOf(object))
   if (service === undefined) return invalid('NoService', `The namespace has no Service "${name}".`)
   const { spec = {} } = service
   if (spec.type === 'ExternalName') return invalid('InvalidServiceType', 'An ExternalName Service cannot be exported.')
@@ -100,7 +100,7 @@ function planExport(object: ServiceExportObject, context: ExportContext): Export
   })
   const problem = serviceExportProblem(bare)
   if (problem !== undefined) return invalid('Invalid', `The Service cannot be exported: ${problem}.`)
-  const whole = { ...bare, ...endpointsOf(context.slicesOf(keyOf(object)), SERVICE_EXPORT_LIMITS.endpoints) }
+  const whole = { ...bare, ...endpointsOf(context.slicesOf(namespacedNameOf(object)), SERVICE_EXPORT_LIMITS.endpoints) }
   // If a manually created EndpointSlice is invalid, export the Service anyway and omit the endpoints: its virtual IP
   // works without endpoints.
   return { object, record: serviceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
@@ -137,14 +137,14 @@ const withoutEndpoints = (record: ServiceExport): ServiceExport =>
 export function planExports(objects: readonly ServiceExportObject[], context: ExportContext): readonly ExportPlan[] {
   const { exports: limit, exportsPerNamespace, totalBytes, bytesPerNamespace } = SERVICE_EXPORT_LIMITS
   const [count, bytes] = [new Quota(limit, exportsPerNamespace), new Quota(totalBytes, bytesPerNamespace)]
-  const oldestFirst = objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${keyOf(each)}`))
+  const oldestFirst = objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${namespacedNameOf(each)}`))
   const plans = oldestFirst.map((object): ExportPlan => {
     const plan = planExport(object, context)
     if (plan.record === undefined) return plan
     const refused = (message: string) => ({ object, refusal: [VALID, condition('Ready', false, 'Failed', message)] })
     if (!count.take(plan.record.Namespace, 1))
       return refused(`A cluster can export ${limit} Services, and a namespace ${exportsPerNamespace}.`)
-    if (!bytes.take(plan.record.Namespace, textOf(withoutEndpoints(plan.record)).length))
+    if (!bytes.take(plan.record.Namespace, serializeExport(withoutEndpoints(plan.record)).length))
       return refused(`A cluster's exports can have ${totalBytes} bytes, and a namespace's ${bytesPerNamespace}.`)
     return plan
   })
@@ -154,7 +154,7 @@ export function planExports(objects: readonly ServiceExportObject[], context: Ex
     .sort((a, b) => Number(b.Headless) - Number(a.Headless))
   const whole = new Set(
     headlessFirst.filter((each) =>
-      bytes.take(each.Namespace, textOf(each).length - textOf(withoutEndpoints(each)).length),
+      bytes.take(each.Namespace, serializeExport(each).length - serializeExport(withoutEndpoints(each)).length),
     ),
   )
   return plans.map((plan) =>
@@ -163,13 +163,13 @@ export function planExports(objects: readonly ServiceExportObject[], context: Ex
 }
 
 /** Serializes an export for comparison and size checks, treating an empty list and null as equal. */
-export const textOf = (record: ServiceExport): string =>
+export const serializeExport = (record: ServiceExport): string =>
   Buffer.from(encode(ServiceExport, { ...record, Ports: record.Ports ?? [] })).toString('latin1')
 
 /** Whether two records differ at most in their endpoints. */
-export function hasSameProperties(a: ServiceExport, b: ServiceExport | undefined): boolean {
+export function isEqualIgnoringEndpoints(a: ServiceExport, b: ServiceExport | undefined): boolean {
   const noEndpoints = { Slices: null, EndpointsOmitted: false }
-  return b !== undefined && textOf({ ...a, ...noEndpoints }) === textOf({ ...b, ...noEndpoints })
+  return b !== undefined && serializeExport({ ...a, ...noEndpoints }) === serializeExport({ ...b, ...noEndpoints })
 }
 
 const NOT_SHARED =
@@ -192,7 +192,7 @@ export function exportConditions(
     if (record === undefined) return refusal
     const id = exportIdOf(record)
     const merged = imports.get(id)
-    if (merged === undefined || !hasSameProperties(record, stored.get(id))) {
+    if (merged === undefined || !isEqualIgnoringEndpoints(record, stored.get(id))) {
       const last = (type: string) => object.status?.conditions?.filter((each) => each.type === type) ?? []
       const [ready] = servers === undefined ? last('Ready').filter(({ status }) => status === 'True') : []
       const pending = condition('Ready', false, 'Pending', 'The Hanse servers have not stored the export yet.')

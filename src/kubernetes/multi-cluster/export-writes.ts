@@ -5,7 +5,7 @@ import { HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { MultiClusterServices, ServiceExport } from '#codec'
 import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
-import { hasSameProperties, textOf } from './export-plan.ts'
+import { isEqualIgnoringEndpoints, serializeExport } from './export-plan.ts'
 
 export const MULTI_CLUSTER_SERVICES = { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices }
 
@@ -29,7 +29,7 @@ export function exportChanges(
   const stored = new Map(servers.Exports?.map((record) => [exportIdOf(record), record]))
   const changed = (wanted ?? []).flatMap((record) => {
     const before = stored.get(exportIdOf(record))
-    const [old, text] = [before === undefined ? '' : textOf(before), textOf(record)]
+    const [old, text] = [before === undefined ? '' : serializeExport(before), serializeExport(record)]
     return old === text ? [] : [{ record, growth: text.length - old.length }]
   })
   // Shrinking exports come first, so that no batch exceeds the servers' limit on the total size.
@@ -37,7 +37,7 @@ export function exportChanges(
   const ids = new Set(wanted?.map(exportIdOf))
   const deletes = [...stored.keys()].filter((id) => !ids.has(id))
   const enabled = servers.Enabled === (wanted !== undefined) ? undefined : !servers.Enabled
-  const hasNewProperties = puts.some((record) => !hasSameProperties(record, stored.get(exportIdOf(record))))
+  const hasNewProperties = puts.some((record) => !isEqualIgnoringEndpoints(record, stored.get(exportIdOf(record))))
   return { puts, deletes, enabled, isUrgent: hasNewProperties || deletes.length > 0 || enabled !== undefined }
 }
 
@@ -48,7 +48,7 @@ export async function writeExports(client: HttpClient, { puts, deletes, enabled 
   for (let at = 0; at < deletes.length; at += operations) await send({ Delete: deletes.slice(at, at + operations) })
   let [batch, bytes]: [unknown[], number] = [[], 0]
   for (const record of puts) {
-    const size = textOf(record).length
+    const size = serializeExport(record).length
     if (batch.length === operations || bytes + size > requestBytes) {
       await send({ Put: batch })
       ;[batch, bytes] = [[], 0]

@@ -14,7 +14,7 @@ const EXPORTED_KEYS = { labels: 'hanse/exported-labels', annotations: 'hanse/exp
 const MANAGED_BY = 'multi-cluster-services.hanse'
 
 /** The fields of an object that the controller sets. */
-export interface WantedObject {
+export interface DesiredObject {
   readonly metadata: { readonly name: string; readonly namespace: string; readonly [field: string]: unknown }
   readonly [field: string]: unknown
 }
@@ -28,7 +28,7 @@ const portsOf = (ports: readonly ExportedPort[] | null, unnamed: object) =>
   }))
 
 /** Builds the merge patch for a ServiceImport. @param owner - the value of IMPORTED_BY_LABEL */
-export function serviceImportOf(merged: ServiceImport, owner: string, live: KubeObject | undefined): WantedObject {
+export function buildServiceImport(merged: ServiceImport, owner: string, live: KubeObject | undefined): DesiredObject {
   const exported = (field: keyof typeof EXPORTED_KEYS, values: ServiceImport['Labels']) => {
     const before = live?.metadata.annotations?.[EXPORTED_KEYS[field]]?.split(',') ?? []
     return { ...Object.fromEntries(before.map((key) => [key, null])), ...values }
@@ -78,11 +78,11 @@ export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions
  * Builds the EndpointSlices of a ServiceImport. They omit the label `kubernetes.io/service-name`, so kube-proxy and
  * cluster DNS ignore them.
  */
-export function slicesOf(
+export function buildImportEndpointSlices(
   { Name, Namespace, Sources }: ServiceImport,
   owner: string,
   parent: { readonly resource: Resource; readonly uid: string },
-): readonly WantedObject[] {
+): readonly DesiredObject[] {
   const { group, version, kind } = parent.resource
   return (Sources ?? []).flatMap(({ Datacenter, Cluster, Slices }) =>
     (Slices ?? []).map(({ AddressType, Endpoints, Ports }, at) => ({

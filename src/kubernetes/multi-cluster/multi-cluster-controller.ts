@@ -10,11 +10,11 @@ import { DiscoveredInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
-import { ENDPOINT_SLICES, keyOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
+import { ENDPOINT_SLICES, namespacedNameOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
 import { EXPORT_CONDITION_TYPES, type ExportPlan, exportConditions, planExports } from './export-plan.ts'
 import { exportChanges, MULTI_CLUSTER_SERVICES, writeExports } from './export-writes.ts'
-import { importStatusOf, serviceImportOf, slicesOf } from './import-objects.ts'
-import { ObjectWriter, runAll } from './object-writer.ts'
+import { buildImportEndpointSlices, buildServiceImport, importStatusOf } from './import-objects.ts'
+import { ObjectWriter, runAllWrites } from './object-writer.ts'
 import {
   type ExportableService,
   IMPORTED_BY_LABEL,
@@ -31,7 +31,7 @@ import {
 } from './objects.ts'
 
 /** Minimum interval between publishing endpoint-only changes, because each change is sent to every datacenter. */
-export const ENDPOINT_INTERVAL_MS = 2_000
+export const ENDPOINT_PUBLISH_INTERVAL_MS = 2_000
 const RETRY = { minMs: 200, maxMs: 2_000 }
 
 export interface MultiClusterOptions {
@@ -86,7 +86,10 @@ export class MultiClusterController {
         if (keys.some(([namespace, name = '']) => this.#exports.get(name, namespace))) onExportChange()
       },
     })
-    this.#services = new Informer({ resource: SERVICES, trim: trimExportableService, ...exported(keyOf) }, dependencies)
+    this.#services = new Informer(
+      { resource: SERVICES, trim: trimExportableService, ...exported(namespacedNameOf) },
+      dependencies,
+    )
     this.#slices = new Informer(
       { resource: ENDPOINT_SLICES, labelSelector: SERVICE_NAME_LABEL, trim: trimSlice, ...exported(serviceKeyOf) },
       dependencies,
@@ -139,7 +142,7 @@ export class MultiClusterController {
       serviceOf: (key) => this.#services.get(key.slice(key.indexOf('/') + 1), key.slice(0, key.indexOf('/'))),
       slicesOf: (key) => slices.get(key) ?? [],
     })
-    await runAll([() => this.#publish(plans), () => this.#writeStatuses(plans)])
+    await runAllWrites([() => this.#publish(plans), () => this.#writeStatuses(plans)])
   }
 
   async #publish(plans: readonly ExportPlan[]): Promise<void> {
@@ -151,7 +154,7 @@ export class MultiClusterController {
       plans.flatMap(({ record }) => record ?? []),
     )
     if (!changes.isUrgent && changes.puts.length === 0) return
-    const waitMs = this.#writtenMs + ENDPOINT_INTERVAL_MS - clock.nowMs()
+    const waitMs = this.#writtenMs + ENDPOINT_PUBLISH_INTERVAL_MS - clock.nowMs()
     this.#delayed?.cancel()
     if (!changes.isUrgent && waitMs > 0) {
       this.#delayed = clock.after(waitMs, this.#options.onExportChange)
@@ -166,7 +169,7 @@ export class MultiClusterController {
     if (resource === undefined) return
     const conditionsOf = exportConditions(this.#servers)
     const now = kubeTime(this.#dependencies.clock.wallMs())
-    await runAll(
+    await runAllWrites(
       plans.map((plan) => () => {
         const conditions = withConditions(plan.object, EXPORT_CONDITION_TYPES, conditionsOf(plan), now)
         return this.#writer.putStatus(resource, plan.object, { conditions })
@@ -184,7 +187,7 @@ export class MultiClusterController {
     // Change nothing while the servers are unreachable or have lost their data: a missing export then does not mean
     // that the export was withdrawn.
     if (resource === undefined || !this.#servers?.Enabled) return
-    const live = new Map(this.#imports.all.map((object) => [keyOf(object), object]))
+    const live = new Map(this.#imports.all.map((object) => [namespacedNameOf(object), object]))
     const isOwn = ({ metadata }: KubeObject) => metadata.labels?.[IMPORTED_BY_LABEL] === this.#owner
     const { wanted = [], foreign = [] } = Object.groupBy(
       (this.#servers.Imports ?? []).filter(({ Namespace }) => this.#namespaces.get(Namespace)),
@@ -194,11 +197,11 @@ export class MultiClusterController {
       },
     )
     this.#reportForeign(foreign.map(exportIdOf))
-    const slices = wanted.flatMap((merged) => slicesOf(merged, this.#owner, { resource, uid: '' }))
-    await runAll([
+    const slices = wanted.flatMap((merged) => buildImportEndpointSlices(merged, this.#owner, { resource, uid: '' }))
+    await runAllWrites([
       ...wanted.map((merged) => () => this.#writeImport(resource, merged, live.get(exportIdOf(merged)))),
       ...this.#writer.deletions(resource, [...live.values()].filter(isOwn), new Set(wanted.map(exportIdOf))),
-      ...this.#writer.deletions(ENDPOINT_SLICES, this.#ownSlices.all, new Set(slices.map(keyOf))),
+      ...this.#writer.deletions(ENDPOINT_SLICES, this.#ownSlices.all, new Set(slices.map(namespacedNameOf))),
     ])
   }
 
@@ -209,12 +212,12 @@ export class MultiClusterController {
   ): Promise<void> {
     const writer = this.#writer
     if (cached?.metadata.deletionTimestamp !== undefined) return
-    const object = await writer.put(resource, serviceImportOf(merged, this.#owner, cached), cached)
+    const object = await writer.put(resource, buildServiceImport(merged, this.#owner, cached), cached)
     if (object === undefined) return
     const now = kubeTime(this.#dependencies.clock.wallMs())
-    await runAll([
+    await runAllWrites([
       () => writer.putStatus(resource, object, importStatusOf(merged, object, now)),
-      ...slicesOf(merged, this.#owner, { resource, uid: object.metadata.uid ?? '' }).map(
+      ...buildImportEndpointSlices(merged, this.#owner, { resource, uid: object.metadata.uid ?? '' }).map(
         (slice) => () => writer.put(ENDPOINT_SLICES, slice, this.#ownSlices.get(slice.metadata.name, merged.Namespace)),
       ),
     ])

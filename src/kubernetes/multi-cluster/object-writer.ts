@@ -6,8 +6,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
 import type { KubeApi, KubeObject, Resource } from '../api/kube-api.ts'
-import { keyOf } from '../registration/trimmed-objects.ts'
-import type { WantedObject } from './import-objects.ts'
+import { namespacedNameOf } from '../registration/trimmed-objects.ts'
+import type { DesiredObject } from './import-objects.ts'
 
 /** HTTP status codes for a write to a deleted or changed object. Safe to ignore: the informer triggers another run. */
 const OUTDATED: readonly unknown[] = [404, 409]
@@ -42,7 +42,7 @@ export class ObjectWriter {
    */
   async put<T extends KubeObject>(
     resource: Resource,
-    wanted: WantedObject,
+    wanted: DesiredObject,
     live: T | undefined,
   ): Promise<T | undefined> {
     if (live !== undefined) return this.#patch(resource, live, wanted, '')
@@ -82,7 +82,7 @@ export class ObjectWriter {
   /** Returns a delete function for each object whose `namespace/name` is not in `wanted`. */
   deletions(resource: Resource, live: readonly KubeObject[], wanted: ReadonlySet<string>): (() => Promise<unknown>)[] {
     return live
-      .filter((object) => !wanted.has(keyOf(object)) && object.metadata.deletionTimestamp === undefined)
+      .filter((object) => !wanted.has(namespacedNameOf(object)) && object.metadata.deletionTimestamp === undefined)
       .map(
         ({ metadata }) =>
           () =>
@@ -95,7 +95,7 @@ export class ObjectWriter {
  * Runs all writes even if some fail, so that one namespace's quota or admission policy does not hold back the others.
  * @throws the first error
  */
-export async function runAll(writes: readonly (() => Promise<unknown>)[]): Promise<void> {
+export async function runAllWrites(writes: readonly (() => Promise<unknown>)[]): Promise<void> {
   const errors: unknown[] = []
   for (const write of writes) await write().catch((error: unknown) => errors.push(error))
   if (errors.length > 0) throw errors[0]

@@ -4,7 +4,7 @@
  * Source: KEP-1645 and the CRDs of sigs.k8s.io/mcs-api.
  */
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { isIgnored } from '../registration/service-index.ts'
+import { isServiceIgnored } from '../registration/service-index.ts'
 import { SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
 
 /** The versions that the controller can use, the preferred one first. They have the same fields. */
@@ -77,7 +77,7 @@ export function trimExportableService({ metadata, spec = {} }: ExportableService
   const { internalTrafficPolicy, trafficDistribution } = spec
   return {
     metadata: { name: metadata.name, namespace: metadata.namespace ?? '' },
-    isIgnored: isIgnored({ metadata }),
+    isIgnored: isServiceIgnored({ metadata }),
     spec: {
       ...{ type, clusterIP, ports, ipFamilies, sessionAffinity, sessionAffinityConfig },
       ...{ internalTrafficPolicy, trafficDistribution },

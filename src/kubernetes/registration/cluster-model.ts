@@ -18,12 +18,18 @@ import {
   type PodRegistrationSettings,
   podNameRules,
 } from './pod-authorization.ts'
-import { accountNameOf } from './pod-names.ts'
+import { serviceAccountNameOf } from './pod-names.ts'
 import { isRegistrable, type PodPlan, planPod } from './pod-plan.ts'
 import { endpointKeysOf, hasSelector, ServiceIndex, serviceKeyOf } from './service-index.ts'
-import { NO_RECORDS, type ServiceOutcome, serviceOutcome } from './service-records.ts'
+import { NO_RECORDS, planServiceRecords, type ServiceRecordPlan } from './service-records.ts'
 import { SetMap } from './set-map.ts'
-import { addressesOf, type EndpointSlice, keyOf, type MeshPod, type SelectingService } from './trimmed-objects.ts'
+import {
+  type EndpointSlice,
+  type MeshPod,
+  namespacedNameOf,
+  podIPsOf,
+  type SelectingService,
+} from './trimmed-objects.ts'
 
 /** Maps a case-folded service name to the namespaces of the service's pods. */
 export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
@@ -62,7 +68,7 @@ export class ClusterModel {
   /** Service names used in several namespaces. Their pods get a per-namespace named port (see namespacePortName()). */
   readonly #shared = new Set<string>()
   readonly #noLongerShared = new Set<string>()
-  readonly #outcomes = new Map<string, ServiceOutcome>()
+  readonly #outcomes = new Map<string, ServiceRecordPlan>()
   readonly #servicesByName = new SetMap<string>()
   /** ServiceAccounts by namespace and name. Includes deleted ServiceAccounts that running pods still use. */
   readonly #accounts = new Map<string, Map<string, KubeObject>>()
@@ -83,7 +89,7 @@ export class ClusterModel {
   }
 
   readonly onPod = (now: MeshPod | undefined, before: MeshPod | undefined): void => {
-    const addressKeys = (pod: MeshPod) => addressesOf(pod).map((address) => `${pod.metadata.namespace}/${address}`)
+    const addressKeys = (pod: MeshPod) => podIPsOf(pod).map((address) => `${pod.metadata.namespace}/${address}`)
     if (before !== undefined) {
       this.#pods.delete(uidOf(before))
       this.#stalePods.add(uidOf(before))
@@ -102,8 +108,9 @@ export class ClusterModel {
     for (const service of [before, now]) {
       if (service === undefined) continue
       this.#changedServices.push(service)
-      this.#staleServices.add(keyOf(service))
-      if (!hasSelector(service)) for (const slice of this.services.slicesOf(keyOf(service))) this.#touchListed(slice)
+      this.#staleServices.add(namespacedNameOf(service))
+      if (!hasSelector(service))
+        for (const slice of this.services.slicesOf(namespacedNameOf(service))) this.#touchListed(slice)
     }
   }
 
@@ -113,7 +120,7 @@ export class ClusterModel {
     for (const slice of [before, now]) {
       const service = slice && this.services.get(serviceKeyOf(slice))
       if (slice === undefined || service === undefined) continue
-      this.#staleServices.add(keyOf(service))
+      this.#staleServices.add(namespacedNameOf(service))
       if (!hasSelector(service)) this.#touchListed(slice)
     }
   }
@@ -124,7 +131,7 @@ export class ClusterModel {
     if (now === undefined) return void (before && this.#deletedAccounts.add(before))
     const { namespace = '', name } = now.metadata
     this.#accounts.set(namespace, (this.#accounts.get(namespace) ?? new Map()).set(name, now))
-    this.#changedAccounts.add(keyOf(now))
+    this.#changedAccounts.add(namespacedNameOf(now))
   }
 
   #touchListed(slice: EndpointSlice): void {
@@ -138,13 +145,14 @@ export class ClusterModel {
     return this.#plans.get(uid)
   }
 
-  outcomeOf(key: string): ServiceOutcome {
+  outcomeOf(key: string): ServiceRecordPlan {
     return this.#outcomes.get(key) ?? NO_RECORDS
   }
 
   readonly isShared = (name: string): boolean => this.#shared.has(foldCase(name))
 
-  readonly isServedOutside = (service: SelectingService): boolean => this.outcomeOf(keyOf(service)).isServedOutside
+  readonly isServedOutside = (service: SelectingService): boolean =>
+    this.outcomeOf(namespacedNameOf(service)).isServedOutside
 
   /** Makes the next update() rebuild the records of these Services. */
   touchServices(keys: Iterable<string>): void {
@@ -170,17 +178,19 @@ export class ClusterModel {
   /** Forgets the deleted ServiceAccounts that no pod uses. This reads all pods, so it belongs in the resync. */
   pruneAccounts(): void {
     if (this.#deletedAccounts.size === 0) return
-    const used = new Set([...this.#pods.values()].map((pod) => `${pod.metadata.namespace}/${accountNameOf(pod)}`))
+    const used = new Set(
+      [...this.#pods.values()].map((pod) => `${pod.metadata.namespace}/${serviceAccountNameOf(pod)}`),
+    )
     for (const account of this.#deletedAccounts) {
       const { namespace = '', name } = account.metadata
       const accounts = this.#accounts.get(namespace)
       const isCurrent = accounts?.get(name) === account
-      if (isCurrent && used.has(keyOf(account))) continue
+      if (isCurrent && used.has(namespacedNameOf(account))) continue
       this.#deletedAccounts.delete(account)
       if (!isCurrent) continue
       accounts.delete(name)
       if (accounts.size === 0) this.#accounts.delete(namespace)
-      this.#changedAccounts.add(keyOf(account))
+      this.#changedAccounts.add(namespacedNameOf(account))
     }
   }
 
@@ -248,7 +258,7 @@ export class ClusterModel {
         isEveryPod ||
         (namespaces.has(namespace) && (dependsOnNames() || changed.selecting(pod).length > 0)) ||
         instances.some(({ name }) => changed.hasAnywhere(name)) ||
-        this.#changedAccounts.has(`${namespace}/${accountNameOf(pod)}`) ||
+        this.#changedAccounts.has(`${namespace}/${serviceAccountNameOf(pod)}`) ||
         (accountNamespaces.has(namespace) && new Annotations(annotations).words('connect-service').length > 1)
       if (isAffected) this.#stalePods.add(uid)
     }
@@ -285,8 +295,8 @@ export class ClusterModel {
       if (holders.size === 0) this.#holders.delete(foldCase(name))
       else this.#holders.set(foldCase(name), holders)
       for (const { service } of memberships) {
-        this.#members[verb](keyOf(service), plan)
-        this.#staleServices.add(keyOf(service))
+        this.#members[verb](namespacedNameOf(service), plan)
+        this.#staleServices.add(namespacedNameOf(service))
       }
     }
   }
@@ -332,7 +342,7 @@ export class ClusterModel {
     const plans = this.#members.get(key)
     const now =
       service &&
-      serviceOutcome(service, {
+      planServiceRecords(service, {
         ...{ settings: this.#settings, reservedNames: this.#release.reservedNames, plans },
         ...{ slices: this.services.slicesOf(key), namespacesOf: this.#calledNamespacesOf },
         before: before.records.length > 0 ? before.records : servers.recordsOf(key),

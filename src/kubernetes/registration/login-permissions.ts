@@ -4,10 +4,10 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
-  bindIdentity,
+  applyBindingRules,
   compileAuthorizer,
   expandToken,
-  isPodRule,
+  isPodBindingRule,
   KUBERNETES_IDENTITY_SCHEMA,
   matchingRules,
   parseRules,
@@ -15,14 +15,14 @@ import {
   serviceAccountIdentity,
 } from '#acl'
 import { HanseError } from '#base'
-import { BINDING_RULES, type HttpClient, listOf } from '#client'
+import { BINDING_RULES, type HttpClient, nonNullList } from '#client'
 import { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import { Annotations } from '../injection/annotations.ts'
 
-const ROLES = { path: '/v1/acl/roles', kind: listOf(ACLRole) }
+const ROLES = { path: '/v1/acl/roles', kind: nonNullList(ACLRole) }
 /** The list response omits the policies' rules. */
-const POLICIES = { path: '/v1/acl/policies', kind: listOf(ACLPolicy) }
+const POLICIES = { path: '/v1/acl/policies', kind: nonNullList(ACLPolicy) }
 
 /** The ACL login settings for the pods of a Helm release. */
 export interface PodLogin {
@@ -75,7 +75,7 @@ export class LoginPermissions {
     const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
     // Apply the chart's binding rule even while the servers do not have it: the controller will restore the rule, and
     // running pods must not be deregistered meanwhile.
-    const rules = [rule, ...stored.filter((each) => each.Description !== rule.Description && !isPodRule(each))]
+    const rules = [rule, ...stored.filter((each) => each.Description !== rule.Description && !isPodBindingRule(each))]
     const policies = new Map<string, ACLPolicy>()
     if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {
       return new LoginPermissions(login, rules, [], policies)
@@ -113,7 +113,7 @@ export class LoginPermissions {
     }
     try {
       const matching = matchingRules(this.#rules, identity, KUBERNETES_IDENTITY_SCHEMA)
-      const links = bindIdentity(matching, identity, stored, this.#datacenter)
+      const links = applyBindingRules(matching, identity, stored, this.#datacenter)
       if (links === undefined) return false
       const policies = policiesForDatacenter(expandToken(ACLToken.of(links), stored).policies, this.#datacenter)
       const rules = policies.map(({ Rules }) => parseRules(Rules))

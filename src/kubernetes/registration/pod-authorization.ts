@@ -15,7 +15,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { LoginPermissions, PodLogin } from './login-permissions.ts'
-import { accountNameOf, asServiceName } from './pod-names.ts'
+import { asServiceName, serviceAccountNameOf } from './pod-names.ts'
 import { SERVERS_FLAG } from './trimmed-objects.ts'
 
 /**
@@ -74,7 +74,7 @@ export function reservedNameReason(service: string, reservedNames: readonly stri
 }
 
 /** The inputs that determine which service names a pod may register. */
-export interface NameContext {
+export interface PodNameContext {
   readonly settings: Pick<InjectionSettings, 'qualifiedNames' | 'nameMigration'>
   readonly reservedNames?: readonly string[]
   /** The ServiceAccounts of the pod's namespace and their permissions; undefined if ACLs are disabled. */
@@ -84,7 +84,7 @@ export interface NameContext {
 }
 
 /** Checks which service names one pod may register. A denial is returned as an Error, to be reported in a pod Event. */
-export interface NameRules {
+export interface PodNameRules {
   /** The name of the pod's ServiceAccount, or the account's `service-name` annotation. */
   readonly accountService: string
   isReserved(service: string): boolean
@@ -97,10 +97,10 @@ export interface NameRules {
   qualifiedDenial(name: string, belongsToOthers: boolean): Error | undefined
 }
 
-export function podNameRules(pod: InjectablePod, context: NameContext): NameRules {
+export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNameRules {
   const { settings, reservedNames = SYSTEM_SERVICES, logins, registeredNames = [] } = context
   const { namespace = '' } = pod.metadata
-  const accountName = accountNameOf(pod)
+  const accountName = serviceAccountNameOf(pod)
   // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
   const own = logins?.accounts.get(accountName) ?? { metadata: { name: accountName, namespace } }
   const accountService = new Annotations(own.metadata.annotations).text('service-name') || accountName

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HttpClient, healthOf } from '#client'
+import { HttpClient, serviceHealthResource } from '#client'
 import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
@@ -34,7 +34,7 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
       () => false,
       () => registrations,
     )
-  const count = async (service: string) => (await client.get(healthOf(service))).length
+  const count = async (service: string) => (await client.get(serviceHealthResource(service))).length
 
   await context.test('a rejected pod still loses its flat name at the end of a migration', async () => {
     for (const step of ['prepare', 'switch']) {

@@ -8,7 +8,7 @@
  * its service meta.
  */
 import { hash } from 'node:crypto'
-import { clientError, type HttpClient, listOf, segment } from '#client'
+import { clientError, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, int, list, map, string, struct } from '#codec'
 import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
@@ -32,7 +32,7 @@ const TOO_LARGE = 413
 const INVALID_STATUSES: readonly unknown[] = [400, CONFLICT, TOO_LARGE]
 
 /** The query that lists catalog nodes. Used to find the synthetic nodes on which pods are registered. */
-const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
+const NODES = { path: '/v1/catalog/nodes', kind: nonNullList(struct('Node', { Node: string })) }
 const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string, Config: map(any) })
 const NodeServices = struct('NodeServices', {
   Services: list(
@@ -113,7 +113,7 @@ export class PodCatalog {
     const learned: Parameters<InstanceIds['learn']>[] = []
     const empty = new Set<string>()
     const rejections = await forEachConcurrently(nodes, async ({ Node: node }) => {
-      const path = `/v1/catalog/node-services/${segment(node)}`
+      const path = `/v1/catalog/node-services/${encodePathSegment(node)}`
       const services = (await client.get({ path, kind: NodeServices })).Services ?? []
       if (services.length === 0 && node.endsWith(POD_NODE_SUFFIX)) {
         if (this.#empty.has(node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: node } })

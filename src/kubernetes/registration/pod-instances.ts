@@ -62,7 +62,7 @@ export interface RegistrationContext {
  * Returns a function that gives a pod's registrations as if no other pod existed and ACLs were disabled. The function
  * throws the errors of planPod().
  */
-export function registrarOf(
+export function createPodRegistrar(
   services: readonly SelectingService[],
   settings: InjectionSettings,
 ): (pod: MeshPod) => readonly Registration[] {
@@ -70,7 +70,7 @@ export function registrarOf(
   return (pod) => {
     if (!isRegistrable(pod)) return []
     const { idOf } = new InstanceIds('consul')
-    return registrationsOf(planPod(pod, context), {
+    return buildPodRegistrations(planPod(pod, context), {
       settings,
       idOf,
       isShared: () => false,
@@ -90,7 +90,7 @@ interface Instance extends PlannedInstance {
   readonly id: string
 }
 
-export function registrationsOf(plan: PodPlan, context: RegistrationContext): readonly Registration[] {
+export function buildPodRegistrations(plan: PodPlan, context: RegistrationContext): readonly Registration[] {
   const { pod, isNamespaced } = plan
   if (plan.instances.length === 0) return []
   // The options are parsed again because keeping them for every pod would cost more memory than the pod itself.

@@ -1,13 +1,13 @@
 /**
  * Chooses the service names of a pod. No I/O.
  */
-import { isHeadless, type Selection } from './service-index.ts'
+import { isHeadless, type ServiceSelection } from './service-index.ts'
 import type { MeshPod } from './trimmed-objects.ts'
 
 const MAX_NAME_LENGTH = 63
 const CLIENT_SUFFIX = '-client'
 
-export const accountNameOf = ({ spec }: MeshPod): string => spec.serviceAccountName || 'default'
+export const serviceAccountNameOf = ({ spec }: MeshPod): string => spec.serviceAccountName || 'default'
 
 /** The name of the Deployment, CronJob, StatefulSet or other workload that created a pod, or else of the pod. */
 export function workloadNameOf({ metadata: { name, labels, ownerReferences } }: MeshPod): string {
@@ -35,11 +35,11 @@ export const asServiceName = (name: string): string =>
  * @param selecting - oldest first
  * @param account - the service name of the pod's ServiceAccount
  */
-export function primarySelection(
+export function choosePrimaryService(
   pod: MeshPod,
-  selecting: readonly Selection[],
+  selecting: readonly ServiceSelection[],
   account: string,
-): Selection | undefined {
+): ServiceSelection | undefined {
   const named = (name: string) => selecting.find(({ service }) => service.metadata.name === name)
   return (
     named(account) ??
@@ -74,8 +74,8 @@ export function clientOnlyName(pod: MeshPod, account: string, isTaken: (name: st
  *
  * @param selecting - the Services with a selector that select the pod, oldest first
  */
-export function flatNameOf(pod: MeshPod, selecting: readonly Selection[]): string {
-  const account = accountNameOf(pod)
+export function defaultFlatServiceName(pod: MeshPod, selecting: readonly ServiceSelection[]): string {
+  const account = serviceAccountNameOf(pod)
   const own = selecting.find(({ service }) => service.metadata.name === account) ?? selecting[0]
   return own?.service.metadata.name ?? (account === 'default' ? (pod.spec.containers[0]?.name ?? '') : account)
 }

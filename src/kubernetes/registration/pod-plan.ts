@@ -12,15 +12,15 @@ import { kubernetesError } from '../errors.ts'
 import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodOptions, podOptions } from '../injection/pod-options.ts'
-import { type NameRules, podNameRules } from './pod-authorization.ts'
-import { clientOnlyName, flatNameOf, primarySelection } from './pod-names.ts'
-import { isHeadless, type Selection, type ServiceIndex } from './service-index.ts'
+import { type PodNameRules, podNameRules } from './pod-authorization.ts'
+import { choosePrimaryService, clientOnlyName, defaultFlatServiceName } from './pod-names.ts'
+import { isHeadless, type ServiceIndex, type ServiceSelection } from './service-index.ts'
 import {
   declaredPorts,
-  flatRoutesOf,
   MAX_SERVICE_PORTS,
-  type PortRoute,
-  routesOf,
+  mapFlatServicePorts,
+  mapServicePorts,
+  type PortMapping,
   withMainTarget,
   withPodPorts,
 } from './service-ports.ts'
@@ -30,7 +30,7 @@ import type { MeshPod, SelectingService } from './trimmed-objects.ts'
 export const MAX_SERVICES_PER_POD = 16
 
 /** A pod's membership in a Kubernetes Service, with the mapping from Service ports to pod ports. */
-export interface Membership {
+export interface ServiceMembership {
   readonly service: SelectingService
   /** Whether `routes` belong to the pod's flat name. */
   readonly isFlat: boolean
@@ -39,7 +39,7 @@ export interface Membership {
    * instance, and this is true for only one of them.
    */
   readonly isOwn: boolean
-  readonly routes: readonly PortRoute[]
+  readonly routes: readonly PortMapping[]
   /** Whether a headless Service publishes the pod's IP, and the sidecar receives the connections to it. */
   readonly isDialedDirectly: boolean
 }
@@ -66,7 +66,7 @@ export interface PlannedInstance {
   readonly problem: string | undefined
   /** The pod's host name, if the pod can be called individually. */
   readonly host: string
-  readonly memberships: readonly Membership[]
+  readonly memberships: readonly ServiceMembership[]
 }
 
 export interface PodPlan {
@@ -86,14 +86,14 @@ export interface PlanContext {
    * Restricts the pod's service names. Defaults to the rules of a release with the chart's default names and without
    * ACLs.
    */
-  readonly rules?: NameRules
+  readonly rules?: PodNameRules
 }
 
 /** The inputs for one pod. */
 interface Planning extends Required<PlanContext> {
   readonly pod: MeshPod
   readonly options: PodOptions
-  readonly selecting: readonly Selection[]
+  readonly selecting: readonly ServiceSelection[]
 }
 
 /** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
@@ -138,7 +138,7 @@ type Planned = Pick<PodPlan, 'instances' | 'warning'>
  * Returns why a pod is unhealthy, if so. A terminating pod is unhealthy at once, so that callers stop sending requests
  * before the pod stops responding.
  */
-function readinessProblem(pod: MeshPod, selection?: Selection): string | undefined {
+function readinessProblem(pod: MeshPod, selection?: ServiceSelection): string | undefined {
   const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isReady(pod)
   const isServing = pod.metadata.deletionTimestamp === undefined && (selection?.listed?.isReady ?? isPublished)
   return isServing ? undefined : 'is not ready'
@@ -154,10 +154,10 @@ const envoyOf = ({ isNamespaced }: PodOptions, position: number) =>
 const notSelected = (name: string): string => `is not selected by any Service, so it receives no traffic for "${name}"`
 
 /** Whether the pod's traffic redirection sends connections to these ports to the sidecar. */
-const isIntercepted = ({ transparentProxy, excluded }: PodOptions, routes: readonly PortRoute[]): boolean =>
+const isIntercepted = ({ transparentProxy, excluded }: PodOptions, routes: readonly PortMapping[]): boolean =>
   transparentProxy && !routes.some(({ target }) => excluded.inboundPorts.includes(target))
 
-const leftOut = (selections: readonly Selection[], reason: string) =>
+const leftOut = (selections: readonly ServiceSelection[], reason: string) =>
   selections.length === 0
     ? undefined
     : kubernetesError('POD_SERVICES_LEFT_OUT', {
@@ -169,18 +169,18 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
   // Only a Service with a selector can provide the pod's flat service name.
   const naming = selecting.filter(({ listed }) => !listed)
   const hasHeadless = selecting.some(({ service }) => isHeadless(service))
-  const skipped: Selection[] = []
+  const skipped: ServiceSelection[] = []
   const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedInstance => {
-    const name = annotated || flatNameOf(pod, naming)
+    const name = annotated || defaultFlatServiceName(pod, naming)
     const own = naming.find(({ service }) => service.metadata.name === name) ?? naming[0]
-    const port = declared || (own && routesOf(own, pod)[0]?.target) || 0
-    const memberships: Membership[] = []
+    const port = declared || (own && mapServicePorts(own, pod)[0]?.target) || 0
+    const memberships: ServiceMembership[] = []
     let namedPorts = 0
     // Without transparent proxy, record no Service memberships: calls to the pod's Services then go through kube-proxy,
     // like calls to an excluded port.
     for (const selection of options.transparentProxy ? new Set([...(own ? [own] : []), ...selecting]) : []) {
       const isOwn = selection === own
-      const routes = flatRoutesOf(selection, pod, { defaultPort: port, isOwn })
+      const routes = mapFlatServicePorts(selection, pod, { defaultPort: port, isOwn })
       if (!isOwn && !isIntercepted(options, routes)) continue
       const count = routes.filter((route) => route.name !== '').length
       if (namedPorts + count > MAX_SERVICE_PORTS) {
@@ -213,7 +213,7 @@ function qualifiedInstances(planning: Planning): Planned {
   )
   const allowed = planning.selecting.filter((selection) => !reserved.includes(selection))
   const named = (name: string) => allowed.find(({ service }) => service.metadata.name === name)
-  const preferred = primarySelection(pod, allowed, rules.accountService)
+  const preferred = choosePrimaryService(pod, allowed, rules.accountService)
   const names = options.services.map(
     ({ name }) =>
       foldCase(name) || preferred?.service.metadata.name || clientOnlyName(pod, rules.accountService, isTaken),
@@ -235,7 +235,7 @@ function qualifiedInstances(planning: Planning): Planned {
     const isCalled = preferred !== undefined || !isTaken(shortName)
     return {
       ...{ name, shortName, ...envoyOf(options, index), service: preferred?.service, host: '', memberships: [] },
-      port: hasOwnPort ? port : (preferred && routesOf(preferred, pod)[0]?.target) || port,
+      port: hasOwnPort ? port : (preferred && mapServicePorts(preferred, pod)[0]?.target) || port,
       ...{ isCalled, problem: isCalled ? readinessProblem(pod) : notSelected(name) },
     }
   })
@@ -252,17 +252,17 @@ function qualifiedInstances(planning: Planning): Planned {
  *
  * @param mainTarget - overrides the target of the main port unless 0
  */
-function serviceInstance(selection: Selection, planning: Planning, mainTarget: number): PlannedInstance {
+function serviceInstance(selection: ServiceSelection, planning: Planning, mainTarget: number): PlannedInstance {
   const { pod, options, selecting } = planning
   const { service } = selection
   const { name, namespace = '' } = service.metadata
-  let routes = routesOf(selection, pod)
+  let routes = mapServicePorts(selection, pod)
   if (mainTarget > 0) routes = withMainTarget(routes, mainTarget)
   if (isHeadless(service)) {
     // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and ports of
     // other Services, which those Services' intentions govern.
     const { inboundPorts } = options.excluded
-    const ofOthers = selecting.flatMap((other) => (other === selection ? [] : routesOf(other, pod)))
+    const ofOthers = selecting.flatMap((other) => (other === selection ? [] : mapServicePorts(other, pod)))
     const free = [mainTarget, ...declaredPorts(pod).map(({ containerPort }) => containerPort)].filter(
       (port) => port > 0 && !inboundPorts.includes(port) && !ofOthers.some(({ target }) => target === port),
     )

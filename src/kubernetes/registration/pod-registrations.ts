@@ -15,8 +15,8 @@ import { LoginPermissions } from './login-permissions.ts'
 import type { NodeLocalities } from './node-localities.ts'
 import { DEFAULT_RELEASE, type PodRegistrationSettings } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
-import { registrationsOf } from './pod-instances.ts'
-import { exceededLimitOf, RecordCatalog } from './record-catalog.ts'
+import { buildPodRegistrations } from './pod-instances.ts'
+import { recordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 import { RegistrationEvents } from './registration-events.ts'
 import {
   ENDPOINT_SLICES,
@@ -47,7 +47,7 @@ export class PodRegistrations {
   readonly #pods: Informer<MeshPod>
   readonly #informers: readonly { readonly ready: Promise<void> }[]
   readonly #catalog: PodCatalog
-  readonly #records = new RecordCatalog()
+  readonly #records = new ServiceRecordSync()
   readonly #podEvents: RegistrationEvents
   readonly #serviceEvents: RegistrationEvents
   /** The pods (by UID) and Services (by `namespace/name`) whose desired state is not known to be on the servers. */
@@ -219,7 +219,7 @@ export class PodRegistrations {
     try {
       const rejections = await this.#records.write(client, pending, (key) => model.outcomeOf(key).records)
       for (const { item: key, error } of rejections) {
-        const reason = exceededLimitOf(error)
+        const reason = recordLimitMessage(error)
         if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
       }
       if (rejections[0] !== undefined) throw rejections[0].error
@@ -245,7 +245,7 @@ export class PodRegistrations {
         (uid) => model.planOf(uid) === undefined,
         (uid) => {
           const plan = model.planOf(uid)
-          return plan ? registrationsOf(plan, context) : []
+          return plan ? buildPodRegistrations(plan, context) : []
         },
       )
       const errors = rejections.map(({ item: uid, error }) => {

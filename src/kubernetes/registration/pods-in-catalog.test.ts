@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
-import { HttpClient, healthOf, listOf } from '#client'
+import { HttpClient, nonNullList, serviceHealthResource } from '#client'
 import { createCertificateAuthority, KubernetesService } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
@@ -20,7 +20,7 @@ import { NodeLocalities } from './node-localities.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
 
-const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
+const RECORDS = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 const PREFIX = 'consul.hashicorp.com/'
 const limit = { timeout: 60_000 }
 
@@ -247,7 +247,7 @@ test(
     await expectEvent('outside', 'spy', /^Warning .*namespace "outside" is excluded from the mesh/)
     for (const index of reserved.keys()) await expectEvent('shop', `bad-${index}`, /^Warning .* reserved for /)
     // The Service in the denied namespace does not make the pod client-only.
-    const [worker] = await client.get(healthOf('worker'))
+    const [worker] = await client.get(serviceHealthResource('worker'))
     assert.deepEqual(
       worker?.Checks?.map(({ Status }) => Status),
       ['passing'],
@@ -333,7 +333,7 @@ test(
     put('services', shop)
     const both = ['shop-1-shop-preview a_shop a', 'shop-1.a.shop-preview a_shop-preview a']
     await expect(...both)
-    const [sidecar] = await client.get(healthOf('a_shop-sidecar-proxy'))
+    const [sidecar] = await client.get(serviceHealthResource('a_shop-sidecar-proxy'))
     assert.deepEqual(sidecar?.Service?.Proxy.Config?.['additional_proxy_ids'], ['shop-1.a.shop-preview-sidecar-proxy'])
     assert.ok(sidecar?.Service?.TaggedAddresses?.['consul-virtual'])
     assert.deepEqual(
@@ -388,7 +388,7 @@ for (const zoneAwareRouting of [true, false]) {
       put('nodes', { metadata: { name: 'n1', uid: 'n1', labels } })
       await eventually('the servers have them', async () => {
         await keep()
-        const [sidecar] = await client.get(healthOf('shop_api-sidecar-proxy'))
+        const [sidecar] = await client.get(serviceHealthResource('shop_api-sidecar-proxy'))
         const [record] = await client.get(RECORDS)
         const expected = zoneAwareRouting ? [{ Region: 'eu', Zone }, 'PreferSameZone'] : [null, '']
         assert.deepEqual([sidecar?.Service?.Locality, record?.TrafficDistribution], expected)

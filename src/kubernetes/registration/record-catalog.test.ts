@@ -8,7 +8,7 @@ import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { exceededLimitOf, RecordCatalog } from './record-catalog.ts'
+import { recordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 
 const { recordsPerNamespace } = KUBERNETES_SERVICE_LIMITS
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => `${prefix}${index}`)
@@ -22,7 +22,7 @@ test('records on a real server', { timeout: 120_000 }, async (context) => {
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const client = new HttpClient({ address: server.client.address })
   context.after(() => client.close())
-  const catalog = new RecordCatalog()
+  const catalog = new ServiceRecordSync()
   await eventually('the server is ready', () => catalog.read(client))
   const write = async (keys: readonly string[], wantedOf = (key: string) => [recordOf(key)]) => {
     const pending = new Set(keys)
@@ -47,7 +47,10 @@ test('records on a real server', { timeout: 120_000 }, async (context) => {
     const rejections = await write(['b/first', ...numbered('greedy/more', 500), 'b/last'])
     assert.equal(rejections.length, 499)
     for (const { error } of rejections)
-      assert.equal(exceededLimitOf(error), `namespace "greedy" has reached the limit of ${recordsPerNamespace} records`)
+      assert.equal(
+        recordLimitMessage(error),
+        `namespace "greedy" has reached the limit of ${recordsPerNamespace} records`,
+      )
     assert.ok(requests.mock.callCount() < 20)
 
     const changed = await write(['greedy/new', 'greedy/s0'], (key) => [recordOf(key, { AnyPort: true })])

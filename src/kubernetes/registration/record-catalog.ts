@@ -2,12 +2,12 @@
  * Syncs KubernetesService records to the servers. Like the pods' instances, the records are cached between resyncs.
  */
 import { messageOf } from '#base'
-import { clientError, type HttpClient, listOf } from '#client'
+import { clientError, type HttpClient, nonNullList } from '#client'
 import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import type { Rejection } from './concurrent-writes.ts'
 
-const RECORDS = { path: '/v1/internal/kubernetes-services', kind: listOf(KubernetesService) }
+const RECORDS = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
 /** The HTTP status for an invalid record. Other errors are not caused by a particular Service. */
@@ -31,7 +31,7 @@ interface Run {
 const namespaceOf = (key: string): string => key.slice(0, key.indexOf('/'))
 
 /** Returns the servers' reason if they rejected a write because there are too many records. */
-export const exceededLimitOf = (error: unknown): string | undefined =>
+export const recordLimitMessage = (error: unknown): string | undefined =>
   /(?:the datacenter|namespace \S+) has reached the limit of \d+ records/.exec(messageOf(error))?.[0]
 
 /** Serializes records for comparison, treating an empty list and null as equal. */
@@ -41,7 +41,7 @@ const textOf = (records: readonly KubernetesService[]): string =>
     (_, value) => (Array.isArray(value) && value.length === 0 ? null : value),
   )
 
-export class RecordCatalog {
+export class ServiceRecordSync {
   /** The stored records, by the Service's `namespace/name`. Undefined while the records are not known. */
   #stored: Map<string, readonly KubernetesService[]> | undefined
   /** The Services whose last write has no known result, with the IDs that the servers may have. */
@@ -118,7 +118,7 @@ export class RecordCatalog {
       }
       for (const { key } of batch) {
         run.rejections.push({ item: key, error })
-        if (exceededLimitOf(error) !== undefined) run.full.set(namespaceOf(key), error)
+        if (recordLimitMessage(error) !== undefined) run.full.set(namespaceOf(key), error)
       }
     }
   }

@@ -5,16 +5,16 @@ import { foldCase } from '#base'
 import { Annotations } from '../injection/annotations.ts'
 import { SetMap } from './set-map.ts'
 import {
-  addressesOf,
   type EndpointSlice,
-  keyOf,
   type MeshPod,
+  namespacedNameOf,
+  podIPsOf,
   SERVICE_NAME_LABEL,
   type SelectingService,
 } from './trimmed-objects.ts'
 
 /** A Service that selects a pod. */
-export interface Selection {
+export interface ServiceSelection {
   readonly service: SelectingService
   /** Set if the Service has no selector, and this EndpointSlice lists the pod. */
   readonly listed?: { readonly slice: EndpointSlice; readonly isReady: boolean }
@@ -23,7 +23,7 @@ export interface Selection {
 export const isHeadless = ({ spec }: SelectingService): boolean => spec?.clusterIP === 'None'
 
 /** Whether the mesh ignores a Service, because it is an ExternalName Service or has the `service-ignore` label. */
-export const isIgnored = ({ metadata, spec }: SelectingService): boolean =>
+export const isServiceIgnored = ({ metadata, spec }: SelectingService): boolean =>
   spec?.type === 'ExternalName' || new Annotations(metadata.labels).text('service-ignore') === 'true'
 
 export const hasSelector = ({ spec }: SelectingService): boolean => Object.keys(spec?.selector ?? {}).length > 0
@@ -36,7 +36,7 @@ export const serviceKeyOf = ({ metadata }: EndpointSlice): string =>
 export const endpointKeysOf = ({ metadata, endpoints }: EndpointSlice): readonly string[] =>
   (endpoints ?? []).flatMap(({ addresses }) => addresses.map((address) => `${metadata.namespace}/${address}`))
 
-const ageOf = ({ service: { metadata } }: Selection): string => `${metadata.creationTimestamp} ${metadata.name}`
+const ageOf = ({ service: { metadata } }: ServiceSelection): string => `${metadata.creationTimestamp} ${metadata.name}`
 
 /** The values of some labels, as one key. Label names and values contain no spaces, and a missing label is `?`. */
 const valuesOf = (names: readonly string[], labels: Readonly<Record<string, string>> = {}): string =>
@@ -87,11 +87,11 @@ export class ServiceIndex {
 
   add(service: SelectingService): void {
     const { namespace = '', name } = service.metadata
-    this.#services.set(keyOf(service), service)
+    this.#services.set(namespacedNameOf(service), service)
     this.#namespacesByName.add(name, namespace)
     const names = Object.keys(service.spec?.selector ?? {}).sort()
     if (names.length === 0) {
-      for (const slice of this.slicesOf(keyOf(service))) this.#list(slice)
+      for (const slice of this.slicesOf(namespacedNameOf(service))) this.#list(slice)
       return
     }
     const groups = this.#groups.get(namespace) ?? new Map<string, SelectorGroup>()
@@ -102,9 +102,9 @@ export class ServiceIndex {
 
   delete(service: SelectingService): void {
     const { namespace = '', name } = service.metadata
-    this.#services.delete(keyOf(service))
+    this.#services.delete(namespacedNameOf(service))
     this.#namespacesByName.delete(name, namespace)
-    for (const slice of this.slicesOf(keyOf(service))) this.#unlist(slice)
+    for (const slice of this.slicesOf(namespacedNameOf(service))) this.#unlist(slice)
     const names = Object.keys(service.spec?.selector ?? {}).sort()
     const groups = this.#groups.get(namespace)
     const group = groups?.get(names.join())
@@ -133,13 +133,13 @@ export class ServiceIndex {
   }
 
   /** The Services that select a pod, oldest first, without those that the mesh ignores. */
-  selecting(pod: MeshPod): readonly Selection[] {
+  selecting(pod: MeshPod): readonly ServiceSelection[] {
     const { namespace = '', name, labels } = pod.metadata
-    const found = new Map<SelectingService, Selection>()
+    const found = new Map<SelectingService, ServiceSelection>()
     for (const { names, byValues } of this.#groups.get(namespace)?.values() ?? []) {
       for (const service of byValues.get(valuesOf(names, labels))) found.set(service, { service })
     }
-    for (const address of addressesOf(pod)) {
+    for (const address of podIPsOf(pod)) {
       for (const slice of this.#listing.get(`${namespace}/${address}`)) {
         const service = this.get(serviceKeyOf(slice))
         // Compare the pod name too, because a stale endpoint may refer to a deleted pod whose IP this pod now has.
@@ -151,7 +151,7 @@ export class ServiceIndex {
       }
     }
     return [...found.values()]
-      .filter(({ service }) => !isIgnored(service))
+      .filter(({ service }) => !isServiceIgnored(service))
       .sort((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))
   }
 }

@@ -4,8 +4,8 @@
 import { hash } from 'node:crypto'
 import { MAX_PORTS } from '#mesh'
 import { isNativeSidecar } from '../injection/pods.ts'
-import { isHeadless, type Selection } from './service-index.ts'
-import { keyOf, type MeshPod, type SelectingService, type ServicePortSpec } from './trimmed-objects.ts'
+import { isHeadless, type ServiceSelection } from './service-index.ts'
+import { type MeshPod, namespacedNameOf, type SelectingService, type ServicePortSpec } from './trimmed-objects.ts'
 
 /** Maximum number of Service ports per sidecar. One named port is reserved for namespacePortName(). */
 export const MAX_SERVICE_PORTS = MAX_PORTS - 1
@@ -20,7 +20,7 @@ const PROTOCOLS: ReadonlyMap<string, string> = new Map([
 ])
 
 /** A port of a Service, as one pod serves it. */
-export interface PortRoute {
+export interface PortMapping {
   /** The port that clients dial. */
   readonly port: number
   /** The sidecar's name for the port. */
@@ -45,7 +45,11 @@ export function declaredPorts({
     .filter(isTcp)
 }
 
-function targetOf({ name = '', port, targetPort }: ServicePortSpec, { listed }: Selection, pod?: MeshPod): number {
+function targetOf(
+  { name = '', port, targetPort }: ServicePortSpec,
+  { listed }: ServiceSelection,
+  pod?: MeshPod,
+): number {
   // Without a selector, Kubernetes ignores `targetPort` and uses the endpoints' port of the same name.
   if (listed) return listed.slice.ports?.find((each) => (each.name ?? '') === name)?.port ?? 0
   if (typeof targetPort !== 'string') return targetPort || port
@@ -53,7 +57,7 @@ function targetOf({ name = '', port, targetPort }: ServicePortSpec, { listed }: 
 }
 
 /** A Service's TCP ports with their targets in a pod. The first is the main port. */
-export function routesOf(selection: Selection, pod?: MeshPod): readonly PortRoute[] {
+export function mapServicePorts(selection: ServiceSelection, pod?: MeshPod): readonly PortMapping[] {
   return tcpPortsOf(selection.service)
     .slice(0, MAX_SERVICE_PORTS)
     .map((spec, index) => {
@@ -70,7 +74,7 @@ export function routesOf(selection: Selection, pod?: MeshPod): readonly PortRout
 }
 
 /** Makes the pod's `port` the main port, as the annotation `connect-service-port` demands. */
-export function withMainTarget(routes: readonly PortRoute[], port: number): readonly PortRoute[] {
+export function withMainTarget(routes: readonly PortMapping[], port: number): readonly PortMapping[] {
   const main = routes.find(({ target }) => target === port) ?? routes[0]
   return routes.map((route) =>
     route === main ? { ...route, target: port, isMain: true } : { ...route, isMain: false },
@@ -81,7 +85,7 @@ export function withMainTarget(routes: readonly PortRoute[], port: number): read
  * Adds pod ports to the routes of a headless Service, whose clients can reach every port of a pod. Peers often use a
  * port that no Service lists.
  */
-export function withPodPorts(routes: readonly PortRoute[], ports: readonly number[]): readonly PortRoute[] {
+export function withPodPorts(routes: readonly PortMapping[], ports: readonly number[]): readonly PortMapping[] {
   const all = [...routes]
   for (const port of ports) {
     if (all.length >= MAX_SERVICE_PORTS || all.some(({ target }) => target === port)) continue
@@ -102,7 +106,8 @@ export const namespacePortName = (namespace: string): string =>
   namespace.length <= 60 ? `ns-${namespace}` : `n-${digestOf(namespace)}`
 
 /** Returns a port name that is unique to a Kubernetes Service. With flat names, it selects only that Service's pods. */
-export const flatPortName = (service: SelectingService, port: number): string => `${port}-${digestOf(keyOf(service))}`
+export const flatPortName = (service: SelectingService, port: number): string =>
+  `${port}-${digestOf(namespacedNameOf(service))}`
 
 /** The inputs for mapping a Service's ports to a pod that uses flat service names. */
 export interface FlatPorts {
@@ -117,12 +122,12 @@ export interface FlatPorts {
  * unnamed whenever possible. An unnamed port routes to the default port of every instance of the mesh service, which
  * subsets and splitters rely on.
  */
-export function flatRoutesOf(
-  selection: Selection,
+export function mapFlatServicePorts(
+  selection: ServiceSelection,
   pod: MeshPod,
   { defaultPort, isOwn }: FlatPorts,
-): readonly PortRoute[] {
-  const routes = routesOf(selection, pod)
+): readonly PortMapping[] {
+  const routes = mapServicePorts(selection, pod)
   const declared = declaredPorts(pod).map(({ containerPort }) => containerPort)
   const main = routes.find(({ target }) => target === defaultPort) ?? (isOwn ? routes[0] : undefined)
   // Consul ignores `targetPort`, so manifests written for Consul may have a wrong value. `targetPort` therefore

@@ -7,17 +7,17 @@ import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceProblem, qualifiedName } fr
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { reservedNameReason } from './pod-authorization.ts'
-import type { Membership, PlannedInstance, PodPlan } from './pod-plan.ts'
-import { isHeadless, isIgnored } from './service-index.ts'
+import type { PlannedInstance, PodPlan, ServiceMembership } from './pod-plan.ts'
+import { isHeadless, isServiceIgnored } from './service-index.ts'
 import {
   flatPortName,
   MAX_SERVICE_PORTS,
+  mapServicePorts,
   namespacePortName,
-  type PortRoute,
-  routesOf,
+  type PortMapping,
   tcpPortsOf,
 } from './service-ports.ts'
-import { addressesOf, type EndpointSlice, keyOf, type SelectingService } from './trimmed-objects.ts'
+import { type EndpointSlice, namespacedNameOf, podIPsOf, type SelectingService } from './trimmed-objects.ts'
 
 export interface RecordContext {
   readonly settings: InjectionSettings
@@ -31,7 +31,7 @@ export interface RecordContext {
   namespacesOf(name: string): readonly string[]
 }
 
-export interface ServiceOutcome {
+export interface ServiceRecordPlan {
   readonly records: readonly KubernetesService[]
   /** The case-folded service names for which the outcome depends on `namespacesOf()`. */
   readonly names: readonly string[]
@@ -41,9 +41,9 @@ export interface ServiceOutcome {
   readonly problem?: unknown
 }
 
-export const NO_RECORDS: ServiceOutcome = { records: [], names: [], isServedOutside: false }
+export const NO_RECORDS: ServiceRecordPlan = { records: [], names: [], isServedOutside: false }
 
-interface Member extends Membership {
+interface Member extends ServiceMembership {
   readonly instance: PlannedInstance
 }
 
@@ -57,14 +57,14 @@ export function nameClash(name: string, namespace: string, namespaces: readonly 
     : kubernetesError('SERVICE_NAME_CLASH', { name, namespaces: others.join(', ') })
 }
 
-export function serviceOutcome(service: SelectingService, context: RecordContext): ServiceOutcome {
-  if (isIgnored(service)) return NO_RECORDS
+export function planServiceRecords(service: SelectingService, context: RecordContext): ServiceRecordPlan {
+  if (isServiceIgnored(service)) return NO_RECORDS
   const { qualifiedNames, nameMigration } = context.settings
   const { name, namespace = '' } = service.metadata
   const members: Member[] = []
   const inMesh = new Set<string>()
   for (const { pod, instances } of context.plans) {
-    for (const address of addressesOf(pod)) inMesh.add(address)
+    for (const address of podIPsOf(pod)) inMesh.add(address)
     for (const instance of instances) {
       for (const each of instance.memberships)
         if (each.service.metadata.name === name) members.push({ ...each, instance })
@@ -90,7 +90,7 @@ export function serviceOutcome(service: SelectingService, context: RecordContext
   const addresses = isServedOutside || isHeadless(service) ? [] : (clusterIPs ?? (clusterIP ? [clusterIP] : []))
   const recordOf = (isFlat: boolean, Service: string, own: readonly Member[]) =>
     KubernetesService.of({
-      ...{ ID: keyOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
+      ...{ ID: namespacedNameOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
       DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
       SessionAffinity: sessionAffinity === 'ClientIP',
@@ -147,15 +147,15 @@ const hostsOf = (members: readonly Member[]): readonly string[] =>
  * Returns the union of the pods' ports, sorted so that the result does not depend on the order of the pods. If the pods
  * disagree about a port, as they may during a rollout, the most common route wins.
  */
-function mergedRoutes(members: readonly Member[]): readonly PortRoute[] {
-  const counted = new Map<string, { readonly route: PortRoute; count: number }>()
+function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
+  const counted = new Map<string, { readonly route: PortMapping; count: number }>()
   for (const route of members.flatMap(({ routes }) => routes)) {
     const key = `${route.port} ${route.isMain ? 'main' : 'other'} ${route.name}`
     const entry = counted.get(key) ?? { route, count: 0 }
     counted.set(key, entry)
     entry.count++
   }
-  const byPort = new Map<number, PortRoute>()
+  const byPort = new Map<number, PortMapping>()
   for (const [, { route }] of [...counted].sort(([a, x], [b, y]) => y.count - x.count || (a < b ? -1 : 1))) {
     if (!byPort.has(route.port)) byPort.set(route.port, route)
   }
@@ -163,11 +163,11 @@ function mergedRoutes(members: readonly Member[]): readonly PortRoute[] {
 }
 
 /** Removes repeated ports, which a headless Service has if several of its ports share a target. */
-const distinct = (routes: readonly PortRoute[]): readonly PortRoute[] =>
+const distinct = (routes: readonly PortMapping[]): readonly PortMapping[] =>
   routes.filter(({ port }, at) => routes.findIndex((other) => other.port === port) === at)
 
 function qualifiedFields(service: SelectingService, members: readonly Member[]): Partial<KubernetesService> {
-  const routes = members.length === 0 ? distinct(routesOf({ service })) : mergedRoutes(members)
+  const routes = members.length === 0 ? distinct(mapServicePorts({ service })) : mergedRoutes(members)
   const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map(({ port, name, protocol, isMain }, at) => {
     const Default = isMain && at === 0
     // The main port can be unnamed only if it is every pod's default port. That always holds for a pod with a single
@@ -198,8 +198,8 @@ function flatFields(
 }
 
 /** Without pods, a Service keeps the ports that it had, so that failover treats each port as before. */
-function routesWithoutPods(service: SelectingService, before: KubernetesService | undefined): readonly PortRoute[] {
-  const routes = distinct(routesOf({ service }))
+function routesWithoutPods(service: SelectingService, before: KubernetesService | undefined): readonly PortMapping[] {
+  const routes = distinct(mapServicePorts({ service }))
   const known = before?.Ports ?? []
   if (known.length > 0 && known.every(({ Port }) => routes.some(({ port }) => port === Port))) {
     return known.map(({ Port: port, Name, Default: isMain }) => {

@@ -132,8 +132,8 @@ export const trimServiceAccount = ({ metadata }: KubeObject): KubeObject => ({
 })
 
 /** Returns an object's `namespace/name`. */
-export const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`
+export const namespacedNameOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`
 
 /** All IPs of a pod. */
-export const addressesOf = ({ status }: MeshPod): readonly string[] =>
+export const podIPsOf = ({ status }: MeshPod): readonly string[] =>
   status?.podIPs?.map(({ ip }) => ip) ?? (status?.podIP === undefined ? [] : [status.podIP])

@@ -8,12 +8,12 @@
  *
  * Source: Consul's documentation of service-intentions (order of permissions, default when none matches).
  */
-import { coversName } from '#base'
+import { patternCoversName } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
 import { winningRule } from '../intentions/view.ts'
 import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarConfig } from '../proxy-config/types.ts'
-import { type CallRequest, headerValues, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
+import { headerValues, type MatchableRequest, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
 import { interpretPath, type PathInterpretations, pathConditions } from './request-path.ts'
 import { isPresenceOnly, matchesCondition, type TextCondition } from './text-match.ts'
 
@@ -29,7 +29,7 @@ export interface ConnectionDecision {
 }
 
 /** The part of a sidecar's proxy config that is needed to evaluate intentions. */
-export interface CallerRules extends Pick<SidecarConfig, 'TrustDomain'> {
+export interface AuthorizationConfig extends Pick<SidecarConfig, 'TrustDomain'> {
   readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'> &
     Partial<Pick<PublicListener, 'Normalization'>>
 }
@@ -39,7 +39,7 @@ export interface CallerRules extends Pick<SidecarConfig, 'TrustDomain'> {
  *
  * @param spiffeId - the URI SAN of the downstream service's certificate
  */
-export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string): ConnectionDecision {
+export function authorizeConnection(proxyConfig: AuthorizationConfig, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
   if (caller === undefined || !spiffeId.startsWith(`spiffe://${proxyConfig.TrustDomain}/ns/default/`)) {
     return { allowed: false, byRequest: false, rule: undefined }
@@ -49,7 +49,7 @@ export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string):
   const rule = winningRule(
     Rules.filter(
       ({ Source, SourceDatacenter }) =>
-        coversName(Source, caller.service) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
+        patternCoversName(Source, caller.service) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
     ),
   )
   if (!rule) return { allowed: DefaultAllow, byRequest: false, rule }
@@ -60,7 +60,11 @@ export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string):
  * Decides whether a downstream service's request is allowed, independently of the decision made when the connection was
  * opened.
  */
-export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, request: CallRequest): boolean {
+export function authorizeRequest(
+  proxyConfig: AuthorizationConfig,
+  spiffeId: string,
+  request: MatchableRequest,
+): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, spiffeId)
   if (!byRequest || !rule) return allowed
   const readings = interpretPath(request.target)
@@ -76,7 +80,7 @@ const allowsWithoutJwt = ({ Action, JWT }: IntentionPermission): boolean => Acti
 
 type Paths = PathInterpretations & { readonly sent: readonly string[]; readonly isNormalized: boolean }
 
-function permissionMatches(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
+function permissionMatches(permission: IntentionPermission, request: MatchableRequest, paths: Paths): boolean {
   const { HTTP } = permission
   if (HTTP === null) return true
   const grants = allowsWithoutJwt(permission)

@@ -3,7 +3,7 @@
  * callers (downstream services) into classes that the service's intentions treat alike. A caller whose intention has L7
  * permissions counts as denied at L4.
  */
-import { coveringNames, foldCase } from '#base'
+import { foldCase, matchingIntentionPatterns } from '#base'
 import { winningRule } from '../intentions/view.ts'
 import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 
@@ -21,7 +21,7 @@ export const OTHER_CALLERS = ''
  * if any, then OTHER_CALLERS.
  */
 const classesOf = (name: string): readonly string[] =>
-  name === OTHER_CALLERS ? [name] : coveringNames(name).map((each) => (each === '*' ? OTHER_CALLERS : each))
+  name === OTHER_CALLERS ? [name] : matchingIntentionPatterns(name).map((each) => (each === '*' ? OTHER_CALLERS : each))
 
 /**
  * The L4 decision for each class of downstream services that the intention rules distinguish. Names are normalized with

@@ -5,7 +5,7 @@
  */
 
 /** The parts of an HTTP request that intentions and routes match on. */
-export interface CallRequest {
+export interface MatchableRequest {
   readonly method: string
   /** Path and query, as sent by the client. */
   readonly target: string
@@ -20,7 +20,10 @@ export interface CallRequest {
 export const MAX_HEADER_VALUES = 3
 
 /** Returns a header's values, or undefined if it is missing. As in Envoy, HTTP/1.1 requests have pseudo-headers too. */
-export function headerValues({ method, target, headers }: CallRequest, name: string): readonly string[] | undefined {
+export function headerValues(
+  { method, target, headers }: MatchableRequest,
+  name: string,
+): readonly string[] | undefined {
   const key = name.toLowerCase()
   return key === ':method' ? [method] : key === ':path' ? [target] : headers.get(key)
 }
@@ -52,7 +55,7 @@ const INLINE_HEADERS: ReadonlySet<string> = new Set([
 /**
  * Returns a header's values as Envoy 1.40 sees them when matching a route. Each returned value is matched separately.
  */
-export function routeHeaderValues(request: CallRequest, name: string): readonly string[] | undefined {
+export function routeHeaderValues(request: MatchableRequest, name: string): readonly string[] | undefined {
   const values = headerValues(request, name)
   return values && INLINE_HEADERS.has(name.toLowerCase()) ? [values.filter((value) => value !== '').join(',')] : values
 }

@@ -3,7 +3,7 @@
  * request before intentions are evaluated, as Envoy's HTTP connection manager does.
  */
 import type { InboundHttp } from '../proxy-config/inbound-http.ts'
-import type { CallRequest } from './request-headers.ts'
+import type { MatchableRequest } from './request-headers.ts'
 import { normalizedPath } from './request-path.ts'
 
 export const XFCC = 'x-forwarded-client-cert'
@@ -13,7 +13,7 @@ const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP
 
 /** A request after normalization, as intentions and the application see it. */
 export interface NormalizedRequest {
-  readonly request: CallRequest
+  readonly request: MatchableRequest
   readonly removedHeaders: readonly string[]
   /**
    * Set if the proxy responds instead of forwarding the request: with a 400, or with a redirect to the normalized
@@ -30,7 +30,7 @@ const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHtt
   MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
 
 /** Normalizes a request. If no path setting is enabled, the application receives the path unchanged. */
-export function normalizeRequest(settings: InboundHttp, request: CallRequest): NormalizedRequest {
+export function normalizeRequest(settings: InboundHttp, request: MatchableRequest): NormalizedRequest {
   if (!normalizesRequests(settings)) return { request, removedHeaders: [] }
   const { HidesCaller, Normalization } = settings
   const { PathWithEscapedSlashesAction: slashes, HeadersWithUnderscoresAction: underscores } = Normalization

@@ -13,7 +13,7 @@ import type { HttpPermission } from '#codec'
 import type { TextCondition } from './text-match.ts'
 
 /** Maximum number of times that a lenient server is assumed to percent-decode a path. */
-export const MAX_DECODINGS = 3
+export const MAX_PERCENT_DECODE_PASSES = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
 /** Control characters stay encoded: `.` in a regex does not match a line break. */
 const PRINTABLE = /^[ -~]$/
@@ -140,7 +140,7 @@ function generousReading(path: string): string {
 
 function fullyDecoded(path: string): string {
   let text = escaped(path)
-  for (let times = 0; times < MAX_DECODINGS; times++) text = decoded(text, PRINTABLE)
+  for (let times = 0; times < MAX_PERCENT_DECODE_PASSES; times++) text = decoded(text, PRINTABLE)
   return text
 }
 

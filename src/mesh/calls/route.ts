@@ -10,7 +10,7 @@ import type { Random } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDestination, RouteHttpMatch } from '#codec'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { pickWeighted } from './dial-plan.ts'
-import { type CallRequest, routeHeaderValues } from './request-headers.ts'
+import { type MatchableRequest, routeHeaderValues } from './request-headers.ts'
 import { isFullRegexMatch, isPresenceOnly, matchesCondition } from './text-match.ts'
 
 const NS_PER_MS = 1e6
@@ -35,7 +35,7 @@ export interface RequestRoute {
 /** Applies the chain's router, if it has one. Returns the next node and the route that matched. */
 export function applyChainRouter(
   { Nodes, StartNode }: CompiledDiscoveryChain,
-  request: CallRequest,
+  request: MatchableRequest,
 ): { readonly node: string; readonly route: DiscoveryRoute | undefined } {
   const routes = Nodes?.[StartNode]?.Routes
   if (!routes) return { node: StartNode, route: undefined }
@@ -47,7 +47,7 @@ export function applyChainRouter(
 }
 
 /** Routes a request through its upstream's discovery chain. */
-export function routeRequest(upstream: ResolvedUpstream, request: CallRequest, random: Random): RequestRoute {
+export function routeRequest(upstream: ResolvedUpstream, request: MatchableRequest, random: Random): RequestRoute {
   const nodes = upstream.Chain.Nodes ?? {}
   const [path = '', ...query] = request.target.split('?')
   const { node: routed, route } = applyChainRouter(upstream.Chain, request)
@@ -72,7 +72,7 @@ export function routeRequest(upstream: ResolvedUpstream, request: CallRequest, r
 }
 
 /** All conditions must match. A regex that exceeds the matching budget does not match. */
-function matches(match: RouteHttpMatch | null, request: CallRequest, path: string, query: string): boolean {
+function matches(match: RouteHttpMatch | null, request: MatchableRequest, path: string, query: string): boolean {
   if (match === null) return true
   const methods = match.Methods ?? []
   return (

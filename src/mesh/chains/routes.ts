@@ -92,7 +92,13 @@ export class ChainRoutes {
     return (nested.Splits ?? []).flatMap((inner) =>
       inner === null
         ? []
-        : [{ ...inner, Definition: withHeadersOf(split, inner.Definition), Weight: share(split.Weight, inner.Weight) }],
+        : [
+            {
+              ...inner,
+              Definition: inheritHeaderModifiers(split, inner.Definition),
+              Weight: share(split.Weight, inner.Weight),
+            },
+          ],
     )
   }
 }
@@ -113,7 +119,7 @@ function catchAllRoute(service: string): ServiceRoute {
 const share = (outer: number, inner: number) => Math.fround(Math.round(outer * inner) / 100)
 
 /** Applies the outer split's header modifiers to a nested split. On conflict, the nested split wins. */
-export function withHeadersOf(outer: ServiceSplit, inner: ServiceSplit | null): ServiceSplit | null {
+export function inheritHeaderModifiers(outer: ServiceSplit, inner: ServiceSplit | null): ServiceSplit | null {
   if (inner === null || (outer.RequestHeaders === null && outer.ResponseHeaders === null)) return inner
   return {
     ...inner,

@@ -9,7 +9,7 @@ import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { problemIntroducedByWrite } from './consul-validation.ts'
 import { type EntryChange, type EntrySource, entrySourceWithChange } from './entry-source.ts'
-import { newEnvoyProblem } from './envoy/new-problems.ts'
+import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
 import { validateEntry } from './validate.ts'
@@ -36,7 +36,7 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
     problemIntroducedByWrite(source, entrySourceWithChange(source, change), change) ??
-    newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
+    findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
   checkChange(source, change, datacenter)
@@ -90,14 +90,14 @@ function checkChange(before: EntrySource, change: EntryChange, datacenter: strin
    * Runs a check, but ignores a failure that also occurred before the change. An entry that was already invalid when it
    * was restored or replicated must not block writes to other entries.
    */
-  const unlessAsBefore = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
+  const rejectNewFailure = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
   }
   if (change.kind !== 'proxy-defaults') protocolOf(change.name)
   const services = change.kind === 'proxy-defaults' ? allServices(after) : dependents(after, change.name)
   for (const service of services) {
-    unlessAsBefore((source, protocols) => {
+    rejectNewFailure((source, protocols) => {
       protocols(service)
       checkIntentions(source, service, protocols)
     })
@@ -106,7 +106,7 @@ function checkChange(before: EntrySource, change: EntryChange, datacenter: strin
   for (const { Name, Listeners } of after.all('ingress-gateway')) {
     const behind = new Set((Listeners ?? []).flatMap(({ Services }) => (Services ?? []).map((each) => each.Name)))
     for (const service of [...behind].filter((each) => changed.has(each))) {
-      unlessAsBefore((source, protocols) => checkIngress(source, Name, service, protocols))
+      rejectNewFailure((source, protocols) => checkIngress(source, Name, service, protocols))
     }
   }
 }

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { CONFIG_ENTRY_KINDS, type ConfigEntry, configEntryToJson, goJson, parseHcl } from '#codec'
+import { CONFIG_ENTRY_KINDS, type ConfigEntry, configEntryToJson, encodeGoJson, parseHcl } from '#codec'
 import { decodeEntryJson, EntrySet, entryFromValue, normalizeAndHashEntry, validateEntry } from '../index.ts'
 
 /** The entry's API JSON, without the hash. */
 function shown(entry: ConfigEntry): string {
-  return goJson(configEntryToJson({ ...entry, Hash: 0 }))
+  return encodeGoJson(configEntryToJson({ ...entry, Hash: 0 }))
 }
 
 const problemOf = (read: () => unknown): string => {

@@ -3,7 +3,7 @@
  * reported together.
  */
 import { HanseError } from '#base'
-import { type ConfigEntry, configEntryFromJson, isConfigEntryKind, parseGoJson, type ReadProblems } from '#codec'
+import { type ConfigEntry, configEntryFromJson, type DecodeProblems, isConfigEntryKind, parseGoJson } from '#codec'
 import { meshError } from '../errors.ts'
 import { multierror } from './multierror.ts'
 
@@ -46,7 +46,7 @@ export function entryFromValue(value: unknown, isIgnorable: (key: string) => boo
   return entry
 }
 
-function throwIfInvalid({ errors, unknown }: ReadProblems): void {
+function throwIfInvalid({ errors, unknown }: DecodeProblems): void {
   if (errors.length > 0) {
     const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
     fail(`${errors.length} error(s) decoding:\n\n${shown.map((error) => `* ${error}`).join('\n')}`)

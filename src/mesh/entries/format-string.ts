@@ -127,7 +127,7 @@ const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
  * Searches the string instead of parsing it, so that the result does not depend on how a given Envoy version splits the
  * string into variables.
  */
-export function disclosureProblem(value: string): string | undefined {
+export function secretLeakProblem(value: string): string | undefined {
   if (value.includes('\\') && METADATA_VARIABLE.test(value))
     return 'must not contain both a backslash and a metadata variable'
   const isLiteral = !value.replaceAll('%%', '').includes('%')
@@ -137,7 +137,7 @@ export function disclosureProblem(value: string): string | undefined {
 
 /**
  * Makes a stored header value safe to send to Envoy. If the value could leak the proxy's secrets (see
- * disclosureProblem()), all `%` characters are removed so that Envoy treats the value as plain text.
+ * secretLeakProblem()), all `%` characters are removed so that Envoy treats the value as plain text.
  */
-export const withoutDisclosure = (value: string): string =>
-  disclosureProblem(value) === undefined ? value : value.replaceAll('%', '')
+export const disableSecretVariables = (value: string): string =>
+  secretLeakProblem(value) === undefined ? value : value.replaceAll('%', '')

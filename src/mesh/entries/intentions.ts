@@ -1,7 +1,7 @@
 /**
  * The service-intentions config entry: which services may call a service (L4), and with which requests (L7).
  */
-import { foldCase, isNamespaceWildcard, isWildcardName, nameBreadth } from '#base'
+import { foldCase, isNamespaceWildcard, isWildcardName, wildcardRank } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntryKind } from './kind.ts'
 import { duplicateItems } from './routes.ts'
@@ -102,7 +102,8 @@ function normalizeIntentions(entry: ServiceIntentions): ServiceIntentions {
   return {
     ...entry,
     Sources: filled.sort(
-      (a, b) => b.Precedence - a.Precedence || nameBreadth(a.Name) - nameBreadth(b.Name) || isGeneral(a) - isGeneral(b),
+      (a, b) =>
+        b.Precedence - a.Precedence || wildcardRank(a.Name) - wildcardRank(b.Name) || isGeneral(a) - isGeneral(b),
     ),
   }
 }

@@ -3,6 +3,7 @@
  * parser, so they report the same problems.
  */
 import {
+  type DecodeProblems,
   type EnvoyExtension,
   ExtAuthzArguments,
   type ExtensionTarget,
@@ -11,7 +12,6 @@ import {
   LuaArguments,
   OtelAccessLoggingArguments,
   PropertyOverrideArguments,
-  type ReadProblems,
   type Struct,
   WasmArguments,
 } from '#codec'
@@ -56,7 +56,7 @@ export function parseExtension({
   | { readonly extension: ParsedExtension }
   | { readonly problems: readonly string[] } {
   if (!EXTENSION_NAMES.has(Name)) return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
-  const found: ReadProblems = { unknown: [], errors: [] }
+  const found: DecodeProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems: found }
   // The cast is safe: `Name` selects the matching schema.
   const struct = ARGUMENTS[Name as keyof Kinds] as Struct<unknown>

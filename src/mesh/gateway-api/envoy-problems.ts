@@ -16,14 +16,14 @@ import {
   type KubernetesRoute,
 } from '#codec'
 import { tlsVersionProblems } from '../entries/defaults.ts'
-import { certificatesOf, inlineCertificateProblems } from '../entries/envoy/keys.ts'
+import { inlineCertificateProblems, parsePemCertificates } from '../entries/envoy/keys.ts'
 import {
   EntryCheck,
-  field,
-  items,
+  fieldProblem,
+  itemsWithPaths,
   MAX_DURATION_MS,
   type Problems,
-  required,
+  requiredProblem,
   uint32Problem,
 } from '../entries/envoy/values.ts'
 import {
@@ -36,7 +36,7 @@ import {
   portProblem,
   rangeProblem,
 } from '../entries/field-checks.ts'
-import { disclosureProblem } from '../entries/format-string.ts'
+import { secretLeakProblem } from '../entries/format-string.ts'
 
 /**
  * Maximum number of headers that one filter adds. It keeps a rule's filter plus a backend's filter below Envoy's limit
@@ -88,20 +88,21 @@ const caProblem = (pem: string): string | undefined =>
  * bundle.
  */
 function hasOnlyCertificates(pem: string): boolean {
-  const { length } = certificatesOf(pem)
+  const { length } = parsePemCertificates(pem)
   return length > 0 && length === pem.split('-----BEGIN ').length - 1
 }
 
 function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: KubernetesGateway): Problems {
-  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of items('Listeners', Listeners)) {
-    yield* field(`${at}.Hostname`, hostProblem(Hostname, true))
-    yield* field(`${at}.ClientCAs`, caProblem(ClientCAs))
+  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of itemsWithPaths('Listeners', Listeners)) {
+    yield* fieldProblem(`${at}.Hostname`, hostProblem(Hostname, true))
+    yield* fieldProblem(`${at}.ClientCAs`, caProblem(ClientCAs))
     for (const problem of tlsVersionProblems(MinVersion, MaxVersion)) yield `${at}: ${problem}`
   }
-  for (const [at, { Name, AreFiles, ...pair }] of items('Certificates', Certificates)) {
-    yield* field(`${at}.Name`, required(Name), textProblem(Name))
+  for (const [at, { Name, AreFiles, ...pair }] of itemsWithPaths('Certificates', Certificates)) {
+    yield* fieldProblem(`${at}.Name`, requiredProblem(Name), textProblem(Name))
     if (AreFiles) {
-      for (const [key, path] of Object.entries(pair)) yield* field(`${at}.${key}`, required(path), textProblem(path))
+      for (const [key, path] of Object.entries(pair))
+        yield* fieldProblem(`${at}.${key}`, requiredProblem(path), textProblem(path))
     } else for (const problem of inlineCertificateProblems(InlineCertificate.of(pair))) yield `${at}.${problem}`
   }
   if (ClientCertificate !== '' && !Certificates?.some(({ Name }) => Name === ClientCertificate)) {
@@ -122,28 +123,30 @@ function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
 }
 
 /** Estimates the size of a route in one virtual host. */
-export const bytesPerHost = ({ Rules }: Pick<KubernetesRoute, 'Rules'>): number =>
+export const estimateRouteBytesPerHost = ({ Rules }: Pick<KubernetesRoute, 'Rules'>): number =>
   (Rules ?? []).reduce((sum, rule) => sum + expandedBytes(rule), 0)
 
 function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
-  const bytes = (Hostnames?.length || 1) * bytesPerHost({ Rules })
+  const bytes = (Hostnames?.length || 1) * estimateRouteBytesPerHost({ Rules })
   if (bytes > MAX_EXPANDED_BYTES) {
     yield `Rules expand to ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
   }
-  for (const [at, host] of items('Hostnames', Hostnames)) yield* field(at, required(host), hostProblem(host, true))
-  for (const [name, rule] of items('Rules', Rules)) {
-    for (const [at, match] of items(`${name}.Matches`, rule.Matches)) yield* matchProblems(at, match, check)
+  for (const [at, host] of itemsWithPaths('Hostnames', Hostnames))
+    yield* fieldProblem(at, requiredProblem(host), hostProblem(host, true))
+  for (const [name, rule] of itemsWithPaths('Rules', Rules)) {
+    for (const [at, match] of itemsWithPaths(`${name}.Matches`, rule.Matches)) yield* matchProblems(at, match, check)
     yield* filterProblems(`${name}.Filters`, rule.Filters, rule)
-    for (const [at, { Target, Weight, Filters }] of items(`${name}.Backends`, rule.Backends)) {
-      yield* field(`${at}.Weight`, uint32Problem(Weight))
+    for (const [at, { Target, Weight, Filters }] of itemsWithPaths(`${name}.Backends`, rule.Backends)) {
+      yield* fieldProblem(`${at}.Weight`, uint32Problem(Weight))
       yield* targetProblems(`${at}.Target`, Target)
       yield* filterProblems(`${at}.Filters`, Filters, rule)
     }
     if (!rule.Retry) continue
     const { Attempts, Codes, BackoffMs } = rule.Retry
-    yield* field(`${name}.Retry.Attempts`, uint32Problem(Attempts))
-    yield* field(`${name}.Retry.BackoffMs`, rangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
-    for (const [at, code] of items(`${name}.Retry.Codes`, Codes)) yield* field(at, rangeProblem(code, 100, 999))
+    yield* fieldProblem(`${name}.Retry.Attempts`, uint32Problem(Attempts))
+    yield* fieldProblem(`${name}.Retry.BackoffMs`, rangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
+    for (const [at, code] of itemsWithPaths(`${name}.Retry.Codes`, Codes))
+      yield* fieldProblem(at, rangeProblem(code, 100, 999))
   }
 }
 
@@ -153,24 +156,28 @@ function* matchProblems(
   check: EntryCheck,
 ): Problems {
   const path = `${name}.Path.Value`
-  yield* field(`${name}.Path.Type`, oneOf(Path.Type, ['exact', 'prefix', 'regex', ...(Path.Value ? [] : [''])]))
+  yield* fieldProblem(`${name}.Path.Type`, oneOf(Path.Type, ['exact', 'prefix', 'regex', ...(Path.Value ? [] : [''])]))
   if (Path.Type === 'regex') {
-    yield* field(path, required(Path.Value))
+    yield* fieldProblem(path, requiredProblem(Path.Value))
     yield* check.regex(path, Path.Value)
   } else if (Path.Type !== '') {
     const isPath = /^\/[^?#]*$/.test(Path.Value)
-    yield* field(path, textProblem(Path.Value), isPath ? undefined : 'must start with "/" and contain no "?" or "#"')
+    yield* fieldProblem(
+      path,
+      textProblem(Path.Value),
+      isPath ? undefined : 'must start with "/" and contain no "?" or "#"',
+    )
   }
-  if (Method !== '') yield* field(`${name}.Method`, methodProblem(Method))
+  if (Method !== '') yield* fieldProblem(`${name}.Method`, methodProblem(Method))
   for (const [list, conditions, nameProblem] of [
     ['Headers', Headers, headerNameProblem],
     ['Query', Query, textProblem],
   ] as const) {
-    for (const [at, { Name, Type, Value }] of items(`${name}.${list}`, conditions)) {
-      yield* field(`${at}.Name`, required(Name), nameProblem(Name))
-      yield* field(`${at}.Type`, oneOf(Type, ['exact', 'regex']))
+    for (const [at, { Name, Type, Value }] of itemsWithPaths(`${name}.${list}`, conditions)) {
+      yield* fieldProblem(`${at}.Name`, requiredProblem(Name), nameProblem(Name))
+      yield* fieldProblem(`${at}.Type`, oneOf(Type, ['exact', 'regex']))
       if (Type !== 'regex') continue
-      yield* field(`${at}.Value`, required(Value))
+      yield* fieldProblem(`${at}.Value`, requiredProblem(Value))
       yield* check.regex(`${at}.Value`, Value)
     }
   }
@@ -181,38 +188,39 @@ function* filterProblems(name: string, filters: GatewayFilters, rule: GatewayRul
   if (RequestHeaders) yield* headerProblems(`${name}.RequestHeaders`, RequestHeaders)
   if (ResponseHeaders) yield* headerProblems(`${name}.ResponseHeaders`, ResponseHeaders)
   if (Redirect) {
-    yield* field(`${name}.Redirect.Scheme`, oneOf(Redirect.Scheme, ['', 'http', 'https']))
-    yield* field(`${name}.Redirect.Port`, portProblem(Redirect.Port, { optional: true }))
-    yield* field(`${name}.Redirect.StatusCode`, oneOf(Redirect.StatusCode, REDIRECT_CODES))
+    yield* fieldProblem(`${name}.Redirect.Scheme`, oneOf(Redirect.Scheme, ['', 'http', 'https']))
+    yield* fieldProblem(`${name}.Redirect.Port`, portProblem(Redirect.Port, { optional: true }))
+    yield* fieldProblem(`${name}.Redirect.StatusCode`, oneOf(Redirect.StatusCode, REDIRECT_CODES))
   }
   for (const [at, url] of [
     [`${name}.Redirect`, Redirect],
     [`${name}.Rewrite`, Rewrite],
   ] as const) {
-    if (url) yield* field(`${at}.Hostname`, hostProblem(url.Hostname))
+    if (url) yield* fieldProblem(`${at}.Hostname`, hostProblem(url.Hostname))
     if (url?.Path) yield* pathChangeProblems(`${at}.Path`, url.Path, rule)
   }
-  for (const [at, { Target, Percent }] of items(`${name}.Mirrors`, Mirrors)) {
-    yield* field(`${at}.Percent`, rangeProblem(Percent, 0, 100))
+  for (const [at, { Target, Percent }] of itemsWithPaths(`${name}.Mirrors`, Mirrors)) {
+    yield* fieldProblem(`${at}.Percent`, rangeProblem(Percent, 0, 100))
     yield* targetProblems(`${at}.Target`, Target)
   }
   if (CORS) yield* corsProblems(`${name}.CORS`, CORS)
 }
 
 function* headerProblems(name: string, { Add, Set: set, Remove }: GatewayHeaderFilter): Problems {
-  const added = [...items(`${name}.Add`, Add), ...items(`${name}.Set`, set)]
+  const added = [...itemsWithPaths(`${name}.Add`, Add), ...itemsWithPaths(`${name}.Set`, set)]
   if (added.length > MAX_ADDED_HEADERS) yield `${name} must add and set at most ${MAX_ADDED_HEADERS} headers`
   for (const [at, { Name, Value }] of added) {
     const escaped = Value.replaceAll('%', '%%')
-    yield* field(`${at}.Name`, modifiedHeaderProblem(Name))
-    yield* field(`${at}.Value`, headerValueProblem(escaped), disclosureProblem(escaped))
+    yield* fieldProblem(`${at}.Name`, modifiedHeaderProblem(Name))
+    yield* fieldProblem(`${at}.Value`, headerValueProblem(escaped), secretLeakProblem(escaped))
   }
-  for (const [at, header] of items(`${name}.Remove`, Remove)) yield* field(at, modifiedHeaderProblem(header))
+  for (const [at, header] of itemsWithPaths(`${name}.Remove`, Remove))
+    yield* fieldProblem(at, modifiedHeaderProblem(header))
 }
 
 function* pathChangeProblems(name: string, { Type, Value }: GatewayPathChange, { Matches }: GatewayRule): Problems {
-  yield* field(`${name}.Type`, oneOf(Type, ['full', 'prefix']))
-  yield* field(`${name}.Value`, textProblem(Value))
+  yield* fieldProblem(`${name}.Type`, oneOf(Type, ['full', 'prefix']))
+  yield* fieldProblem(`${name}.Value`, textProblem(Value))
   if (Type === 'prefix' && Matches?.some(({ Path }) => Path.Type === 'exact' || Path.Type === 'regex')) {
     yield `${name} replaces a prefix, so every match of the rule must be a path prefix`
   }
@@ -220,9 +228,10 @@ function* pathChangeProblems(name: string, { Type, Value }: GatewayPathChange, {
 
 function* corsProblems(name: string, cors: GatewayCors): Problems {
   for (const list of ['AllowOrigins', 'AllowMethods', 'AllowHeaders', 'ExposeHeaders'] as const) {
-    for (const [at, text] of items(`${name}.${list}`, cors[list])) yield* field(at, required(text), textProblem(text))
+    for (const [at, text] of itemsWithPaths(`${name}.${list}`, cors[list]))
+      yield* fieldProblem(at, requiredProblem(text), textProblem(text))
   }
-  yield* field(`${name}.MaxAgeSeconds`, uint32Problem(cors.MaxAgeSeconds))
+  yield* fieldProblem(`${name}.MaxAgeSeconds`, uint32Problem(cors.MaxAgeSeconds))
 }
 
 function* targetProblems(name: string, { Service, TLS }: GatewayTarget): Problems {
@@ -230,9 +239,10 @@ function* targetProblems(name: string, { Service, TLS }: GatewayTarget): Problem
 }
 
 function* backendTlsProblems(name: string, { Hostname, CACertificates, DNSNames, URIs }: GatewayBackendTls): Problems {
-  yield* field(`${name}.Hostname`, required(Hostname), hostProblem(Hostname))
-  yield* field(`${name}.CACertificates`, caProblem(CACertificates))
-  for (const [at, host] of items(`${name}.DNSNames`, DNSNames))
-    yield* field(at, required(host), hostProblem(host, true))
-  for (const [at, uri] of items(`${name}.URIs`, URIs)) yield* field(at, required(uri), textProblem(uri))
+  yield* fieldProblem(`${name}.Hostname`, requiredProblem(Hostname), hostProblem(Hostname))
+  yield* fieldProblem(`${name}.CACertificates`, caProblem(CACertificates))
+  for (const [at, host] of itemsWithPaths(`${name}.DNSNames`, DNSNames))
+    yield* fieldProblem(at, requiredProblem(host), hostProblem(host, true))
+  for (const [at, uri] of itemsWithPaths(`${name}.URIs`, URIs))
+    yield* fieldProblem(at, requiredProblem(uri), textProblem(uri))
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ApiGateway, KubernetesGateway, KubernetesRoute, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { EntrySet } from '../entries/entry-source.ts'
-import { isServedFromRecord, kubernetesGatewayPlan } from './gateway-plan.ts'
+import { isConfiguredByKubernetesGateway, kubernetesGatewayPlan } from './gateway-plan.ts'
 
 const LENIENT = { unknownKeys: 'skip' } as const
 const gatewayOf = (...Listeners: readonly object[]) =>
@@ -13,14 +13,14 @@ const gatewayOf = (...Listeners: readonly object[]) =>
 const NO_ENTRIES = new EntrySet([])
 
 test('a record does not configure a service whose name differs in case, and so has other ACL rules', () => {
-  assert.equal(isServedFromRecord(gatewayOf(), 'edge', NO_ENTRIES, 'dc1'), true)
-  assert.equal(isServedFromRecord(gatewayOf(), 'EDGE', NO_ENTRIES, 'dc1'), false)
+  assert.equal(isConfiguredByKubernetesGateway(gatewayOf(), 'edge', NO_ENTRIES, 'dc1'), true)
+  assert.equal(isConfiguredByKubernetesGateway(gatewayOf(), 'EDGE', NO_ENTRIES, 'dc1'), false)
 })
 
 test('a foreign entry replaces a record, unless the record asks for client certificates', () => {
   const entries = new EntrySet([ApiGateway.of({ Kind: 'api-gateway', Name: 'edge' })])
-  assert.equal(isServedFromRecord(gatewayOf({}), 'edge', entries, 'dc1'), false)
-  assert.equal(isServedFromRecord(gatewayOf({ ClientCAs: 'PEM' }), 'edge', entries, 'dc1'), true)
+  assert.equal(isConfiguredByKubernetesGateway(gatewayOf({}), 'edge', entries, 'dc1'), false)
+  assert.equal(isConfiguredByKubernetesGateway(gatewayOf({ ClientCAs: 'PEM' }), 'edge', entries, 'dc1'), true)
 })
 
 /** A route whose matches each take about 16 KB in Envoy. */

@@ -10,8 +10,13 @@ import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-in
 import type { IngressListenerConfig, IngressTls } from '../proxy-config/edge-gateway-types.ts'
 import { wildcardAddress } from '../proxy-config/public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
-import { type EntryRoute, entryRoute, foreignBindings, repeatsRecord } from './entry-routes.ts'
-import { fittingRoutes, MAX_GATEWAY_BYTES, sizeOfRoute } from './route-budget.ts'
+import {
+  bindConfigEntryRoutes,
+  type ConfigEntryRoute,
+  convertHttpRouteEntry,
+  isGeneratedByLocalController,
+} from './entry-routes.ts'
+import { MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit, sizeOfRoute } from './route-budget.ts'
 import { byRouteAge, compileRoutes, type TargetResolver } from './route-table.ts'
 import { ANY_HOST, type AttachedRoute, MAX_INHERITED_ROUTES, misdirectedHosts, virtualHosts } from './virtual-hosts.ts'
 
@@ -29,7 +34,7 @@ export interface KubernetesGatewayInputs extends UpstreamContext {
  * Whether the gateway `service` is configured from its KubernetesGateway record rather than from an `api-gateway`
  * config entry.
  */
-export function isServedFromRecord(
+export function isConfiguredByKubernetesGateway(
   { Service, Listeners }: KubernetesGateway,
   service: string,
   entries: EntrySource,
@@ -41,7 +46,11 @@ export function isServedFromRecord(
   const entry = entries.get('api-gateway', service)
   // A config entry written by an operator or another cluster overrides the record. The exception is a record that
   // verifies client certificates, which a config entry cannot express.
-  return !entry || repeatsRecord(entry, datacenter) || (Listeners ?? []).some(({ ClientCAs }) => ClientCAs !== '')
+  return (
+    !entry ||
+    isGeneratedByLocalController(entry, datacenter) ||
+    (Listeners ?? []).some(({ ClientCAs }) => ClientCAs !== '')
+  )
 }
 
 /** Resolves a Gateway's record into its listeners and upstream queries. */
@@ -55,10 +64,10 @@ class Planner {
   readonly #inputs: KubernetesGatewayInputs
   /** The routes attached to each listener, oldest first, keyed by listener name. */
   readonly #records = new Map<string, Set<KubernetesRoute>>()
-  readonly #foreign: ReadonlyMap<string, BoundListener>
+  readonly #configEntryBindings: ReadonlyMap<string, BoundListener>
   readonly #certificates: ReadonlySet<string>
   readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
-  readonly #entryRoutes = new Map<string, EntryRoute>()
+  readonly #entryRoutes = new Map<string, ConfigEntryRoute>()
   readonly #queries = new Map<string, UpstreamQuery>()
   readonly #budget = { left: MAX_INHERITED_ROUTES }
   readonly #unsupported: string[] = []
@@ -66,11 +75,11 @@ class Planner {
   constructor(inputs: KubernetesGatewayInputs) {
     const { gateway, routes, entries, datacenter } = inputs
     this.#inputs = inputs
-    this.#foreign = foreignBindings(entries, gateway, datacenter)
+    this.#configEntryBindings = bindConfigEntryRoutes(entries, gateway, datacenter)
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
-    const { kept, omitted } = fittingRoutes(gateway, routes)
+    const { kept, omitted } = selectRoutesWithinSizeLimit(gateway, routes)
     if (omitted.length > 0) {
-      const limit = `routes beyond the gateway's limit of ${MAX_GATEWAY_BYTES} bytes of Envoy configuration`
+      const limit = `routes beyond the gateway's limit of ${MAX_GATEWAY_ROUTE_BYTES} bytes of Envoy configuration`
       this.#unsupported.push(`${limit}: ${omitted.length} are left out, starting with ${omitted[0]?.ID}`)
     }
     for (const route of kept.toSorted(byRouteAge)) {
@@ -114,7 +123,7 @@ class Planner {
     const host = { Name: listener.Name, Domains: [], Upstream: '', RequestHeaders: null, ResponseHeaders: null }
     const record = [...(this.#records.get(listener.Name) ?? [])].find(({ Kind }) => Kind === 'TCPRoute')
     if (record) return { TLS, Hosts: [{ ...host, Routes: this.#compile(record).routes }] }
-    const service = this.#foreign.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
+    const service = this.#configEntryBindings.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
     return service && { TLS, Hosts: [{ ...host, Upstream: this.#query(service.Name) }] }
   }
 
@@ -131,9 +140,10 @@ class Planner {
     // A client without a matching SNI, such as a load balancer, gets the port's default TLS settings. It may reach only
     // listeners with those same settings (certificates aside); requests for other listeners are rejected as
     // misdirected.
-    const demandsOf = ({ Certificates, ...demands }: IngressTls) => JSON.stringify([Certificates.length > 0, demands])
+    const tlsSettingsKey = ({ Certificates, ...demands }: IngressTls) =>
+      JSON.stringify([Certificates.length > 0, demands])
     const Hosts = servers.flatMap((server) =>
-      demandsOf(server.TLS) === demandsOf(TLS)
+      tlsSettingsKey(server.TLS) === tlsSettingsKey(TLS)
         ? server.Hosts
         : server.Hosts.map((host) => ({ ...host, Routes: [], IsMisdirected: true })),
     )
@@ -158,7 +168,7 @@ class Planner {
 
   #attachedTo(listener: string): readonly AttachedRoute[] {
     const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => Kind !== 'TCPRoute')
-    const entries = this.#foreign.get(listener)?.http ?? []
+    const entries = this.#configEntryBindings.get(listener)?.http ?? []
     return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
   }
 
@@ -175,7 +185,7 @@ class Planner {
   #entryRoute(entry: HttpRoute): AttachedRoute {
     const known = this.#entryRoutes.get(entry.Name)
     if (known) return known
-    const route = entryRoute(entry)
+    const route = convertHttpRouteEntry(entry)
     if (route.closesHosts) {
       this.#unsupported.push(`requests for the hosts of "${entry.Name}" require a JSON Web Token and are rejected`)
     }

@@ -5,19 +5,20 @@
 import { foldCase, IdentityMemo } from '#base'
 import type { KubernetesListener, KubernetesRoute } from '#codec'
 import { hostnameCovers } from '../entries/bind-api-gateways.ts'
-import { bytesPerHost } from './envoy-problems.ts'
+import { estimateRouteBytesPerHost } from './envoy-problems.ts'
 import { byRouteAge } from './route-table.ts'
 
 /**
  * Size limit for the Envoy configuration of all of a gateway's routes. It is enough for tens of thousands of ordinary
  * matches.
  */
-export const MAX_GATEWAY_BYTES = 32 * 1024 * 1024
+export const MAX_GATEWAY_ROUTE_BYTES = 32 * 1024 * 1024
 
 const sizes = new IdentityMemo<number>()
 
 /** Estimates the size of a route in one virtual host. */
-export const sizeOfRoute = (route: KubernetesRoute): number => sizes.get([route], () => bytesPerHost(route))
+export const sizeOfRoute = (route: KubernetesRoute): number =>
+  sizes.get([route], () => estimateRouteBytesPerHost(route))
 
 /** The fields of a KubernetesGateway that determine how many virtual hosts contain a copy of a route. */
 export interface GatewayHostnames {
@@ -26,7 +27,7 @@ export interface GatewayHostnames {
 }
 
 /** Returns a function that estimates the size of all copies of a route in a gateway. */
-export function routeSizesIn({ Service, Listeners }: GatewayHostnames): (route: KubernetesRoute) => number {
+export function createRouteSizeEstimator({ Service, Listeners }: GatewayHostnames): (route: KubernetesRoute) => number {
   const hostnames = new Map(Listeners?.map(({ Name, Hostname }) => [Name, Hostname]))
   const copiesOf = ({ Gateways, Hostnames }: KubernetesRoute) =>
     (Gateways ?? []).reduce((sum, { Gateway, Listener }) => {
@@ -41,12 +42,12 @@ export function routeSizesIn({ Service, Listeners }: GatewayHostnames): (route: 
  * in order of total size, smallest first, so a tenant can never displace a smaller tenant's routes. Within a namespace,
  * the oldest routes are admitted first.
  */
-export function fittingRoutes(
+export function selectRoutesWithinSizeLimit(
   gateway: GatewayHostnames,
   routes: readonly KubernetesRoute[],
-  limit = MAX_GATEWAY_BYTES,
+  limit = MAX_GATEWAY_ROUTE_BYTES,
 ): { readonly kept: readonly KubernetesRoute[]; readonly omitted: readonly KubernetesRoute[] } {
-  const sizeOf = routeSizesIn(gateway)
+  const sizeOf = createRouteSizeEstimator(gateway)
   const costs = routes.toSorted(byRouteAge).map((route) => ({ route, bytes: sizeOf(route) }))
   const namespaces = [...Map.groupBy(costs, ({ route }) => route.Namespace).values()]
     .map((own) => ({ own, total: own.reduce((sum, { bytes }) => sum + bytes, 0) }))

@@ -116,7 +116,7 @@ export const byPrecedence = (a: Ranked, b: Ranked): number =>
   (b.Match.Query?.length ?? 0) - (a.Match.Query?.length ?? 0)
 
 /** Returns the targets of a route: its backends and all mirrors. */
-export const tableTargets = ({ Filters, Backends }: TableRoute): readonly TableTarget[] => [
+export const routeBackendsAndMirrors = ({ Filters, Backends }: TableRoute): readonly TableTarget[] => [
   ...Filters.Mirrors,
   ...Backends.flatMap((backend) => [backend, ...backend.Filters.Mirrors]),
 ]

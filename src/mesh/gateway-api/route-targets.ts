@@ -9,7 +9,7 @@ import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
 import { clusterSetIdSuffix, clusterSetSelection } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from '../proxy-config/upstreams.ts'
-import { type RouteTable, type TargetResolver, tableTargets } from './route-table.ts'
+import { type RouteTable, routeBackendsAndMirrors, type TargetResolver } from './route-table.ts'
 
 /** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
 export interface RouteTargetSource {
@@ -17,11 +17,11 @@ export interface RouteTargetSource {
 }
 
 /** Looks up the ServiceImport of a mesh service. */
-export type ImportLookup = (service: string) => ClusterSetService | undefined
+export type ServiceImportLookup = (service: string) => ClusterSetService | undefined
 
 /** Returns the function that maps a route's targets to the upstream queries of one proxy. */
 export const routeTargetResolver =
-  (context: UpstreamContext, source: RouteTargetSource, importOf: ImportLookup): TargetResolver =>
+  (context: UpstreamContext, source: RouteTargetSource, importOf: ServiceImportLookup): TargetResolver =>
   (target, routeKind) => {
     const { Service, Record } = target
     if (Service === '' || serviceNameProblem(Service, context.datacenter)) return undefined
@@ -114,7 +114,7 @@ export function withRouteTable(
   Table: RouteTable,
   built: ReadonlyMap<string, ResolvedUpstream>,
 ): ResolvedUpstream {
-  const ids = new Set(Table.Routes.flatMap(tableTargets).map(({ Upstream }) => Upstream))
+  const ids = new Set(Table.Routes.flatMap(routeBackendsAndMirrors).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
     // The built-in sidecar does not receive `Routing`. Every release of it reports unknown Config keys as unsupported,

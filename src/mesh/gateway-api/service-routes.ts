@@ -27,14 +27,14 @@ export interface RoutedPort {
 export const callerNamespaceOf = ({ Meta }: Pick<NodeService, 'Meta'>): string => Meta?.[POD_NAMESPACE_META] ?? ''
 
 /** The config entry kinds that override Gateway API routes attached to a Service. */
-export const OVERRIDING_KINDS = ['service-router', 'service-splitter'] as const
+export const ROUTE_OVERRIDING_ENTRY_KINDS = ['service-router', 'service-splitter'] as const
 
 /**
  * Returns the kind of config entry that overrides the service's Gateway API routes, or undefined if the service has no
  * such entry.
  */
-export const overridingKind = (entries: Pick<EntrySource, 'get'>, service: string): string | undefined =>
-  OVERRIDING_KINDS.find((kind) => entries.get(kind, service) !== undefined)
+export const findOverridingEntryKind = (entries: Pick<EntrySource, 'get'>, service: string): string | undefined =>
+  ROUTE_OVERRIDING_ENTRY_KINDS.find((kind) => entries.get(kind, service) !== undefined)
 
 /**
  * Returns the ports of a service that have routes for a caller. On each port, the routes of the caller's own namespace
@@ -78,7 +78,7 @@ export type RoutingLookup = (service: string) => readonly PortRouting[]
  * Applies Gateway API routes to an explicit upstream. The routes come from the Kubernetes Service whose name and
  * namespace match the mesh service's qualified name.
  */
-export function routedExplicitUpstream(
+export function applyRoutesToExplicitUpstream(
   { name, port, datacenter }: UpstreamQuery,
   built: BuiltUpstream,
   routingOf: RoutingLookup,
@@ -97,7 +97,7 @@ export function routedExplicitUpstream(
  * and several tenants' Services can share one upstream. In that case, a ClusterIP and port that have routes are split
  * off into a separate upstream.
  */
-export function routedImplicitUpstreams(
+export function applyRoutesToImplicitUpstreams(
   inputs: TransparentInputs,
   routingOf: RoutingLookup,
   here: string,

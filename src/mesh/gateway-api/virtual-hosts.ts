@@ -41,7 +41,7 @@ export const MAX_INHERITED_ROUTES = 20_000
 const BYTES_PER_MATCH = 1024
 
 /** The number of routes that a gateway's virtual hosts may still inherit; negative if the limit was exceeded. */
-export interface InheritanceBudget {
+export interface InheritedRouteBudget {
   left: number
 }
 
@@ -54,19 +54,24 @@ const hostOf = (Name: string, Domains: readonly string[], Routes: readonly HostR
  * Returns the virtual hosts of one listener.
  *
  * @param attached - the listener's routes, oldest first
- * @param ofPort - the hostnames of all listeners on the port
+ * @param portHostnames - the hostnames of all listeners on the port
  */
 export function virtualHosts(
-  own: string,
+  listenerHostname: string,
   attached: readonly AttachedRoute[],
-  ofPort: ReadonlySet<string>,
-  budget: InheritanceBudget,
+  portHostnames: ReadonlySet<string>,
+  budget: InheritedRouteBudget,
 ): readonly IngressHost[] {
-  const byHost = new Map<string, Set<AttachedRoute>>([[own, new Set()]])
+  const byHost = new Map<string, Set<AttachedRoute>>([[listenerHostname, new Set()]])
   for (const route of attached) {
-    for (const name of route.hostnames.length > 0 ? route.hostnames : [own]) {
-      const host = hostnameCovers(own, name) ? name.toLowerCase() : hostnameCovers(name, own) ? own : undefined
-      if (host === undefined || coveringNames(host).find((each) => ofPort.has(each)) !== own) continue
+    for (const name of route.hostnames.length > 0 ? route.hostnames : [listenerHostname]) {
+      const host = hostnameCovers(listenerHostname, name)
+        ? name.toLowerCase()
+        : hostnameCovers(name, listenerHostname)
+          ? listenerHostname
+          : undefined
+      if (host === undefined || coveringNames(host).find((each) => portHostnames.has(each)) !== listenerHostname)
+        continue
       byHost.set(host, (byHost.get(host) ?? new Set()).add(route))
     }
   }
@@ -103,11 +108,11 @@ const MAX_LISTED_LISTENERS = 64
 /**
  * Returns the virtual host that responds with 421 when a request's Host header and its SNI select different listeners.
  */
-export function misdirectedHosts(own: string, ofPort: ReadonlySet<string>): readonly IngressHost[] {
-  const others = [...ofPort].filter((other) => other !== own)
+export function misdirectedHosts(listenerHostname: string, portHostnames: ReadonlySet<string>): readonly IngressHost[] {
+  const others = [...portHostnames].filter((other) => other !== listenerHostname)
   const domains =
-    others.length < MAX_LISTED_LISTENERS || own === ANY_HOST
+    others.length < MAX_LISTED_LISTENERS || listenerHostname === ANY_HOST
       ? others
-      : [...others.filter((other) => hostnameCovers(own, other)), ANY_HOST]
+      : [...others.filter((other) => hostnameCovers(listenerHostname, other)), ANY_HOST]
   return domains.length === 0 ? [] : [{ ...hostOf('misdirected_requests', domains, []), IsMisdirected: true }]
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
-import { type ConfigEntry, KubernetesRoute, TrafficCoverage, TrafficEdge, TrafficFigures } from '#codec'
+import { type ConfigEntry, KubernetesRoute, TrafficCoverage, TrafficEdge, TrafficStats } from '#codec'
 import { entryFromValue } from '../entries/decode.ts'
 import { EntrySet } from '../entries/entry-source.ts'
 import { normalizeEntry } from '../entries/normalize.ts'
@@ -19,9 +19,9 @@ const deny = (Name: string, Datacenter = '') => ({ Name, Datacenter, Action: 'de
 const NO_ADMIN = [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }]
 
 /** @param source - `name` or `name@datacenter` */
-function edge(source: string, Destination: string, figures: Partial<TrafficFigures> = { Requests: 10 }): TrafficEdge {
+function edge(source: string, Destination: string, figures: Partial<TrafficStats> = { Requests: 10 }): TrafficEdge {
   const [Source = '', SourceDatacenter = 'dc1'] = source.split('@')
-  const Figures = TrafficFigures.of(figures)
+  const Figures = TrafficStats.of(figures)
   return TrafficEdge.of({ Source, SourceDatacenter, Destination, DestinationDatacenter: 'dc1', Figures })
 }
 

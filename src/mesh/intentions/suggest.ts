@@ -2,7 +2,7 @@
  * Computes the intentions that keep observed calls working once the default is deny and no intention allows `*` to call
  * `*`. A call gets a suggestion only if it is allowed now, so a suggestion never overrides a deny.
  */
-import { coveringNames, coversName, foldCase, isWildcardName } from '#base'
+import { foldCase, isWildcardName, matchingIntentionPatterns, patternCoversName } from '#base'
 import {
   type ConfigEntry,
   HttpPermission,
@@ -12,7 +12,7 @@ import {
   SourceIntention,
   type TrafficCoverage,
   type TrafficEdge,
-  type TrafficFigures,
+  type TrafficStats,
 } from '#codec'
 import { ALIAS_SOURCE_DESCRIPTION } from '../proxy-config/intention-rules.ts'
 import { type Caller, type DatacenterRoutes, type RelatedService, relatedServicesLookup } from './routed-calls.ts'
@@ -30,7 +30,7 @@ export interface SuggestionInputs {
 }
 
 /** A service-to-service call that was observed in traffic or inferred from routing rules. */
-export interface NeededCall {
+export interface ServiceCall {
   readonly caller: Caller
   readonly destination: string
   /** The datacenter whose default policy applies. */
@@ -43,7 +43,7 @@ export interface NeededCall {
 /** A source to add to a service-intentions entry. It replaces any existing source with the same name and datacenter. */
 export interface SuggestedSource {
   readonly source: SourceIntention
-  readonly call: NeededCall
+  readonly call: ServiceCall
 }
 
 /** The change to the intentions of one destination. */
@@ -58,17 +58,17 @@ export interface SuggestedEntry {
 export interface IntentionSuggestion {
   readonly entries: readonly SuggestedEntry[]
   /** Observed calls that get no suggestion, because they were denied or are denied now. */
-  readonly denied: readonly NeededCall[]
+  readonly denied: readonly ServiceCall[]
   /**
    * Calls whose JWT requirement would change. The requirement is set per config entry, and a suggested source can put
    * the call under a different entry.
    */
-  readonly jwtChanges: readonly NeededCall[]
+  readonly jwtChanges: readonly ServiceCall[]
   /**
    * Calls that currently rely on a default-allow policy. The suggested intentions would also allow these calls in
    * datacenters whose default is deny.
    */
-  readonly widened: readonly NeededCall[]
+  readonly widened: readonly ServiceCall[]
   /** Allow-only intentions that no observed or inferred call uses. */
   readonly unused: readonly Intention[]
   /** The intentions that allow `*` to call `*`. */
@@ -97,13 +97,13 @@ const matchesAnyRequest = ({ HTTP }: IntentionPermission): boolean =>
  * Whether all of an edge's traffic was denied. `Requests` and `Connections` include denied calls, because the caller's
  * proxy counts them too.
  */
-const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections }: TrafficFigures): boolean =>
+const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections }: TrafficStats): boolean =>
   Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections === 0)
 
-const keyOf = ({ caller, destination, datacenter }: NeededCall): string =>
+const keyOf = ({ caller, destination, datacenter }: ServiceCall): string =>
   foldCase(JSON.stringify([caller.name, caller.datacenter, destination, datacenter]))
 
-const distinct = (calls: readonly NeededCall[]): NeededCall[] =>
+const distinct = (calls: readonly ServiceCall[]): ServiceCall[] =>
   [...Map.groupBy(calls, keyOf)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
 
 /** Evaluates calls against the stored intentions and each datacenter's default policy. */
@@ -124,14 +124,14 @@ class Policy {
   }
 
   /** Returns the intentions for this caller's name and this destination, whatever their source datacenter. */
-  matching({ caller, destination }: NeededCall): Intention[] {
-    return coveringNames(destination)
+  matching({ caller, destination }: ServiceCall): Intention[] {
+    return matchingIntentionPatterns(destination)
       .flatMap((name) => this.#intentions.get(name) ?? [])
-      .filter(({ SourceName }) => coversName(SourceName, caller.name))
+      .filter(({ SourceName }) => patternCoversName(SourceName, caller.name))
   }
 
   /** A datacenter that did not respond is assumed to have the local datacenter's default. */
-  allowsByDefault({ datacenter }: NeededCall): boolean {
+  allowsByDefault({ datacenter }: ServiceCall): boolean {
     const known =
       this.#datacenters.find(({ Datacenter }) => Datacenter === datacenter) ??
       this.#datacenters.find(({ IsLocal }) => IsLocal)
@@ -147,7 +147,7 @@ class Policy {
     return usesDefault && this.#datacenters.some(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy === 'deny')
   }
 
-  now(call: NeededCall, datacenter = call.caller.datacenter) {
+  now(call: ServiceCall, datacenter = call.caller.datacenter) {
     const question = { source: call.caller.name, datacenter, allowsRequests: true }
     return evaluateIntentions(this.matching(call), { ...question, defaultAllow: this.allowsByDefault(call) })
   }
@@ -156,7 +156,7 @@ class Policy {
 /**
  * Whether an intention without a source datacenter would lift a restriction on the same caller in another datacenter.
  */
-function differsElsewhere(call: NeededCall, current: Intention | undefined, policy: Policy): boolean {
+function differsElsewhere(call: ServiceCall, current: Intention | undefined, policy: Policy): boolean {
   const datacenters = new Set(['', ...policy.matching(call).map(({ SourceDatacenter }) => SourceDatacenter)])
   return [...datacenters].some((datacenter) => {
     const { intention, allowed } = policy.now(call, datacenter)
@@ -166,7 +166,7 @@ function differsElsewhere(call: NeededCall, current: Intention | undefined, poli
   })
 }
 
-function descriptionOf({ reason, observed, destination }: NeededCall): string {
+function descriptionOf({ reason, observed, destination }: ServiceCall): string {
   if (reason === 'observed') return ''
   return reason === 'dialed'
     ? `Inferred: ${destination} routes calls to ${observed}`
@@ -177,7 +177,7 @@ function descriptionOf({ reason, observed, destination }: NeededCall): string {
  * Returns the intention source to suggest for a call, or undefined if the current intention is enough under
  * default-deny.
  */
-function sourceFor(call: NeededCall, current: Intention | undefined, policy: Policy): SourceIntention | undefined {
+function sourceFor(call: ServiceCall, current: Intention | undefined, policy: Policy): SourceIntention | undefined {
   const { name: Name, datacenter } = call.caller
   const permissions = permissionsOf(current)
   if (current !== undefined && !allowsAll(current)) {
@@ -211,7 +211,7 @@ function changedEntry(name: string, before: ServiceIntentions | undefined, all: 
   return { before, entry: { ...(before ?? ServiceIntentions.of({ Name: name })), Sources }, changes }
 }
 
-function observedCall({ Source, SourceDatacenter, Destination, DestinationDatacenter }: TrafficEdge): NeededCall {
+function observedCall({ Source, SourceDatacenter, Destination, DestinationDatacenter }: TrafficEdge): ServiceCall {
   const caller = { name: Source, datacenter: SourceDatacenter }
   return {
     caller,
@@ -235,7 +235,7 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
   const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(keyOf(call)))
 
   const relatedTo = relatedServicesLookup(inputs.entries, inputs.routes)
-  const pairOf = (call: NeededCall) => keyOf({ ...call, datacenter: '' })
+  const pairOf = (call: ServiceCall) => keyOf({ ...call, datacenter: '' })
   const seen = new Set([...working, ...denied].map(pairOf))
   const implied = working.flatMap((call) =>
     relatedTo(call.caller, call.destination).map(({ name, reason }) => {
@@ -249,8 +249,8 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
   const inferred = distinct(implied).filter((call) => !seen.has(pairOf(call)) && policy.now(call).allowed)
 
   const used = new Set<Intention | undefined>()
-  const jwtChanges: NeededCall[] = []
-  const widened: NeededCall[] = []
+  const jwtChanges: ServiceCall[] = []
+  const widened: ServiceCall[] = []
   const suggested: SuggestedSource[] = []
   for (const call of [...working, ...inferred]) {
     const { intention } = policy.now(call)

@@ -2,7 +2,7 @@
  * Presents service-intentions entries as individual intentions, and matches them against sources and destinations.
  */
 import { createHash } from 'node:crypto'
-import { coveringNames, coversName, foldCase, nameBreadth } from '#base'
+import { foldCase, matchingIntentionPatterns, patternCoversName, wildcardRank } from '#base'
 import { Intention, type ServiceIntentions, type SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 
@@ -59,7 +59,7 @@ function legacyHash(intention: Intention): Buffer {
 export function byPrecedence(a: Intention, b: Intention): number {
   return (
     b.Precedence - a.Precedence ||
-    nameBreadth(a.SourceName) - nameBreadth(b.SourceName) ||
+    wildcardRank(a.SourceName) - wildcardRank(b.SourceName) ||
     Number(a.SourceDatacenter === '') - Number(b.SourceDatacenter === '') ||
     compare(a.SourcePeer, b.SourcePeer) ||
     compare(a.SourceName, b.SourceName) ||
@@ -86,7 +86,7 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
   const entries =
     by === 'source'
       ? source.all('service-intentions')
-      : coveringNames(name).flatMap((key) => source.get('service-intentions', key) ?? [])
+      : matchingIntentionPatterns(name).flatMap((key) => source.get('service-intentions', key) ?? [])
   const matches = (intention: Intention) => by === 'destination' || isOfSource(intention, name)
   return entries.flatMap(intentionsOf).filter(matches).sort(byPrecedence)
 }
@@ -96,7 +96,7 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
  * capitalized.
  */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
-  return SourcePeer === '' && coversName(SourceName, source)
+  return SourcePeer === '' && patternCoversName(SourceName, source)
 }
 
 /** A source service in one datacenter, or in all datacenters if `datacenter` is empty. */
@@ -143,7 +143,7 @@ export type RankedRule = {
  */
 export function winningRule<T extends RankedRule>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
-  const breadthOf = (rule: RankedRule) => nameBreadth('Source' in rule ? rule.Source : rule.SourceName)
+  const breadthOf = (rule: RankedRule) => wildcardRank('Source' in rule ? rule.Source : rule.SourceName)
   const equals = fitting.filter(
     (rule) =>
       rule.Precedence === first?.Precedence &&
@@ -206,7 +206,7 @@ export function allowedDestinationPredicate(
 ): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>
-      one && coversName(one.Name, question.source) ? [intentionOf(entry, one)] : [],
+      one && patternCoversName(one.Name, question.source) ? [intentionOf(entry, one)] : [],
     )
   const byName = new Map(entries.all('service-intentions').map((entry) => [foldCase(entry.Name), ofSource(entry)]))
   // The most specific destination that has an intention for the source decides, so each entry is evaluated on its own.
@@ -216,7 +216,7 @@ export function allowedDestinationPredicate(
     if (intention !== undefined) decisions.set(name, allowed)
   }
   return (destination) => {
-    for (const name of coveringNames(destination)) {
+    for (const name of matchingIntentionPatterns(destination)) {
       const allowed = decisions.get(name)
       if (allowed !== undefined) return allowed
     }

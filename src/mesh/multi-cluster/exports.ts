@@ -51,7 +51,7 @@ export const exportIdOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' 
 export const isExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
 
 /** Returns the storage key for the virtual IP of a service's ServiceImport. */
-export const clusterSetAddressName = (service: string): string => upstreamId(service, CLUSTER_SET_DOMAIN, '')
+export const clusterSetVirtualIpKey = (service: string): string => upstreamId(service, CLUSTER_SET_DOMAIN, '')
 
 /**
  * Converts a datacenter name to a DNS label. A name that must be changed gets a hash suffix, so that `a_b` and `a-b` do

@@ -8,7 +8,7 @@ import { type ExportConflict, type ExportedPort, type ServiceExport, ServiceImpo
 import { clusterIdOf, SERVICE_EXPORT_LIMITS } from './exports.ts'
 
 /** An export and the datacenter that it comes from. */
-export interface SourcedExport {
+export interface ExportWithDatacenter {
   readonly datacenter: string
   readonly record: ServiceExport
 }
@@ -40,7 +40,7 @@ const PROPERTIES: readonly (readonly [string, string, (record: ServiceExport) =>
   ['IPFamilyConflict', 'ipFamilies', (record) => (record.Headless ? record.IPFamilies?.toSorted().join() : undefined)],
 ]
 
-function conflictsOf(oldest: SourcedExport, all: readonly SourcedExport[]): readonly ExportConflict[] {
+function conflictsOf(oldest: ExportWithDatacenter, all: readonly ExportWithDatacenter[]): readonly ExportConflict[] {
   return PROPERTIES.flatMap(([Reason, property, read]) => {
     const winning = read(oldest.record)
     const differing = all.filter(({ record }) => ![undefined, winning].includes(read(record)))
@@ -53,7 +53,7 @@ function conflictsOf(oldest: SourcedExport, all: readonly SourcedExport[]): read
 }
 
 /** The union of the ports. A port is left out if an older export has used its name, or its number and protocol. */
-function unitedPorts(all: readonly SourcedExport[]): readonly ExportedPort[] {
+function mergePorts(all: readonly ExportWithDatacenter[]): readonly ExportedPort[] {
   const united: ExportedPort[] = []
   const taken = new Set<string>()
   for (const port of all.flatMap(({ record }) => record.Ports ?? [])) {
@@ -66,7 +66,7 @@ function unitedPorts(all: readonly SourcedExport[]): readonly ExportedPort[] {
 }
 
 /** Returns the import of one Service, without its virtual IP; undefined if there is no export. */
-export function mergeExports(exports: readonly SourcedExport[]): ServiceImport | undefined {
+export function mergeExports(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   const all = exports.toSorted(
     (a, b) => a.record.CreatedAt - b.record.CreatedAt || (a.datacenter < b.datacenter ? -1 : 1),
   )
@@ -75,7 +75,7 @@ export function mergeExports(exports: readonly SourcedExport[]): ServiceImport |
   const { CreatedAt: _created, Slices: _slices, EndpointsOmitted: _omitted, ...properties } = oldest.record
   return ServiceImport.of({
     ...properties,
-    Ports: unitedPorts(all),
+    Ports: mergePorts(all),
     IPFamilies: properties.Headless ? [...new Set(all.flatMap(({ record }) => record.IPFamilies ?? []))] : ['IPv4'],
     Conflicts: conflictsOf(oldest, all),
     Sources: all.map(({ datacenter, record }) => ({

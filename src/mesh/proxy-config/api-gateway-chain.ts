@@ -16,7 +16,7 @@ import {
   ServiceRoute,
   ServiceSplit,
 } from '#codec'
-import { withHeadersOf } from '../chains/routes.ts'
+import { inheritHeaderModifiers } from '../chains/routes.ts'
 import type { ResolvedUpstream } from './types.ts'
 
 /** One rule of an http-route: request matches and their backend services. */
@@ -99,7 +99,7 @@ function nextNode(
             ? [
                 {
                   ...split,
-                  Definition: withHeadersOf(Definition, split.Definition),
+                  Definition: inheritHeaderModifiers(Definition, split.Definition),
                   Weight: shares[index]! * split.Weight,
                 },
               ]

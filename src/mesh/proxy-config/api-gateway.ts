@@ -10,7 +10,7 @@ import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { buildVirtualHostUpstream, type HostRule } from './api-gateway-chain.ts'
-import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
 import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
@@ -95,7 +95,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
         for (const { Services } of all) for (const { Name } of Services ?? []) addQuery(Name, Name)
       }
       const Hosts = hosts.map(({ id, host, needsToken }) => ({
-        ...hostOf(id, domainsOf([host], Port)),
+        ...hostOf(id, virtualHostDomains([host], Port)),
         ...(needsToken ? { Upstream: '' } : {}),
       }))
       return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(Hosts) }]

@@ -8,7 +8,7 @@ import { plainObject } from '../opaque-config.ts'
 import { accessLogsOf, extensionsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import type { IngressCertificate, IngressConfig, IngressHost, IngressListenerConfig } from './edge-gateway-types.ts'
-import { inboundHttpOf } from './inbound-http.ts'
+import { inboundHttpSettings } from './inbound-http.ts'
 import type { ProxyLeaf, ResolvedUpstream } from './types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
@@ -54,7 +54,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Roots: roots,
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
-    HTTP: inboundHttpOf(inputs.mesh),
+    HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
     Extensions: hasExtensions ? extensionsOf(inputs, (each) => appliesToProxyKind(each, kind)) : [],
     Config: plainObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
@@ -95,7 +95,7 @@ export function backendUpstreamQuery(
 }
 
 /** Returns the virtual host domains for a listener: each host with and without the port. */
-export function domainsOf(hosts: readonly string[], port: number): readonly string[] {
+export function virtualHostDomains(hosts: readonly string[], port: number): readonly string[] {
   const all = hosts.map((host) => host.toLowerCase())
   const withPort = all.filter((host) => !/:\d+$/.test(host)).map((host) => `${host}:${port}`)
   return [...new Set([...all, ...withPort])]

@@ -10,7 +10,7 @@
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { servesPort } from '../named-ports.ts'
-import { selectionSni } from '../names.ts'
+import { endpointSelectionSni } from '../names.ts'
 import { plainObject } from '../opaque-config.ts'
 import { accessLogsOf } from './build-sidecar.ts'
 import { instanceEndpoints } from './endpoints.ts'
@@ -99,7 +99,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
 export function buildGatewayService(of: MeshGatewayServiceInputs): GatewayService {
   const instances = of.host === '' ? of.instances : podInstances(of.instances, of.host)
   return frozen({
-    SNI: selectionSni(of.trustDomain, of),
+    SNI: endpointSelectionSni(of.trustDomain, of),
     Endpoints: instanceEndpoints(
       instances.filter(({ Service }) => servesPort(Service, of.port)),
       'plain',

@@ -15,7 +15,7 @@ import { plainObject } from '../opaque-config.ts'
 import { POD_UID_META } from '../pod-registration.ts'
 import { type BuiltUpstream, limitsOf } from './build-upstream.ts'
 import { instanceEndpoints } from './endpoints.ts'
-import { configNumber, configString, listenerOf, type UpstreamContext } from './upstreams.ts'
+import { configNumber, configString, type UpstreamContext, upstreamListenerOf } from './upstreams.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
@@ -67,7 +67,7 @@ export function buildQueryUpstream(
       ID,
       Name: name,
       Datacenter: datacenter,
-      Listener: listenerOf(ID, upstream),
+      Listener: upstreamListenerOf(ID, upstream),
       Protocol,
       Chain: CompiledDiscoveryChain.of({
         ...{ ServiceName: name, Datacenter: datacenter, Default: true, Protocol, StartNode: node },

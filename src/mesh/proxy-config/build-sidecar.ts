@@ -36,7 +36,7 @@ export interface SidecarInputs extends PublicListenerInputs {
   /** The result of buildUpstream() for each of upstreamQueries(), in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
   /** The additional registrations that the sidecar serves. */
-  readonly additional?: readonly AdditionalInputs[]
+  readonly additional?: readonly AdditionalServiceInputs[]
   readonly leaf: ProxyLeaf
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
@@ -48,7 +48,7 @@ export interface SidecarInputs extends PublicListenerInputs {
 }
 
 /** Inputs to the inbound config of an additional service, for a sidecar that serves several services. */
-export type AdditionalInputs = Pick<
+export type AdditionalServiceInputs = Pick<
   SidecarInputs,
   'proxy' | 'defaults' | 'intentions' | 'jwtProviders' | 'serviceProtocol' | 'leaf'
 >
@@ -164,9 +164,9 @@ export function extensionsOf(
  * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
  * the sidecar's other services (see headless-intentions.ts).
  */
-function intentionsOf(own: AdditionalInputs, inputs: SidecarInputs): AdditionalInputs['intentions'] {
+function intentionsOf(own: AdditionalServiceInputs, inputs: SidecarInputs): AdditionalServiceInputs['intentions'] {
   if (!isHeadless(own.proxy)) return own.intentions
-  const podService = (each: AdditionalInputs) => ({ ...each, extensions: extensionsOf(each) })
+  const podService = (each: AdditionalServiceInputs) => ({ ...each, extensions: extensionsOf(each) })
   const others = [inputs, ...(inputs.additional ?? [])].filter((each) => each !== own)
   return headlessIntentions(podService(own), others.map(podService), inputs.defaultAllow)
 }

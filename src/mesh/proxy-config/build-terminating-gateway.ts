@@ -23,7 +23,7 @@ import { accessLogsOf, meshTlsParams, unsupportedExtensions } from './build-side
 import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
 import { instanceEndpoints, isDialable } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
-import { inboundHttpOf } from './inbound-http.ts'
+import { inboundHttpSettings } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import { withDistinctServerNames } from './server-names.ts'
 import type { ProxyLeaf } from './types.ts'
@@ -119,7 +119,7 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
     Roots: roots,
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
-    HTTP: inboundHttpOf(inputs.mesh),
+    HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
     Config,
     Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],

@@ -9,8 +9,13 @@ import type { CompiledDiscoveryChain } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { servesPort } from '../named-ports.ts'
 import { plainObject, withNormalizedKeys } from '../opaque-config.ts'
-import { clusterNames, clustersOf, splitsOf, type TargetSources } from './clusters.ts'
-import { addressesOf, allInstancesTarget, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
+import { buildResolverClusters, clusterNames, defaultRouteSplits, type TargetSources } from './clusters.ts'
+import {
+  allInstancesTarget,
+  dialableServiceAddresses,
+  type EndpointSources,
+  type InstanceAddresses,
+} from './endpoints.ts'
 import { type PodPort, podInstances, podPortsOf } from './pods.ts'
 import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './types.ts'
 import { portAtTarget } from './upstream-chain.ts'
@@ -40,10 +45,13 @@ export const buildUpstream = (
   chain: CompiledDiscoveryChain,
   sources: EndpointSources,
 ): BuiltUpstream =>
-  frozen({ upstream: upstreamOf(question, chain), ...buildChainClusters(chainQuery(question), chain, sources) })
+  frozen({
+    upstream: buildUpstreamWithoutClusters(question, chain),
+    ...buildChainClusters(chainQuery(question), chain, sources),
+  })
 
 /** Builds the frozen upstream without its clusters. */
-export function upstreamOf(
+export function buildUpstreamWithoutClusters(
   { id, name, datacenter, listener, config }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
 ): ResolvedUpstream {
@@ -57,7 +65,7 @@ export function upstreamOf(
     Protocol: chain.Protocol,
     Chain: chain,
     ClusterOfNode: Object.fromEntries(clusters),
-    Splits: splitsOf(chain, clusters),
+    Splits: defaultRouteSplits(chain, clusters),
     Limits: limitsOf(Config),
     Config,
   })
@@ -97,10 +105,10 @@ export function buildChainClusters(
     const port = portAtTarget(query, target)
     return port === '' ? all : all.filter(({ Service }) => servesPort(Service, port))
   }
-  const clusters = clustersOf(chain, query.chain.trustDomain, { ...sources, instances })
+  const clusters = buildResolverClusters(chain, query.chain.trustDomain, { ...sources, instances })
   let known: InstanceAddresses | undefined
   const addresses = () => {
-    known ??= isWholeService(query) ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
+    known ??= isWholeService(query) ? dialableServiceAddresses(name, datacenter, sources) : { shared: [], own: [] }
     return known
   }
   let knownPods: readonly PodPort[] | undefined

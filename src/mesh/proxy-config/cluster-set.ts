@@ -15,7 +15,7 @@ import {
 } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { serverNameProblem } from '../entries/envoy/values.ts'
-import { selectionSni, serviceSni, targetId } from '../names.ts'
+import { endpointSelectionSni, serviceSni, targetId } from '../names.ts'
 import type { ClusterSetPolicy } from './types.ts'
 import type { ClusterSetSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
@@ -141,7 +141,7 @@ function exporterTarget(
     ID: targetId({ ...name, peer: '' }),
     Datacenter: datacenter,
     MeshGateway: MeshGatewayMode.of({ Mode: local.MeshGateway.Mode === 'remote' ? 'remote' : 'local' }),
-    SNI: selectionSni(trustDomain, { ...name, host: '', port }),
+    SNI: endpointSelectionSni(trustDomain, { ...name, host: '', port }),
     Name: serviceSni(trustDomain, name),
   }
 }

@@ -9,7 +9,7 @@ import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from
 import { serviceSpiffeId } from '../names.ts'
 import { clusterSetPolicyOf } from './cluster-set.ts'
 import { type EndpointSources, endpointsOf, meshGatewayModeOf } from './endpoints.ts'
-import { proximityOf } from './locality.ts'
+import { localityPreferenceOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
 const NS_PER_MS = 1e6
@@ -22,7 +22,7 @@ export interface TargetSources extends EndpointSources {
 }
 
 /** Builds a discovery chain's clusters, keyed by resolver node. */
-export function clustersOf(
+export function buildResolverClusters(
   chain: CompiledDiscoveryChain,
   trustDomain: string,
   sources: TargetSources,
@@ -92,7 +92,7 @@ function resolveTarget(
   trustDomain: string,
   sources: TargetSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
-  const Prefers = proximityOf(target, sources.datacenter)
+  const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
     Name,
     TargetID: target.ID,
@@ -108,7 +108,10 @@ function resolveTarget(
 }
 
 /** Returns the weighted clusters for L4 connections: takes the catch-all route, then its splits. */
-export function splitsOf(chain: CompiledDiscoveryChain, clusters: ReadonlyMap<string, string>): WeightedCluster[] {
+export function defaultRouteSplits(
+  chain: CompiledDiscoveryChain,
+  clusters: ReadonlyMap<string, string>,
+): WeightedCluster[] {
   let key = chain.StartNode
   const routes = chain.Nodes?.[key]?.Routes ?? []
   if (routes.length > 0) key = routes.at(-1)?.NextNode ?? ''

@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import { ChunkedMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { portProblem } from '../entries/field-checks.ts'
-import { placeOf, proximityOf } from './locality.ts'
+import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
 /**
@@ -35,7 +35,7 @@ export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): 
   const away = target.Datacenter !== sources.datacenter
   if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
   if (gateway === 'remote') return instanceEndpoints(sources.gateways(target.Datacenter), 'wan', false)
-  const side = away ? 'wan' : proximityOf(target, sources.datacenter) ? 'placed' : 'plain'
+  const side = away ? 'wan' : localityPreferenceOf(target, sources.datacenter) ? 'placed' : 'plain'
   return instanceEndpoints(sources.instances(target), side, target.Subset.OnlyPassing)
 }
 
@@ -58,7 +58,8 @@ function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<Che
       if (endpoint === undefined) {
         const address = addressOf(instance, side)
         const { Node, Service } = instance
-        const place = side === 'placed' && Node && Service ? { Place: Object.freeze(placeOf(Node, Service)) } : {}
+        const place =
+          side === 'placed' && Node && Service ? { Place: Object.freeze(instanceLocality(Node, Service)) } : {}
         endpoint =
           address === undefined ? null : Object.freeze({ ...address, ...health(instance, onlyPassing), ...place })
         known.set(instance, endpoint)
@@ -144,7 +145,11 @@ export const allInstancesTarget = (Service: string, Datacenter: string): Discove
  * Returns the addresses at which a service may be dialed. They come from all instances of the named service, not from
  * its chain's targets, so that a redirect or subset does not remove the service's ClusterIP.
  */
-export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
+export function dialableServiceAddresses(
+  name: string,
+  datacenter: string,
+  sources: EndpointSources,
+): InstanceAddresses {
   const instances = datacenter === sources.datacenter ? sources.instances(allInstancesTarget(name, datacenter)) : []
   // A terminating gateway's address is shared by many services.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')

@@ -4,11 +4,11 @@
  */
 import { isIP } from 'node:net'
 import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
-import { POD_LISTENERS_CONFIG, podListenersOf } from '../pod-listeners.ts'
+import { POD_LISTENERS_CONFIG, parsePodListeners } from '../pod-listeners.ts'
 import type { ExposedCheck, ExposedPath, SidecarConfig } from './types.ts'
 
 /** Inputs to a sidecar's exposed paths. */
-export interface ExposedInputs {
+export interface ExposedPathInputs {
   readonly node: Node
   readonly proxy: NodeService
   readonly defaults: ServiceConfigResponse
@@ -20,7 +20,7 @@ const HTTP_PORT = 80
 const LOOPBACK_CIDRS = ['127.0.0.1/8', '::1/128']
 
 /** Whether the application's health checks go through its sidecar (`Expose.Checks`). */
-export const exposesChecks = ({ proxy, defaults }: Pick<ExposedInputs, 'proxy' | 'defaults'>): boolean =>
+export const exposesChecks = ({ proxy, defaults }: Pick<ExposedPathInputs, 'proxy' | 'defaults'>): boolean =>
   proxy.Proxy.Expose.Checks || defaults.Expose.Checks
 
 /** Returns the service ID of a sidecar's application. */
@@ -28,11 +28,11 @@ export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServic
   DestinationServiceID || DestinationServiceName
 
 /** Returns the exposed paths, which are open to any client. */
-export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] {
+export function exposedPaths({ proxy, defaults }: ExposedPathInputs): ExposedPath[] {
   const own = proxy.Proxy.Expose.Paths ?? []
   // Paths in the registration override the defaults, unless they all belong to TCP probes. A TCP probe's path is
   // registered only for compatibility with servers of earlier releases.
-  const listeners = podListenersOf(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG])
+  const listeners = parsePodListeners(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG])
   const tcpProbes = new Set(listeners.flatMap(({ kind, listenerPort }) => (kind === 'connect' ? [listenerPort] : [])))
   const paths = own.some(({ ListenerPort }) => !tcpProbes.has(ListenerPort)) ? own : (defaults.Expose.Paths ?? [])
   return paths.map(({ Path, ListenerPort, LocalPathPort, Protocol }) => ({
@@ -47,7 +47,7 @@ export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] 
  * Returns the paths exposed for health checks. These paths are meant for the agent, so they accept connections only
  * from the node's address, the proxy's address and loopback.
  */
-export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
+export function exposedChecks({ node, proxy, checks = [] }: ExposedPathInputs): ExposedCheck[] {
   const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))
   const Callers = [...LOOPBACK_CIDRS, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]
   return checks.flatMap(({ ExposedPort: ListenerPort, Definition: { HTTP, GRPC } }) => {

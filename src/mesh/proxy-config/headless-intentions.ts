@@ -6,7 +6,7 @@
  * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { coveringNames, foldCase, isWildcardName, nameBreadth } from '#base'
+import { foldCase, isWildcardName, matchingIntentionPatterns, wildcardRank } from '#base'
 import { Intention, type NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { byPrecedence, winningRule } from '../intentions/view.ts'
@@ -67,7 +67,7 @@ export function headlessIntentions(
   ])
   const DestinationName = own.proxy.Proxy.DestinationServiceName
   const result = new BySource([])
-  for (const SourceName of [...names.values()].sort((a, b) => nameBreadth(b) - nameBreadth(a))) {
+  for (const SourceName of [...names.values()].sort((a, b) => wildcardRank(b) - wildcardRank(a))) {
     const Precedence = intentionPrecedence(SourceName, DestinationName)
     // Preserve the description that marks a source as an alias, so that removing the alias after a name migration does
     // not close connections.
@@ -120,7 +120,7 @@ class BySource {
    * that have no more specific intention.
    */
   winner(source: string, datacenter: string): Intention | undefined {
-    const fitting = coveringNames(source)
+    const fitting = matchingIntentionPatterns(source)
       .flatMap((name) => this.#intentions.get(name) ?? [])
       .filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter)
     return winningRule(fitting.sort(byPrecedence))

@@ -37,7 +37,10 @@ export const clusterIpsOf = ({ ClusterIPs }: KubernetesService): readonly string
  *
  * @param port - the upstream's named port; empty for the main port
  */
-export function explicitServicePort({ Ports }: KubernetesService, port: string): ServicePortSettings | undefined {
+export function explicitUpstreamPortSettings(
+  { Ports }: KubernetesService,
+  port: string,
+): ServicePortSettings | undefined {
   const found = Ports?.find(({ Name, Default }) => (port === '' ? Default : !Default && Name === port))
   return found && { protocol: found.Protocol, isMain: found.Default, hasAffinity: false }
 }

@@ -8,7 +8,7 @@ import type { PublicListener } from './types.ts'
 /** Settings for sanitizing the `x-forwarded-client-cert` (XFCC) header and for request normalization. */
 export type InboundHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
-export const inboundHttpOf = (mesh: Mesh | undefined): InboundHttp => ({
+export const inboundHttpSettings = (mesh: Mesh | undefined): InboundHttp => ({
   HidesCaller: mesh?.HTTP?.SanitizeXForwardedClientCert ?? false,
   Normalization: mesh?.HTTP?.Incoming?.RequestNormalization ?? RequestNormalization.of(),
 })

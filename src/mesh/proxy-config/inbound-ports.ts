@@ -1,7 +1,7 @@
 /**
  * The ports that a sidecar serves, and the SNIs that select them. Envoy and the built-in sidecar use the same rules.
  *
- * An SNI has the form of selectionSni(). Subsets are chosen by the caller, so the sidecar accepts any subset name.
+ * An SNI has the form of endpointSelectionSni(). Subsets are chosen by the caller, so the sidecar accepts any subset name.
  */
 import { serviceSni } from '../names.ts'
 import type { InboundService, SidecarConfig } from './types.ts'

@@ -7,7 +7,7 @@ import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Nod
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
 import { splitQualifiedName } from '../namespaces.ts'
-import { backendUpstreamQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
 import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
@@ -49,7 +49,7 @@ export function ingressPlan(inputs: IngressInputs): IngressPlan {
     }
     for (const { name, said: settings } of behind) addQuery(settings, name, name)
     // An explicitly configured host takes precedence over another service's default host.
-    const given = new Set(behind.flatMap(({ said: settings }) => domainsOf(settings.Hosts ?? [], Port)))
+    const given = new Set(behind.flatMap(({ said: settings }) => virtualHostDomains(settings.Hosts ?? [], Port)))
     const hosts = behind.map(({ name, said: settings }) => {
       const domains = domainsFor(name, settings, Port).filter((domain) => settings.Hosts?.length || !given.has(domain))
       return hostOf(name, domains, name, settings)
@@ -75,7 +75,7 @@ function servicesOf(
 }
 
 const domainsFor = (name: string, { Hosts }: Service, port: number) =>
-  domainsOf(Hosts?.length ? Hosts : defaultHosts(name), port)
+  virtualHostDomains(Hosts?.length ? Hosts : defaultHosts(name), port)
 
 /** A service in a namespace is also served under its namespaced DNS name, such as `api.ingress.shop.ns.consul`. */
 function defaultHosts(service: string): readonly string[] {

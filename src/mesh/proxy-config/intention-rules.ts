@@ -1,7 +1,7 @@
 /**
  * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
-import { DEFAULT_NAMESPACE, wildcardNamespace } from '#base'
+import { DEFAULT_NAMESPACE, parseNamespaceWildcard } from '#base'
 import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
@@ -39,7 +39,7 @@ export const MALFORMED_QUALIFIED_NAME = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-
 
 /** Returns the regex for the services of a namespace wildcard, or undefined for any other source. */
 function namespaceRegex(source: string): string | undefined {
-  const namespace = wildcardNamespace(source)
+  const namespace = parseNamespaceWildcard(source)
   if (namespace === undefined) return undefined
   const qualified = `${namespace}_[^/]*`
   return `(?i:${namespace === DEFAULT_NAMESPACE ? `[^/_]+|${qualified}|${MALFORMED_QUALIFIED_NAME}` : qualified})`

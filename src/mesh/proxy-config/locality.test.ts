@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { localityWarnings, rankedClusters } from './locality.ts'
-import type { Proximity, ResolvedCluster } from './types.ts'
+import { localityWarnings, rankEndpointsByLocality } from './locality.ts'
+import type { LocalityPreference, ResolvedCluster } from './types.ts'
 
 const at = (Node: string, Zone: string) => ({ Node, Region: '', Zone })
 
-function cluster(Prefers?: Proximity): ResolvedCluster {
+function cluster(Prefers?: LocalityPreference): ResolvedCluster {
   const Endpoints = [at('n1', 'a'), at('n2', 'a'), at('n3', 'b'), at('n4', '')].map((Place) => ({
     ...{ Address: Place.Node, Port: 1, Healthy: true, Weight: 1, Place },
   }))
@@ -23,19 +23,19 @@ const tiersOf = ({ Targets }: ResolvedCluster) =>
 test('the proxies of a zone share a ranked cluster, unless it prefers their node', () => {
   const [plain, byZone, byNode] = [cluster(), cluster('zone'), cluster('node')]
   const [unranked, zonal, all] = [[plain], [plain, byZone], [plain, byZone, byNode]]
-  assert.equal(rankedClusters(unranked, at('n1', 'a')), unranked)
-  assert.equal(rankedClusters(zonal, at('n1', 'a')), rankedClusters(zonal, at('n2', 'a')))
-  const [first, second] = [rankedClusters(all, at('n1', 'a')), rankedClusters(all, at('n2', 'a'))]
+  assert.equal(rankEndpointsByLocality(unranked, at('n1', 'a')), unranked)
+  assert.equal(rankEndpointsByLocality(zonal, at('n1', 'a')), rankEndpointsByLocality(zonal, at('n2', 'a')))
+  const [first, second] = [rankEndpointsByLocality(all, at('n1', 'a')), rankEndpointsByLocality(all, at('n2', 'a'))]
   assert.equal(first[0], plain)
   assert.equal(first[1], second[1])
   assert.deepEqual(first.map(tiersOf), [undefined, ['n1 n2', 'n3 n4'], ['n1', 'n2', 'n3 n4']])
   assert.deepEqual(tiersOf(second[2]!), ['n2', 'n1', 'n3 n4'])
-  assert.deepEqual(tiersOf(rankedClusters(zonal, at('n5', 'c'))[1]!), ['', 'n1 n2 n3 n4'])
+  assert.deepEqual(tiersOf(rankEndpointsByLocality(zonal, at('n5', 'c'))[1]!), ['', 'n1 n2 n3 n4'])
 })
 
 test('a proxy without a locality uses all endpoints, and gets a warning', () => {
   const [clusters, caller] = [[cluster('zone')], at('n4', '')]
-  assert.deepEqual(rankedClusters(clusters, caller).map(tiersOf), [undefined])
+  assert.deepEqual(rankEndpointsByLocality(clusters, caller).map(tiersOf), [undefined])
   assert.equal(localityWarnings(clusters, caller).length, 1)
   assert.deepEqual(localityWarnings([cluster()], caller), [])
 })

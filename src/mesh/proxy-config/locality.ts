@@ -6,13 +6,19 @@
  */
 import type { CompiledDiscoveryChain, DiscoveryTarget, KubernetesService, Node, NodeService } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import type { Place, Proximity, ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from './types.ts'
+import type {
+  InstanceLocality,
+  LocalityPreference,
+  ResolvedCluster,
+  ResolvedEndpoint,
+  ResolvedTarget,
+} from './types.ts'
 
 /**
  * Maps a target's `PrioritizeByLocality.Mode` to the preferred proximity. Config entries can set only `failover`; the
  * others come from Kubernetes Services.
  */
-const PROXIMITY_OF_MODE: ReadonlyMap<string, Proximity> = new Map([
+const PROXIMITY_OF_MODE: ReadonlyMap<string, LocalityPreference> = new Map([
   ['failover', 'zone'],
   ['PreferClose', 'zone'],
   ['PreferSameZone', 'zone'],
@@ -23,11 +29,11 @@ const PROXIMITY_OF_MODE: ReadonlyMap<string, Proximity> = new Map([
  * Returns whether callers of a target prefer endpoints in their own zone or on their own node. Returns undefined if
  * there is no preference or the target is in another datacenter.
  */
-export const proximityOf = (target: DiscoveryTarget, here: string): Proximity | undefined =>
+export const localityPreferenceOf = (target: DiscoveryTarget, here: string): LocalityPreference | undefined =>
   target.Datacenter === here ? PROXIMITY_OF_MODE.get(target.PrioritizeByLocality?.Mode ?? '') : undefined
 
 /** Returns an instance's node, region and zone. An instance without a locality inherits its node's locality. */
-export function placeOf(node: Node, service: NodeService): Place {
+export function instanceLocality(node: Node, service: NodeService): InstanceLocality {
   const { Region = '', Zone = '' } = service.Locality ?? node.Locality ?? {}
   return { Node: node.Node, Region, Zone }
 }
@@ -68,12 +74,15 @@ type Clusters = readonly ResolvedCluster[]
  * Caches locality-ranked copies of a cluster or cluster list. The key is the caller's zone, plus the caller's node if a
  * target prefers same-node endpoints.
  */
-class Variants<T extends object> {
-  readonly #known = new WeakMap<T, { readonly prefers: ReadonlySet<Proximity>; readonly made: Map<string, T> }>()
+class PerLocalityCache<T extends object> {
+  readonly #known = new WeakMap<
+    T,
+    { readonly prefers: ReadonlySet<LocalityPreference>; readonly made: Map<string, T> }
+  >()
   readonly #targetsOf: (value: T) => readonly ResolvedTarget[]
-  readonly #rank: (value: T, caller: Place) => T
+  readonly #rank: (value: T, caller: InstanceLocality) => T
 
-  constructor(targetsOf: (value: T) => readonly ResolvedTarget[], rank: (value: T, caller: Place) => T) {
+  constructor(targetsOf: (value: T) => readonly ResolvedTarget[], rank: (value: T, caller: InstanceLocality) => T) {
     this.#targetsOf = targetsOf
     this.#rank = rank
   }
@@ -87,11 +96,11 @@ class Variants<T extends object> {
     return entry
   }
 
-  prefers(value: T, proximity: Proximity): boolean {
+  prefers(value: T, proximity: LocalityPreference): boolean {
     return this.#entryOf(value).prefers.has(proximity)
   }
 
-  get(value: T, caller: Place): T {
+  get(value: T, caller: InstanceLocality): T {
     const { prefers, made } = this.#entryOf(value)
     if (prefers.size === 0) return value
     const key = JSON.stringify([caller.Region, caller.Zone, prefers.has('node') ? caller.Node : ''])
@@ -100,11 +109,11 @@ class Variants<T extends object> {
   }
 }
 
-const clusterVariants = new Variants<ResolvedCluster>(
+const clusterVariants = new PerLocalityCache<ResolvedCluster>(
   ({ Targets }) => Targets,
   (cluster, caller) => ({ ...cluster, Targets: cluster.Targets.map((target) => rankedTarget(target, caller)) }),
 )
-const listVariants = new Variants<Clusters>(
+const listVariants = new PerLocalityCache<Clusters>(
   (clusters) => clusters.flatMap(({ Targets }) => Targets),
   (clusters, caller) => clusters.map((cluster) => clusterVariants.get(cluster, caller)),
 )
@@ -113,10 +122,11 @@ const listVariants = new Variants<Clusters>(
  * Returns the clusters with their endpoints ranked by distance from the caller. Memoized. Returns the input unchanged
  * if no cluster uses zone-aware routing.
  */
-export const rankedClusters = (clusters: Clusters, caller: Place): Clusters => listVariants.get(clusters, caller)
+export const rankEndpointsByLocality = (clusters: Clusters, caller: InstanceLocality): Clusters =>
+  listVariants.get(clusters, caller)
 
 /** Returns a warning if an upstream asks for zone-aware routing, but the caller's zone is unknown. */
-export const localityWarnings = (clusters: Clusters, { Region, Zone }: Place): readonly string[] =>
+export const localityWarnings = (clusters: Clusters, { Region, Zone }: InstanceLocality): readonly string[] =>
   Region === '' && Zone === '' && listVariants.prefers(clusters, 'zone')
     ? ['zone-aware routing: the registration has no locality']
     : []
@@ -125,7 +135,7 @@ export const localityWarnings = (clusters: Clusters, { Region, Zone }: Place): r
  * Converts each locality tier (a group of equally distant endpoints) into a separate failover target. The built-in
  * sidecar, including older releases, can then use ordinary target failover between zones.
  */
-export const withTiersAsTargets = (cluster: ResolvedCluster): ResolvedCluster => ({
+export const localityTiersToFailoverTargets = (cluster: ResolvedCluster): ResolvedCluster => ({
   ...cluster,
   Targets: cluster.Targets.flatMap(
     ({ Tiers, ...target }) =>
@@ -137,9 +147,9 @@ export const withTiersAsTargets = (cluster: ResolvedCluster): ResolvedCluster =>
  * Groups a target's endpoints into tiers by distance from the caller. Empty tiers are kept, so that an endpoint's
  * priority does not depend on the other endpoints.
  */
-function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: Place): ResolvedTarget {
+function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: InstanceLocality): ResolvedTarget {
   if (target.Prefers === undefined) return target
-  const tests: ((place: Place) => boolean)[] = []
+  const tests: ((place: InstanceLocality) => boolean)[] = []
   if (target.Prefers === 'node') tests.push((place) => place.Node === Node)
   // Compare the region too, because some clouds use the same zone names in every region.
   if (Zone !== '') tests.push((place) => place.Zone === Zone && place.Region === Region)

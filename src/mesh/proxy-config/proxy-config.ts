@@ -2,7 +2,7 @@
  * The union of all proxy config types, and the JSON form that is used to compare them.
  */
 import type { IngressConfig, TerminatingGatewayConfig } from './edge-gateway-types.ts'
-import { withTiersAsTargets } from './locality.ts'
+import { localityTiersToFailoverTargets } from './locality.ts'
 import { MeshGatewayProxyConfig, SidecarConfig } from './schema.ts'
 
 /** The complete configuration of one proxy, discriminated by `Kind`. Consul calls this a config snapshot. */
@@ -11,7 +11,7 @@ export type ProxyConfig = SidecarConfig | MeshGatewayProxyConfig | IngressConfig
 /** Converts a proxy config of any kind to JSON. The built-in proxies consume the sidecar and mesh gateway forms. */
 export function proxyConfigJson(config: ProxyConfig): unknown {
   if (config.Kind === 'connect-proxy') {
-    return SidecarConfig.toJson({ ...config, Clusters: config.Clusters.map(withTiersAsTargets) })
+    return SidecarConfig.toJson({ ...config, Clusters: config.Clusters.map(localityTiersToFailoverTargets) })
   }
   if (config.Kind === 'mesh-gateway') return MeshGatewayProxyConfig.toJson(config)
   return JSON.parse(JSON.stringify(config, (_, value: unknown) => (typeof value === 'bigint' ? Number(value) : value)))

@@ -11,7 +11,7 @@ import {
   POD_HOSTNAME_META,
   POD_UID_META,
 } from '../pod-registration.ts'
-import { inboundHttpOf } from './inbound-http.ts'
+import { inboundHttpSettings } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
 import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
@@ -102,7 +102,7 @@ export function publicListener(inputs: PublicListenerInputs, isTransparent: bool
     DefaultAllow: inputs.defaultAllow,
     Rules: intentionRules(inputs.trustDomain, inputs.intentions),
     JwtProviders: inputs.jwtProviders ?? [],
-    ...inboundHttpOf(inputs.mesh),
+    ...inboundHttpSettings(inputs.mesh),
   }
 }
 

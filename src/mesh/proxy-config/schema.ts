@@ -27,7 +27,7 @@ import {
   string,
   struct,
   wireOmitEmpty,
-  withLegacyForm,
+  withFieldDowngrades,
 } from '#codec'
 import type * as ruleset from './types.ts'
 
@@ -201,7 +201,7 @@ const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
  * datacenters. They also misread a namespace wildcard as a service name. Such sidecars therefore read a downgraded form
  * of the rules.
  */
-const PublicListener = withLegacyForm(
+const PublicListener = withFieldDowngrades(
   listener,
   {
     field: 'Rules',

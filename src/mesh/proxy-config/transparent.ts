@@ -9,7 +9,7 @@
 import { canonicalHost, foldCase, IdentityMemo } from '#base'
 import type { VirtualUpstream } from '#codec'
 import { serverNameProblem } from '../entries/envoy/values.ts'
-import { destinationSni, selectionSni } from '../names.ts'
+import { destinationSni, endpointSelectionSni } from '../names.ts'
 import { BYPASS_OWN_SERVICE_CONFIG, POD_UID_META } from '../pod-registration.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { instanceIps, isDialable } from './endpoints.ts'
@@ -228,7 +228,8 @@ function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: Reado
     if (!hasDialablePods(called, isDialedByDefaults(context, called))) return []
     const selection = { service: called.Service, datacenter, subset: '', host: '' }
     const free = built.podPorts().filter(({ address, port, name }) => {
-      if (name !== '' && serverNameProblem(selectionSni(trustDomain, { ...selection, port: name }))) return false
+      if (name !== '' && serverNameProblem(endpointSelectionSni(trustDomain, { ...selection, port: name })))
+        return false
       const key = `${address} ${port}`
       return !taken.has(address) && !claimed.has(key) && claimed.add(key)
     })

@@ -367,16 +367,16 @@ export interface ResolvedTarget {
    */
   readonly Pending: boolean
   /** Set if callers prefer the endpoints in their own zone, or on their own node. */
-  readonly Prefers?: Proximity
+  readonly Prefers?: LocalityPreference
   /** `Endpoints` grouped by their distance from the proxy, nearest first. A group may be empty. */
   readonly Tiers?: readonly (readonly ResolvedEndpoint[])[]
 }
 
 /** Whether callers prefer endpoints in the same zone or on the same node. */
-export type Proximity = 'zone' | 'node'
+export type LocalityPreference = 'zone' | 'node'
 
 /** Where an instance runs. The region and the zone are empty if they are unknown. */
-export interface Place {
+export interface InstanceLocality {
   readonly Node: string
   readonly Region: string
   readonly Zone: string
@@ -389,7 +389,7 @@ export interface ResolvedEndpoint {
   readonly Healthy: boolean
   readonly Weight: number
   /** The endpoint's locality. Set only if the target has `Prefers`. */
-  readonly Place?: Place
+  readonly Place?: InstanceLocality
 }
 
 /** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */

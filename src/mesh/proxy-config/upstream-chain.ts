@@ -19,7 +19,7 @@ import {
 import { compileChain } from '../chains/compile.ts'
 import { serviceProtocol } from '../chains/context.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
-import { isL7Protocol, selectionSni } from '../names.ts'
+import { endpointSelectionSni, isL7Protocol } from '../names.ts'
 import { clusterSetChain, exportedPortName } from './cluster-set.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
@@ -173,7 +173,7 @@ function withSelectionSnis(compiled: CompiledDiscoveryChain, query: Query): Comp
     const port = portAtTarget(query, target)
     if (target.Peer !== '' || (port === '' && host === '')) return target
     const { Service: service, ServiceSubset: subset, Datacenter: datacenter } = target
-    return { ...target, SNI: selectionSni(chain.trustDomain, { service, subset, datacenter, host, port }) }
+    return { ...target, SNI: endpointSelectionSni(chain.trustDomain, { service, subset, datacenter, host, port }) }
   })
   return { ...compiled, Targets }
 }

@@ -85,12 +85,12 @@ export function upstreamQueries(context: UpstreamContext): UpstreamQuery[] {
     const datacenter = upstream.Datacenter || context.datacenter
     const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter }
     const query = upstreamQueryFor(context, called, upstream)
-    return { ...query, listener: listenerOf(query.id, upstream) }
+    return { ...query, listener: upstreamListenerOf(query.id, upstream) }
   })
 }
 
 /** Returns the local listener of a registered upstream. */
-export function listenerOf(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
+export function upstreamListenerOf(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
   const { LocalBindPort: Port, LocalBindSocketPath: SocketPath, LocalBindSocketMode: SocketMode } = upstream
   const Address = upstream.LocalBindAddress || BIND_ADDRESS_DEFAULT
   return { Name: `${id}:${SocketPath || `${Address}:${Port}`}`, Address, Port, SocketPath, SocketMode }

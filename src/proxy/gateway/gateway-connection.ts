@@ -9,12 +9,12 @@
  * were once in a collection. When those objects are sockets, the extra work costs a gateway a tenth of its CPU.
  */
 import { connect, type Socket } from 'node:net'
-import { type Clock, type HostPort, messageOf, networkOf } from '#base'
-import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpFailure, tcpTimeout } from '#net'
+import { type Clock, clientNetworkKey, type HostPort, messageOf } from '#base'
+import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpDialTimeoutError, toTcpDialError } from '#net'
 import { type Drainable, Relay } from '../relay.ts'
 
 /** Timeouts for the steps of a new connection. */
-export interface StepTimeouts {
+export interface ConnectionSetupTimeouts {
   /**
    * Maximum time from accepting a connection until the client sends the handshake message that follows its ClientHello.
    * Covers receiving the ClientHello, all connect attempts, and the destination's part of the handshake.
@@ -32,9 +32,9 @@ export interface StepTimeouts {
  * The callbacks through which a connection notifies its gateway. Each callback runs at most once per connection, and
  * `onEnd` always runs.
  */
-export interface ConnectionHost<C> {
+export interface GatewayConnectionCallbacks<C> {
   readonly clock: Clock
-  readonly limits: StepTimeouts
+  readonly limits: ConnectionSetupTimeouts
   /** Called when the ClientHello has been read. The gateway must respond by calling `pass()` or `cut()`. */
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
@@ -77,7 +77,7 @@ export class GatewayConnection<T> implements Drainable {
   readonly network: string
   readonly sinceMs: number
   routed: T | undefined
-  readonly #host: ConnectionHost<GatewayConnection<T>>
+  readonly #host: GatewayConnectionCallbacks<GatewayConnection<T>>
   #step: Step = 'hello'
   #client: Socket | undefined
   /** The client's data, buffered until it is forwarded. */
@@ -85,8 +85,8 @@ export class GatewayConnection<T> implements Drainable {
   #attempts: Attempts | undefined
   #relay: Relay | undefined
 
-  constructor(client: Socket, gateway: ConnectionHost<GatewayConnection<T>>) {
-    this.network = networkOf(client.remoteAddress ?? '')
+  constructor(client: Socket, gateway: GatewayConnectionCallbacks<GatewayConnection<T>>) {
+    this.network = clientNetworkKey(client.remoteAddress ?? '')
     this.sinceMs = gateway.clock.nowMs()
     this.#host = gateway
     this.#client = client
@@ -154,7 +154,7 @@ export class GatewayConnection<T> implements Drainable {
     } else if (attempts?.current && nowMs - attempts.current.sinceMs >= attempts.current.timeoutMs) {
       const { at, socket, timeoutMs } = attempts.current
       socket.destroy()
-      this.#tryNext(attempts, tcpTimeout(at, timeoutMs).message)
+      this.#tryNext(attempts, tcpDialTimeoutError(at, timeoutMs).message)
     }
     return true
   }
@@ -207,7 +207,7 @@ export class GatewayConnection<T> implements Drainable {
       attempts.current = { at, socket, sinceMs, timeoutMs }
       socket.on('connect', () => this.#connected(socket))
       socket.on('error', (error) => {
-        if (this.#attempts?.current?.socket === socket) this.#tryNext(attempts, tcpFailure(at, error).message)
+        if (this.#attempts?.current?.socket === socket) this.#tryNext(attempts, toTcpDialError(at, error).message)
       })
     } catch (error) {
       // The address is invalid.

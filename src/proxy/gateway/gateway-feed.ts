@@ -2,10 +2,10 @@
  * Watches a mesh gateway's proxy config with blocking queries on the HTTP API of a local server.
  */
 import { type Clock, sleep } from '#base'
-import { type HttpClient, segment, watchValues } from '#client'
+import { encodePathSegment, type HttpClient, watchValues } from '#client'
 import { MeshGatewayProxyConfig } from '#mesh'
 import { gatewayConfigFromCatalog, isLegacyServer } from './legacy-server.ts'
-import type { GatewaySource } from './mesh-gateway.ts'
+import type { GatewayConfigSource } from './mesh-gateway.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '1m'
@@ -24,8 +24,8 @@ export function createGatewayConfigSource(
   service: string,
   client: HttpClient,
   { clock }: { readonly clock: Clock },
-): GatewaySource {
-  const request = { path: `/v1/internal/proxy-snapshot/${segment(service)}`, kind: MeshGatewayProxyConfig }
+): GatewayConfigSource {
+  const request = { path: `/v1/internal/proxy-snapshot/${encodePathSegment(service)}`, kind: MeshGatewayProxyConfig }
   const how = { query: { kind: 'mesh-gateway' }, by: 'hash', wait: WAIT } as const
   return async function* routes(signal) {
     for (;;) {

@@ -13,7 +13,7 @@ import {
   type Random,
   sleep,
 } from '#base'
-import { type HttpClient, segment } from '#client'
+import { encodePathSegment, type HttpClient } from '#client'
 
 const CHECK_INTERVAL_MS = 5_000
 /** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
@@ -97,7 +97,9 @@ export class GatewayRegistration {
     if (!this.#registered) return
     const { client, log } = this.#dependencies
     try {
-      await client.expect('PUT', `/v1/agent/service/deregister/${segment(this.#options.id)}`, { timeoutMs: 2_000 })
+      await client.expect('PUT', `/v1/agent/service/deregister/${encodePathSegment(this.#options.id)}`, {
+        timeoutMs: 2_000,
+      })
     } catch (error) {
       log.warn('failed to deregister the gateway', { error: messageOf(error) })
     }
@@ -135,7 +137,9 @@ export class GatewayRegistration {
   async #isRegistered(signal: AbortSignal): Promise<boolean> {
     if (!this.#registered) return false
     const { client } = this.#dependencies
-    const { status } = await client.request('GET', `/v1/agent/service/${segment(this.#options.id)}`, { signal })
+    const { status } = await client.request('GET', `/v1/agent/service/${encodePathSegment(this.#options.id)}`, {
+      signal,
+    })
     return status !== 404
   }
 

@@ -6,7 +6,7 @@
  * server's catalog. Subsets are not supported in this mode, just as gateways of the first release did not support them.
  */
 import { messageOf } from '#base'
-import { clientError, FEDERATION_STATUS, type HttpClient, healthOf } from '#client'
+import { clientError, FEDERATION_STATUS, type HttpClient, serviceHealthResource } from '#client'
 import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayProxyConfig } from '#mesh'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
@@ -46,7 +46,7 @@ export async function gatewayConfigFromCatalog(
   const [here, byDatacenter, servers, sidecars, trustDomain] = await Promise.all([
     client.get(FEDERATION_STATUS, { signal }),
     client.get(gateways, { signal }),
-    client.get(healthOf('consul'), { signal }),
+    client.get(serviceHealthResource('consul'), { signal }),
     client.get(proxies, { signal, query: { kind: 'connect-proxy' } }),
     trustDomainOf(client, signal),
   ])

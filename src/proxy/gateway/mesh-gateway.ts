@@ -6,7 +6,6 @@
  * so that the gateway survives server restarts.
  */
 import {
-  aborted,
   type BackoffLimits,
   type Clock,
   type Logger,
@@ -14,22 +13,23 @@ import {
   silentLogger,
   systemClock,
   systemRandom,
+  waitForAbort,
 } from '#base'
 import { watchWithRetry } from '#client'
 import type { MeshGatewayProxyConfig } from '#mesh'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
-import { routesFor } from './routes.ts'
+import { buildSniRoutes } from './routes.ts'
 import { SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
 /** Yields the current proxy config and each change until the signal aborts. Throws on failure. */
-export type GatewaySource = (signal: AbortSignal) => AsyncIterable<MeshGatewayProxyConfig>
+export type GatewayConfigSource = (signal: AbortSignal) => AsyncIterable<MeshGatewayProxyConfig>
 
 /** Retries quickly for a server that is starting, and backs off during a longer outage. */
 const SOURCE_RETRY: BackoffLimits = { minMs: 50, maxMs: 2_000 }
 
 /** Options of the data path, and the source of its routes. */
 export interface MeshGatewayOptions extends SniGatewayOptions {
-  readonly source: GatewaySource
+  readonly source: GatewayConfigSource
 }
 
 /** Whether a gateway's routes are up to date. */
@@ -68,7 +68,7 @@ export class MeshGateway {
   async start(): Promise<void> {
     const { signal } = this.#stop
     this.#watch().catch(this.#routed.reject)
-    await Promise.race([this.#routed.promise, aborted(signal)])
+    await Promise.race([this.#routed.promise, waitForAbort(signal)])
     if (!signal.aborted) await this.gateway.listen()
   }
 
@@ -96,7 +96,7 @@ export class MeshGateway {
       random: this.#options.random ?? systemRandom,
       retry: SOURCE_RETRY,
       onValue: (proxyConfig) => {
-        this.gateway.setRoutes(routesFor(proxyConfig))
+        this.gateway.setRoutes(buildSniRoutes(proxyConfig))
         this.gateway.closeConnectionsTo(proxyConfig.RevokedDatacenters)
         this.#updates++
         this.#routed.resolve()

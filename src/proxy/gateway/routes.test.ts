@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MeshGatewayProxyConfig } from '#mesh'
-import { MAX_ROUTES, Routes, routesFor } from './routes.ts'
+import { buildSniRoutes, MAX_ROUTES, SniRouteTable } from './routes.ts'
 
 const at = (port: number) => [{ host: '10.0.0.1', port }]
 const endpoint = (Port: number, Healthy = true) => ({ Address: '10.0.0.1', Port, Healthy, Weight: 1 })
@@ -26,8 +26,8 @@ const proxyConfig = MeshGatewayProxyConfig.of({
   OtherDatacenters: [gateways('dc2', 2), gateways('dc3', 3)],
 })
 
-test('routesFor() routes local names to servers and services, and names in other datacenters to their gateways', () => {
-  const routes = new Routes(routesFor(proxyConfig))
+test('buildSniRoutes() routes local names to servers and services, and names in other datacenters to their gateways', () => {
+  const routes = new SniRouteTable(buildSniRoutes(proxyConfig))
   const found = (sni: string) => {
     const route = routes.match(sni)
     return route && `${route.name} ${route.endpoints.map(({ host, port }) => `${host}:${port}`).join(' ')}`
@@ -53,7 +53,7 @@ test('routesFor() routes local names to servers and services, and names in other
 })
 
 test('Routes.match() prefers the exact name, then the longest suffix', () => {
-  const routes = new Routes({
+  const routes = new SniRouteTable({
     exact: new Map([['a.b.c', at(1)]]),
     wildcards: [
       { suffix: '.c', endpoints: at(2) },
@@ -68,5 +68,5 @@ test('Routes.match() prefers the exact name, then the longest suffix', () => {
 
 test('Routes rejects a table above the size limit', () => {
   const exact = new Map(Array.from({ length: MAX_ROUTES + 1 }, (_, n) => [`s${n}`, at(1)]))
-  assert.throws(() => new Routes({ exact, wildcards: [] }), { code: 'GATEWAY_TOO_MANY_ROUTES' })
+  assert.throws(() => new SniRouteTable({ exact, wildcards: [] }), { code: 'GATEWAY_TOO_MANY_ROUTES' })
 })

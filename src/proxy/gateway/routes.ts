@@ -46,7 +46,7 @@ export const NO_ROUTES: SniRoutes = { exact: new Map(), wildcards: [] }
  * For a remote datacenter, the same server names and everything under `<dc>.internal.<trust domain>` are routed to that
  * datacenter's gateways.
  */
-export function routesFor(proxyConfig: MeshGatewayProxyConfig): SniRoutes {
+export function buildSniRoutes(proxyConfig: MeshGatewayProxyConfig): SniRoutes {
   const { Datacenter, Domain, TrustDomain, Servers, Services, OtherDatacenters } = proxyConfig
   const exact = new Map<string, readonly HostPort[]>()
   const wildcards: WildcardRoute[] = []
@@ -78,7 +78,7 @@ function healthy(endpoints: readonly ResolvedEndpoint[]): readonly HostPort[] {
 }
 
 /** A route table indexed for lookups. */
-export class Routes {
+export class SniRouteTable {
   readonly #exact: ReadonlyMap<string, readonly HostPort[]>
   readonly #wildcards: ReadonlyMap<string, readonly HostPort[]>
   readonly #elsewhere: ReadonlyMap<string, string>

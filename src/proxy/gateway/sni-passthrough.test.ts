@@ -14,7 +14,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { MeshGatewayProxyConfig } from '#mesh'
 import { dialTls, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { eventually } from '../../../test/support/eventually.ts'
-import { routesFor, type SniRoutes } from './routes.ts'
+import { buildSniRoutes, type SniRoutes } from './routes.ts'
 import { GATEWAY_LIMITS, SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
 const ca = createCertificateAuthority({})
@@ -80,10 +80,12 @@ async function federation() {
   const [near, far] = [await gateway(), await gateway()]
   const { host, port } = server.address
   const Servers = [{ Node: 's1', Address: host, Port: port }]
-  far.made.setRoutes(routesFor(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc1', Servers })))
+  far.made.setRoutes(buildSniRoutes(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc1', Servers })))
   const gateway1 = { Address: far.made.address.host, Port: far.made.address.port, Healthy: true, Weight: 1 }
   const OtherDatacenters = [{ Name: 'dc1', Gateways: [], ServerGateways: [gateway1] }]
-  near.made.setRoutes(routesFor(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc2', OtherDatacenters })))
+  near.made.setRoutes(
+    buildSniRoutes(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc2', OtherDatacenters })),
+  )
   return { server, near, far }
 }
 

@@ -28,16 +28,20 @@ import {
   systemRandom,
   type Timer,
 } from '#base'
-import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingSlots } from '#net'
+import { listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingConnectionLimiter, RateLimitedLog } from '#net'
 import { proxyError } from '../errors.ts'
 import { drain } from '../relay.ts'
-import { type ConnectionHost, GatewayConnection, type StepTimeouts } from './gateway-connection.ts'
+import {
+  type ConnectionSetupTimeouts,
+  GatewayConnection,
+  type GatewayConnectionCallbacks,
+} from './gateway-connection.ts'
 import { listenWhenAvailable } from './late-listener.ts'
-import { formatEndpoints, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
+import { formatEndpoints, type GatewayRoute, NO_ROUTES, type SniRoutes, SniRouteTable } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
 /** A gateway's connection limits and timeouts. */
-export interface GatewayLimits extends StepTimeouts {
+export interface GatewayLimits extends ConnectionSetupTimeouts {
   /**
    * Maximum number of established connections, that is, connections whose client has sent more than its ClientHello. At
    * the limit, the gateway closes the oldest connection of the client network that has the most connections.
@@ -133,21 +137,21 @@ export class SniGateway {
   readonly #options: SniGatewayOptions
   readonly #limits: GatewayLimits
   readonly #clock: Clock
-  readonly #log: LimitedLog
+  readonly #log: RateLimitedLog
   readonly #server: Server
   /** The listening sockets for the `alsoAt` addresses, each with its address. */
   readonly #others: ReadonlyMap<Server, HostPort>
   /** The listening sockets for the `whenAvailable` addresses. */
   readonly #late: ReadonlyMap<Server, HostPort>
   readonly #closing = new AbortController()
-  readonly #host: ConnectionHost<Connection>
+  readonly #host: GatewayConnectionCallbacks<Connection>
   readonly #open = new Set<Connection>()
-  readonly #pending: PendingSlots<Connection>
+  readonly #pending: PendingConnectionLimiter<Connection>
   readonly #slots: FairSlots<Connection>
   /** The first bytes of the ClientHellos of open connections, used to detect a connection that loops back. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
-  #routes = new Routes(NO_ROUTES)
+  #routes = new SniRouteTable(NO_ROUTES)
   /** The timer for timeout checks. Set while any connection has a timeout to check. */
   #timeoutTimer: Timer | undefined
   /**
@@ -161,9 +165,9 @@ export class SniGateway {
     this.#address = { host: options.host, port: options.port }
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
-    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_KEYS)
+    this.#log = new RateLimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_KEYS)
     this.#slots = new FairSlots(this.#limits.connections)
-    this.#pending = new PendingSlots(this.#limits.pendingConnections)
+    this.#pending = new PendingConnectionLimiter(this.#limits.pendingConnections)
     this.#host = {
       clock: this.#clock,
       limits: this.#limits,
@@ -228,7 +232,7 @@ export class SniGateway {
    * @throws GATEWAY_TOO_MANY_ROUTES, in which case the old table stays in use
    */
   setRoutes(table: SniRoutes): void {
-    this.#routes = new Routes(table)
+    this.#routes = new SniRouteTable(table)
     const suffixes = new Set(table.wildcards.map(({ suffix }) => `*${suffix.toLowerCase()}`))
     for (const [name, { active }] of this.#counters) {
       if (active === 0 && !table.exact.has(name) && !suffixes.has(name)) this.#counters.delete(name)
@@ -310,7 +314,7 @@ export class SniGateway {
 
   #handshakeContinued(connection: Connection): void {
     this.#pending.leave(connection)
-    const gone = this.#slots.take(connection.network, connection)
+    const gone = this.#slots.acquire(connection.network, connection)
     if (gone) this.#refuse(gone, 'too many connections')
   }
 
@@ -327,7 +331,7 @@ export class SniGateway {
   #ended(connection: Connection, upstream: Socket | undefined): void {
     this.#open.delete(connection)
     this.#pending.leave(connection)
-    this.#slots.leave(connection.network, connection)
+    this.#slots.release(connection.network, connection)
     if (connection.routed === undefined) return
     const { helloPrefix, counters } = connection.routed
     connection.routed = undefined

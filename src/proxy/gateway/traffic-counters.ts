@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 
 /** The traffic to and from one datacenter. */
-export interface Traffic {
+export interface GatewayTrafficTotals {
   readonly Connections: number
   readonly BytesSent: number
   readonly BytesReceived: number
@@ -33,8 +33,8 @@ export class TrafficCounters {
   }
 
   /** The traffic so far, by datacenter. */
-  get totals(): Readonly<Record<string, Traffic>> {
-    const entries = [...this.#ended].map(([datacenter, { sent, received }]): [string, Traffic] => {
+  get totals(): Readonly<Record<string, GatewayTrafficTotals>> {
+    const entries = [...this.#ended].map(([datacenter, { sent, received }]): [string, GatewayTrafficTotals] => {
       const open = [...(this.#open.get(datacenter) ?? [])]
       return [
         datacenter,

@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import { summarizeCertificate } from '#codec'
 
 /** The peer of a connection, whose certificate chain TLS has verified. */
-export interface Peer {
+export interface TlsPeerIdentity {
   readonly certificate: X509Certificate | undefined
   /**
    * The peer's SPIFFE ID. Empty unless the certificate has exactly one URI SAN. Several URI SANs are not accepted,
@@ -16,7 +16,7 @@ export interface Peer {
   readonly dnsNames: readonly string[]
 }
 
-export function peerOf(socket: TLSSocket): Peer {
+export function readPeerIdentity(socket: TLSSocket): TlsPeerIdentity {
   const certificate = socket.getPeerX509Certificate()
   const { uris = [], dnsNames = [] } = certificate ? summarizeCertificate(certificate) : {}
   return { certificate, spiffeId: uris.length === 1 ? uris[0]! : '', dnsNames }

@@ -10,10 +10,10 @@ import { type Clock, formatDuration, type Logger, type Timer } from '#base'
 const NS_PER_MS = 1e6
 
 /** Why a sidecar gets no updates: the agent denies the sidecar's requests, or the agent is unreachable. */
-export type Failure = 'refused' | 'unreachable'
+export type ConfigFetchFailure = 'refused' | 'unreachable'
 
 /** How long the last config stays in effect, by type of failure. */
-export type ConfigGracePeriods = Readonly<Record<Failure, number>>
+export type ConfigGracePeriods = Readonly<Record<ConfigFetchFailure, number>>
 
 export const CONFIG_GRACE_PERIODS_MS: ConfigGracePeriods = { refused: 60_000, unreachable: 24 * 3_600_000 }
 
@@ -50,7 +50,7 @@ export class ProxyConfigExpiry {
   }
 
   /** Records a denied or failed request. Each new reason is logged once. */
-  failed(failure: Failure, reason: string): void {
+  failed(failure: ConfigFetchFailure, reason: string): void {
     const { clock, log } = this.#dependencies
     if (!this.#hasConfig) {
       if (reason !== this.#reason) log.warn('waiting for the proxy config from the agent', { reason })

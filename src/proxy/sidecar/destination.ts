@@ -36,7 +36,7 @@ export const DESTINATION_DEFAULTS: Omit<Destination, 'name' | 'dial' | 'target'>
 }
 
 /** Pools the HTTP/1.1 connections to one destination, for one downstream connection. */
-export class DestinationAgent extends Agent {
+export class Http1ConnectionPool extends Agent {
   readonly #dial: Destination['dial']
   readonly #isCurrent: Destination['isCurrent']
   readonly #closed = new AbortController()

@@ -8,14 +8,14 @@
 import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
-import { FairSlots, formatHostPort, messageOf, networkOf } from '#base'
+import { clientNetworkKey, FairSlots, formatHostPort, messageOf } from '#base'
 import { exposedPathsAndChecks, type SidecarConfig, XFCC } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
-import { allApplied } from '../all-applied.ts'
+import { settleAllOrThrow } from '../all-applied.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { HANDSHAKE_LIMITS, MAX_CONNECTIONS } from './inbound.ts'
-import { APP_FAILURE, appDestination } from './local-app.ts'
-import { Http1Requests, type RequestsContext } from './requests.ts'
+import { APP_UNREACHABLE_REPLY, appDestination } from './local-app.ts'
+import { Http1Proxy, type L7ProxyContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
 /** One listener port and the application paths behind it. */
@@ -46,7 +46,7 @@ export class ExposedListeners {
    * the most connections.
    */
   readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
-  readonly #http1 = new Http1Requests()
+  readonly #http1 = new Http1Proxy()
   /** Open ports, keyed by their entire configuration. */
   readonly #open = new Map<string, OpenPort>()
 
@@ -70,7 +70,9 @@ export class ExposedListeners {
       portsOf(proxyConfig).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]),
     )
     for (const key of this.#open.keys()) if (!wanted.has(key)) this.#closePort(key)
-    await allApplied([...wanted].map(([key, port]) => (this.#open.has(key) ? undefined : this.#listen(key, port))))
+    await settleAllOrThrow(
+      [...wanted].map(([key, port]) => (this.#open.has(key) ? undefined : this.#listen(key, port))),
+    )
   }
 
   /** Stops listening and destroys all connections. */
@@ -113,7 +115,7 @@ export class ExposedListeners {
       // Socket errors are handled by the 'close' event that follows.
     })
     this.#pending.add(socket)
-    const context: RequestsContext = {
+    const context: L7ProxyContext = {
       clock,
       destination: ({ target }) => {
         // Removes the XFCC header, as Envoy does, because these clients have no certificate.
@@ -122,7 +124,7 @@ export class ExposedListeners {
           ? { ...plain, dial: async (signal) => encrypted(await plain.dial(signal), signal) }
           : plain
       },
-      failure: APP_FAILURE,
+      failure: APP_UNREACHABLE_REPLY,
       allows: ({ target }) => {
         const [path = ''] = target.split('?', 1)
         const allowed = paths.has(path)
@@ -137,9 +139,9 @@ export class ExposedListeners {
   }
 
   #takeSlot(socket: Socket): void {
-    const network = networkOf(socket.remoteAddress ?? '')
-    socket.once('close', () => this.#slots.leave(network, socket))
-    this.#slots.take(network, socket)?.destroy()
+    const network = clientNetworkKey(socket.remoteAddress ?? '')
+    socket.once('close', () => this.#slots.release(network, socket))
+    this.#slots.acquire(network, socket)?.destroy()
   }
 }
 

@@ -19,7 +19,7 @@ const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
 const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'trailer'])
 
 /** Converts raw headers to pairs. */
-export function pairsOf(raw: readonly string[]): [name: string, value: string][] {
+export function toHeaderPairs(raw: readonly string[]): [name: string, value: string][] {
   return raw.flatMap((name, index) => (index % 2 === 0 ? [[name, raw[index + 1] ?? ''] as [string, string]] : []))
 }
 
@@ -28,8 +28,8 @@ export function pairsOf(raw: readonly string[]): [name: string, value: string][]
  *
  * @param hasTrailers - whether trailers may follow. If not, Node refuses to write a `Trailer` header
  */
-export function withoutConnectionHeaders(raw: readonly string[], hasTrailers = false): string[] {
-  return pairsOf(raw).flatMap((pair) => {
+export function withoutHopByHopHeaders(raw: readonly string[], hasTrailers = false): string[] {
+  return toHeaderPairs(raw).flatMap((pair) => {
     const name = pair[0].toLowerCase()
     return HOP_BY_HOP_HEADERS.has(name) || (name === 'trailer' && !hasTrailers) ? [] : pair
   })
@@ -38,7 +38,7 @@ export function withoutConnectionHeaders(raw: readonly string[], hasTrailers = f
 /** Groups raw headers by lower-case name. */
 export function groupHeaders(raw: readonly string[]): Map<string, readonly string[]> {
   const values = new Map<string, readonly string[]>()
-  for (const [name, value] of pairsOf(raw)) {
+  for (const [name, value] of toHeaderPairs(raw)) {
     const key = name.toLowerCase()
     values.set(key, [...(values.get(key) ?? []), value])
   }
@@ -79,7 +79,7 @@ export function isModifiableHeader(name: string, value = ''): boolean {
 
 /** Applies header modifiers to raw headers, in order. */
 export function applyHeaderModifiers(raw: readonly string[], changes: readonly HeaderModifiers[]): string[] {
-  let pairs = pairsOf(raw)
+  let pairs = toHeaderPairs(raw)
   for (const { Add, Set: set, Remove } of changes) {
     const [replacing, adding] = [set, Add].map((values) =>
       Object.entries(values ?? {})

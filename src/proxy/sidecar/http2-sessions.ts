@@ -8,7 +8,7 @@
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Destination } from './destination.ts'
-import type { RequestsContext } from './requests.ts'
+import type { L7ProxyContext } from './requests.ts'
 
 /** A destination that does not acknowledge a ping within this time is considered dead. */
 export const PING_TIMEOUT_MS = 10_000
@@ -23,13 +23,13 @@ interface PooledSession {
 
 /** The upstream HTTP/2 sessions of one downstream connection, by destination. */
 export class Http2Sessions {
-  readonly #context: RequestsContext
+  readonly #context: L7ProxyContext
   readonly #pool = new Map<string, PooledSession>()
   readonly #pingedMs = new WeakMap<ClientHttp2Session, number>()
   readonly #sockets = new WeakMap<ClientHttp2Session, Socket>()
   readonly #closed = new AbortController()
 
-  constructor(context: RequestsContext) {
+  constructor(context: L7ProxyContext) {
     this.#context = context
   }
 

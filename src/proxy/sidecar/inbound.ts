@@ -15,21 +15,27 @@ import { FairSlots, formatHostPort, messageOf } from '#base'
 import {
   authorizeConnection,
   authorizeRequest,
-  type CallRequest,
   isL7Protocol,
+  type MatchableRequest,
   type NormalizedRequest,
   normalizeRequest,
   normalizesRequests,
   type SidecarConfig,
 } from '#mesh'
-import { clientAuthContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
+import {
+  listenOn,
+  MAX_PENDING_CONNECTIONS,
+  PendingConnections,
+  type TlsIdentity,
+  toClientAuthContextOptions,
+} from '#net'
 import { type Drainable, Relay, trackConnectForDrain } from '../relay.ts'
-import { peerOf } from './caller.ts'
+import { readPeerIdentity } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
-import { APP_FAILURE, appAddress, appDestination, dialApp } from './local-app.ts'
+import { APP_UNREACHABLE_REPLY, appAddress, appDestination, dialApp } from './local-app.ts'
 import { configForServerName } from './named-port.ts'
-import { PeerConnections } from './peer-connections.ts'
-import { Http1Requests, type LocalReply, type RequestsConnection, type RequestsContext } from './requests.ts'
+import { IssuerPolicyEnforcer } from './peer-connections.ts'
+import { Http1Proxy, type L7Connection, type L7ProxyContext, type LocalReply } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
 /** The response to a denied request, which is the same as Envoy's response. */
@@ -63,15 +69,15 @@ interface InboundConnection {
   readonly serverName: string
   readonly socket: TLSSocket
   /** Set if requests are parsed (L7); undefined if bytes are relayed (L4). */
-  requests: RequestsConnection | undefined
+  requests: L7Connection | undefined
 }
 
 /** Accepts mTLS connections from the mesh and forwards the allowed connections to the application. */
 export class Inbound {
   readonly #dependencies: ProxyDependencies
   readonly #pending: PendingConnections
-  readonly #peers: PeerConnections
-  readonly #http1 = new Http1Requests()
+  readonly #peers: IssuerPolicyEnforcer
+  readonly #http1 = new Http1Proxy()
   /** The TCP sockets beneath the TLS connections, including those still in the handshake. */
   readonly #rawSockets = new Set<Socket>()
   readonly #connections = new Set<InboundConnection>()
@@ -84,11 +90,11 @@ export class Inbound {
   #server: TlsServer | undefined
   #address = ''
   #identity: TlsIdentity | undefined
-  #ruleset: SidecarConfig | undefined
+  #proxyConfig: SidecarConfig | undefined
 
   constructor(dependencies: ProxyDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
-    this.#peers = new PeerConnections(dependencies.clock)
+    this.#peers = new IssuerPolicyEnforcer(dependencies.clock)
     const onRefused = (_: Socket, reason: string) =>
       dependencies.refused(reason, `at most ${count} TLS handshakes may be pending, each for up to ${timeoutMs} ms`)
     this.#pending = new PendingConnections({ limit: count, timeoutMs, clock: dependencies.clock, onRefused })
@@ -101,14 +107,14 @@ export class Inbound {
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; the intentions are applied regardless
    */
   async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
-    this.#ruleset = proxyConfig
+    this.#proxyConfig = proxyConfig
     this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#closeForbidden(proxyConfig)
     this.#limit(proxyConfig.Public.MaxInboundConnections || MAX_CONNECTIONS)
     const { Address, Port, Name } = proxyConfig.Public
     const address = formatHostPort(Address, Port)
     if (this.#server && address === this.#address) {
-      if (identity !== this.#identity) this.#server.setSecureContext(clientAuthContextOf(identity))
+      if (identity !== this.#identity) this.#server.setSecureContext(toClientAuthContextOptions(identity))
       this.#identity = identity
       return
     }
@@ -135,7 +141,11 @@ export class Inbound {
   }
 
   #newServer(identity: TlsIdentity): TlsServer {
-    const server = createServer({ ...clientAuthContextOf(identity), requestCert: true, rejectUnauthorized: true })
+    const server = createServer({
+      ...toClientAuthContextOptions(identity),
+      requestCert: true,
+      rejectUnauthorized: true,
+    })
     server.on('connection', (socket: Socket) => {
       this.#pending.add(socket)
       this.#rawSockets.add(socket)
@@ -161,7 +171,7 @@ export class Inbound {
   }
 
   #accept(socket: TLSSocket): void {
-    const peer = peerOf(socket)
+    const peer = readPeerIdentity(socket)
     const refusal = this.#peers.admit(socket, peer)
     if (refusal !== undefined) {
       this.#dependencies.refused('issuer', refusal)
@@ -169,9 +179,9 @@ export class Inbound {
       return
     }
     const serverName = socket.servername || ''
-    const proxyConfig = this.#ruleset && configForServerName(this.#ruleset, serverName)
+    const proxyConfig = this.#proxyConfig && configForServerName(this.#proxyConfig, serverName)
     const caller = peer.spiffeId
-    if (this.#ruleset && !proxyConfig) {
+    if (this.#proxyConfig && !proxyConfig) {
       this.#dependencies.refused(
         'port',
         `"${caller}" requested ${JSON.stringify(serverName)}, which is not a port of the service`,
@@ -216,9 +226,9 @@ export class Inbound {
   #forwardRequests(call: InboundConnection, proxyConfig: SidecarConfig): void {
     const { clock, refused } = this.#dependencies
     const { Public } = proxyConfig
-    const current = () => this.#ruleset && configForServerName(this.#ruleset, call.serverName)
-    const normalized = (request: CallRequest) => normalizeRequest((current() ?? proxyConfig).Public, request)
-    const context: RequestsContext = {
+    const current = () => this.#proxyConfig && configForServerName(this.#proxyConfig, call.serverName)
+    const normalized = (request: MatchableRequest) => normalizeRequest((current() ?? proxyConfig).Public, request)
+    const context: L7ProxyContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
       // Read the current config for each request, because the application's address and timeouts may have changed since
@@ -236,7 +246,7 @@ export class Inbound {
       },
       denial: DENIAL,
       onDenied: () => this.#dependencies.traffic.denied(call.caller, 'request'),
-      failure: APP_FAILURE,
+      failure: APP_UNREACHABLE_REPLY,
       allows: (request) => {
         const rules = current()
         if (rules && authorizeRequest(rules, call.caller, normalized(request).request)) return true
@@ -273,13 +283,13 @@ export class Inbound {
     this.#connections.add(call)
     call.socket.once('close', () => {
       this.#connections.delete(call)
-      this.#slots.leave(call.caller, call)
+      this.#slots.release(call.caller, call)
     })
     this.#takeSlot(call)
   }
 
   #takeSlot(call: InboundConnection): void {
-    const gone = this.#slots.take(call.caller, call)
+    const gone = this.#slots.acquire(call.caller, call)
     if (!gone) return
     this.#dependencies.refused(
       'limit',

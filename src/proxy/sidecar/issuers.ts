@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto'
 import { IdentityMemo } from '#base'
 import { type ProxyIssuer, type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
-import type { Peer } from './caller.ts'
+import type { TlsPeerIdentity } from './caller.ts'
 
 /** The result of checking the issuer of a peer's certificate. It is retained while the connection is open. */
 export interface PeerIssuer {
@@ -27,7 +27,7 @@ const certificateOf = (issuer: ProxyIssuer) => certificates.get([issuer], () => 
 const canonical = (subject: string) => subject.replace(/\\[0-9a-f]{2}|\\?\s/gi, '').toLowerCase()
 
 /** Checks a peer's certificate against the issuer policy, after the TLS handshake. */
-export function peerIssuer(peer: Peer, policy: ProxyIssuerPolicy | null): PeerIssuer {
+export function checkPeerIssuer(peer: TlsPeerIdentity, policy: ProxyIssuerPolicy | null): PeerIssuer {
   const { certificate: leaf, spiffeId: uri, dnsNames } = peer
   const datacenter = parseServiceSpiffeId(uri)?.datacenter.toLowerCase() ?? ''
   const subject = leaf?.issuer ?? ''
@@ -50,7 +50,7 @@ export function peerIssuer(peer: Peer, policy: ProxyIssuerPolicy | null): PeerIs
  * Returns a message if the policy has revoked the peer's datacenter or issuer, and undefined otherwise. Replacing an
  * issuer does not revoke it, so a routine rotation does not close open connections.
  */
-export function revocationOf(peer: PeerIssuer, policy: ProxyIssuerPolicy | null): string | undefined {
+export function revocationReason(peer: PeerIssuer, policy: ProxyIssuerPolicy | null): string | undefined {
   if (policy?.RevokedDatacenters.includes(peer.datacenter)) return `datacenter "${peer.datacenter}" is revoked`
   const subject = policy?.RevokedSubjects.find((each) => canonical(each) === peer.subject)
   return subject && `issuer "${subject}" is revoked`

@@ -5,19 +5,19 @@ import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import { HeaderModifiers } from '#codec'
 import type { LocalApp } from '#mesh'
-import { type DialOptions, dialSocket, dialTcp } from '#net'
+import { type DialOptions, dialTcp, dialUnixSocket } from '#net'
 import { DESTINATION_DEFAULTS, type Destination } from './destination.ts'
 
 export type AppAddress = { readonly host: string; readonly port: number } | { readonly socketPath: string }
 
 /** Timeouts for the application in milliseconds: for the complete response (0 for none), and for connecting. */
-export interface AppLimits {
+export interface AppTimeouts {
   readonly timeoutMs: number
   readonly connectTimeoutMs: number
 }
 
 /** The response to a downstream client when the application is unreachable. */
-export const APP_FAILURE = { status: 502, text: 'the application is not responding' }
+export const APP_UNREACHABLE_REPLY = { status: 502, text: 'the application is not responding' }
 
 /** Returns the application's address from the proxy config. */
 export function appAddress({ Address, Port, SocketPath }: LocalApp): AppAddress {
@@ -30,7 +30,7 @@ export function appAddress({ Address, Port, SocketPath }: LocalApp): AppAddress 
  * @throws the same errors as dialTcp()
  */
 export function dialApp(app: AppAddress, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
-  return 'socketPath' in app ? dialSocket(app.socketPath, options) : dialTcp({ ...options, ...app })
+  return 'socketPath' in app ? dialUnixSocket(app.socketPath, options) : dialTcp({ ...options, ...app })
 }
 
 /**
@@ -41,7 +41,7 @@ export function dialApp(app: AppAddress, options: Omit<DialOptions, 'host' | 'po
 export function appDestination(
   app: AppAddress,
   target: string,
-  { timeoutMs, connectTimeoutMs, clock }: AppLimits & { readonly clock: Clock },
+  { timeoutMs, connectTimeoutMs, clock }: AppTimeouts & { readonly clock: Clock },
   removedHeaders: readonly string[],
 ): Destination {
   const dial = (signal: AbortSignal) => dialApp(app, { timeoutMs: connectTimeoutMs, clock, signal })

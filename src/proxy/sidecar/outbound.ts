@@ -21,14 +21,14 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { dialTls, listenOn, listenOnSocket, type TlsIdentity } from '#net'
-import { allApplied } from '../all-applied.ts'
+import { settleAllOrThrow } from '../all-applied.ts'
 import { proxyError } from '../errors.ts'
 import { type Drainable, drain, Relay, trackConnectForDrain } from '../relay.ts'
-import { peerOf } from './caller.ts'
+import { readPeerIdentity } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { MAX_CONNECTIONS } from './inbound.ts'
-import { PeerConnections } from './peer-connections.ts'
-import { Http1Requests, type RequestsConnection, type RequestsContext } from './requests.ts'
+import { IssuerPolicyEnforcer } from './peer-connections.ts'
+import { Http1Proxy, type L7Connection, type L7ProxyContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 import { UnreachableEndpoints } from './unreachable-endpoints.ts'
 
@@ -50,7 +50,7 @@ interface OpenUpstream {
    * The number of open connections from the application, both L4 and L7. The L7 connections are listed in `requests`.
    */
   connections: number
-  readonly requests: Set<RequestsConnection>
+  readonly requests: Set<L7Connection>
   /** The L4 connections. */
   readonly relays: Set<Relay>
 }
@@ -63,19 +63,19 @@ interface CurrentConfig {
 /** Accepts the application's connections and forwards them to its upstreams. */
 export class Outbound {
   readonly #dependencies: ProxyDependencies
-  readonly #http1 = new Http1Requests()
+  readonly #http1 = new Http1Proxy()
   readonly #open = new Map<string, OpenUpstream>()
   readonly #sockets = new Set<Socket>()
   readonly drainables = new Set<Drainable>()
   readonly #unreachable: UnreachableEndpoints
-  readonly #peers: PeerConnections
+  readonly #peers: IssuerPolicyEnforcer
   /** The endpoint of each dialed socket. */
   readonly #endpointOf = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
   #current: CurrentConfig | undefined
 
   constructor(dependencies: ProxyDependencies) {
     this.#dependencies = dependencies
-    this.#peers = new PeerConnections(dependencies.clock)
+    this.#peers = new IssuerPolicyEnforcer(dependencies.clock)
     this.#unreachable = new UnreachableEndpoints(dependencies.clock)
   }
 
@@ -99,7 +99,7 @@ export class Outbound {
       }
       for (const connection of open.requests) connection.closeStale()
     }
-    await allApplied(
+    await settleAllOrThrow(
       [...wanted].map(([name, upstream]) => (this.#open.has(name) ? undefined : this.#listen(name, upstream))),
     )
   }
@@ -190,7 +190,7 @@ export class Outbound {
   #forwardRequests(socket: Socket, open: OpenUpstream): void {
     const { clock, random, refused, traffic } = this.#dependencies
     const timerFor = (cluster: string) => traffic.request(() => this.#firstCalleeOf(cluster), open.upstream.Protocol)
-    const context: RequestsContext = {
+    const context: L7ProxyContext = {
       clock,
       allows: () => {
         const { MaxConcurrentRequests } = open.upstream.Limits
@@ -304,7 +304,7 @@ export class Outbound {
       timeoutMs: target.ConnectTimeoutMs,
       clock: this.#dependencies.clock,
     })
-    const peer = peerOf(socket)
+    const peer = readPeerIdentity(socket)
     const identity = peer.spiffeId
     const isExpected = target.SpiffeIDs.includes(identity)
     const reason = isExpected ? this.#peers.admit(socket, peer) : undefined

@@ -5,17 +5,17 @@
 import type { TLSSocket } from 'node:tls'
 import type { Clock, Timer } from '#base'
 import type { ProxyIssuerPolicy } from '#mesh'
-import type { Peer } from './caller.ts'
-import { type PeerIssuer, peerIssuer, revocationOf } from './issuers.ts'
+import type { TlsPeerIdentity } from './caller.ts'
+import { checkPeerIssuer, type PeerIssuer, revocationReason } from './issuers.ts'
 
 /**
  * How long an existing connection with an unverified issuer stays open after enforcement of the issuer policy begins.
  * The connection is not closed immediately, because its certificate may be legitimate. Envoy drains such connections
  * for the same time.
  */
-export const UNBOUND_DRAIN_MS = 600_000
+export const UNVERIFIED_ISSUER_DRAIN_MS = 600_000
 
-export class PeerConnections {
+export class IssuerPolicyEnforcer {
   readonly #clock: Clock
   readonly #peers = new Map<TLSSocket, PeerIssuer>()
   #policy: ProxyIssuerPolicy | null = null
@@ -30,9 +30,9 @@ export class PeerConnections {
    *
    * @returns the reason if the peer is rejected, in which case the calling code must close the socket
    */
-  admit(socket: TLSSocket, identity: Peer): string | undefined {
-    const peer = peerIssuer(identity, this.#policy)
-    const refusal = revocationOf(peer, this.#policy) ?? peer.mismatch
+  admit(socket: TLSSocket, identity: TlsPeerIdentity): string | undefined {
+    const peer = checkPeerIssuer(identity, this.#policy)
+    const refusal = revocationReason(peer, this.#policy) ?? peer.mismatch
     if (refusal !== undefined || socket.destroyed) return refusal
     this.#peers.set(socket, peer)
     socket.once('close', () => this.#peers.delete(socket))
@@ -45,9 +45,9 @@ export class PeerConnections {
     this.#policy = policy
     if (!policy?.Enforced) this.stop()
     else if (!wasEnforced && this.#peers.size > 0) {
-      this.#drain = this.#clock.after(UNBOUND_DRAIN_MS, () => this.#close(({ isBound }) => !isBound))
+      this.#drain = this.#clock.after(UNVERIFIED_ISSUER_DRAIN_MS, () => this.#close(({ isBound }) => !isBound))
     }
-    if (policy) this.#close((peer) => revocationOf(peer, policy) !== undefined)
+    if (policy) this.#close((peer) => revocationReason(peer, policy) !== undefined)
   }
 
   stop(): void {

@@ -15,19 +15,19 @@ import {
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
-import type { CallRequest } from '#mesh'
+import type { MatchableRequest } from '#mesh'
 import type { Destination } from './destination.ts'
 import { applyHeaderModifiers, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
-import { type LocalReply, RequestsConnection, type RequestsContext, TIMEOUT_REPLY } from './requests.ts'
+import { L7Connection, type L7ProxyContext, type LocalReply, TIMEOUT_REPLY } from './requests.ts'
 
 /** Maximum concurrent streams per connection, the same as on most HTTP/2 servers. */
 const MAX_STREAMS = 100
 const SETTINGS = { maxConcurrentStreams: MAX_STREAMS, enableConnectProtocol: false }
 
 /** Serves HTTP/2 with prior knowledge on one connection. */
-export function serveHttp2(socket: Socket, context: RequestsContext): RequestsConnection {
-  const connection = new RequestsConnection(socket, context)
+export function serveHttp2(socket: Socket, context: L7ProxyContext): L7Connection {
+  const connection = new L7Connection(socket, context)
   const session: ServerHttp2Session = performServerHandshake(socket, { settings: SETTINGS })
   const sessions = new Http2Sessions(context)
   connection.closeStale = () => sessions.closeStale()
@@ -175,7 +175,7 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
  */
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
-function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {
+function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): MatchableRequest {
   const values = headersForMatching(raw)
   // HTTP/2 may split the cookie header into one field for each cookie (RFC 9113 §8.2.3).
   const cookies = values.get('cookie')

@@ -15,10 +15,10 @@ import {
 } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
-import type { CallRequest } from '#mesh'
+import type { MatchableRequest } from '#mesh'
 import type { Drainable } from '../relay.ts'
-import { type Destination, DestinationAgent, MAX_PIPELINED } from './destination.ts'
-import { applyHeaderModifiers, headersForMatching, pairsOf, withoutConnectionHeaders } from './headers.ts'
+import { type Destination, Http1ConnectionPool, MAX_PIPELINED } from './destination.ts'
+import { applyHeaderModifiers, headersForMatching, toHeaderPairs, withoutHopByHopHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
 /** Methods for which Node assumes that there is no body. */
@@ -35,20 +35,20 @@ export interface LocalReply {
 export const TIMEOUT_REPLY: LocalReply = { status: 504, text: 'upstream request timeout' }
 
 /** Authorization and routing callbacks for one connection's requests. */
-export interface RequestsContext {
+export interface L7ProxyContext {
   readonly clock: Clock
   /** Returns the response to a request that is rejected or redirected before `allows` is called. */
-  readonly rejects?: (request: CallRequest) => LocalReply | undefined
+  readonly rejects?: (request: MatchableRequest) => LocalReply | undefined
   /**
    * Returns whether a request is allowed. Called before each request, and again for requests in progress when the
    * intentions change.
    */
-  readonly allows: (request: CallRequest) => boolean
+  readonly allows: (request: MatchableRequest) => boolean
   /** The response to requests that `allows` denies. */
   readonly denial: LocalReply
   /** Called once for each new request that `allows` denies. */
-  readonly onDenied?: (request: CallRequest) => void
-  readonly destination: (request: CallRequest) => Destination
+  readonly onDenied?: (request: MatchableRequest) => void
+  readonly destination: (request: MatchableRequest) => Destination
   /** The response to requests whose destination is unreachable. */
   readonly failure: LocalReply
   /** Called with errors that occur while forwarding. */
@@ -56,14 +56,14 @@ export interface RequestsContext {
 }
 
 /** A downstream connection whose requests are parsed (L7). */
-export class RequestsConnection implements Drainable {
-  readonly context: RequestsContext
+export class L7Connection implements Drainable {
+  readonly context: L7ProxyContext
   readonly #socket: Socket
-  readonly #active = new Set<CallRequest>()
+  readonly #active = new Set<MatchableRequest>()
   /** Closes pooled connections to stale endpoints. Set by the owner of the pool. */
   closeStale: () => void = () => {}
 
-  constructor(socket: Socket, context: RequestsContext) {
+  constructor(socket: Socket, context: L7ProxyContext) {
     this.#socket = socket
     this.context = context
   }
@@ -91,7 +91,7 @@ export class RequestsConnection implements Drainable {
    *
    * @returns a function to call when the request finishes; undefined if the request is denied
    */
-  begin(request: CallRequest): (() => void) | undefined {
+  begin(request: MatchableRequest): (() => void) | undefined {
     if (!this.context.allows(request)) {
       this.context.onDenied?.(request)
       return undefined
@@ -102,17 +102,17 @@ export class RequestsConnection implements Drainable {
 }
 
 interface ConnectionState {
-  readonly connection: RequestsConnection
+  readonly connection: L7Connection
   /**
    * Upstream connection pools by destination. Each downstream connection has separate pools, because some applications
    * identify their clients by connection.
    */
-  readonly agents: Map<string, DestinationAgent>
+  readonly agents: Map<string, Http1ConnectionPool>
   pending: number
 }
 
 /** Serves HTTP/1.1 on connections that were accepted elsewhere. */
-export class Http1Requests {
+export class Http1Proxy {
   readonly #served = new WeakMap<object, ConnectionState>()
   readonly #server: Server
 
@@ -133,9 +133,9 @@ export class Http1Requests {
   }
 
   /** Serves requests on a connection until it closes. */
-  serve(socket: Socket, context: RequestsContext): RequestsConnection {
-    const connection = new RequestsConnection(socket, context)
-    const agents = new Map<string, DestinationAgent>()
+  serve(socket: Socket, context: L7ProxyContext): L7Connection {
+    const connection = new L7Connection(socket, context)
+    const agents = new Map<string, Http1ConnectionPool>()
     this.#served.set(socket, { connection, agents, pending: 0 })
     connection.closeStale = () => {
       for (const agent of agents.values()) agent.closeStale()
@@ -255,7 +255,7 @@ function proxyRequest(
   }
   forwarded.on('response', (upstreamResponse) => {
     if (retry(upstreamResponse.statusCode)) return void upstreamResponse.resume()
-    const own = withoutConnectionHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
+    const own = withoutHopByHopHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
     const headers = applyHeaderModifiers(own, destination.responseHeaders)
     try {
       response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
@@ -268,7 +268,7 @@ function proxyRequest(
     }
     timer?.responded(upstreamResponse.statusCode)
     upstreamResponse.on('end', () => {
-      if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(pairsOf(upstreamResponse.rawTrailers))
+      if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(toHeaderPairs(upstreamResponse.rawTrailers))
     })
     upstreamResponse.on('error', () => request.socket.destroy())
     upstreamResponse.pipe(response)
@@ -325,9 +325,9 @@ function forward(
   more: readonly string[],
 ): ClientRequest {
   const { name, target, requestHeaders, timer } = destination
-  const agent = agents.get(name) ?? new DestinationAgent(destination)
+  const agent = agents.get(name) ?? new Http1ConnectionPool(destination)
   agents.set(name, agent)
-  const headers = [...applyHeaderModifiers(withoutConnectionHeaders(request.rawHeaders), requestHeaders), ...more]
+  const headers = [...applyHeaderModifiers(withoutHopByHopHeaders(request.rawHeaders), requestHeaders), ...more]
   const forwarded = requestHttp({ agent, method: request.method ?? 'GET', path: target, headers, setHost: false })
   return timer ? forwarded.once('socket', timer.attempted) : forwarded
 }
@@ -348,12 +348,12 @@ function framingOf({ headers, method = 'GET' }: IncomingMessage): string[] {
   return headers['content-length'] !== undefined || WITHOUT_BODY.has(method) ? [] : ['Content-Length', '0']
 }
 
-function callOf({ method = '', url = '', rawHeaders }: IncomingMessage): CallRequest {
+function callOf({ method = '', url = '', rawHeaders }: IncomingMessage): MatchableRequest {
   return { method, target: url, headers: headersForMatching(rawHeaders) }
 }
 
 function headText(upstreamResponse: IncomingMessage, { responseHeaders }: Destination): string {
-  const headers = applyHeaderModifiers(withoutConnectionHeaders(upstreamResponse.rawHeaders), responseHeaders)
-  const lines = pairsOf(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  const headers = applyHeaderModifiers(withoutHopByHopHeaders(upstreamResponse.rawHeaders), responseHeaders)
+  const lines = toHeaderPairs(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   return `HTTP/1.1 ${upstreamResponse.statusCode} ${upstreamResponse.statusMessage}\r\n${lines.join('')}`
 }

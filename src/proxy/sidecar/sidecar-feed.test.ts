@@ -9,7 +9,7 @@ import { ManualClock, seededRandom, silentLogger } from '#base'
 import { HttpClient } from '#client'
 import { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type ConfigConsumer, watchSidecarConfig, withKnownEndpoints } from './sidecar-feed.ts'
+import { type ConfigConsumer, watchSidecarConfig, withLastKnownEndpoints } from './sidecar-feed.ts'
 import { LOOPBACK, listening, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 test('watchSidecarConfig() closes the sidecar a minute after its token is denied, and reopens it when access is restored', async () => {
@@ -69,8 +69,8 @@ test('a sidecar keeps its known endpoints while a target is pending, and drops r
   })
   const reached = ({ Clusters }: SidecarConfig) =>
     Clusters.flatMap(({ Targets }) => Targets).map(({ Endpoints, SpiffeIDs }) => [Endpoints[0]?.Port, SpiffeIDs])
-  const kept = withKnownEndpoints(emptied(true), before)
+  const kept = withLastKnownEndpoints(emptied(true), before)
   assert.deepEqual(reached(kept), [[3, ['api']]])
-  assert.deepEqual(reached(withKnownEndpoints(emptied(true), kept)), [[3, ['api']]])
-  assert.deepEqual(reached(withKnownEndpoints(emptied(false), kept)), [[undefined, []]])
+  assert.deepEqual(reached(withLastKnownEndpoints(emptied(true), kept)), [[3, ['api']]])
+  assert.deepEqual(reached(withLastKnownEndpoints(emptied(false), kept)), [[undefined, []]])
 })

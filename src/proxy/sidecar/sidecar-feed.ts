@@ -2,7 +2,7 @@
  * Watches a sidecar's proxy config with blocking queries on the agent's HTTP API.
  */
 import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
-import { type HttpClient, segment, watchValues, watchWithRetry } from '#client'
+import { encodePathSegment, type HttpClient, watchValues, watchWithRetry } from '#client'
 import { type ResolvedTarget, SidecarConfig } from '#mesh'
 import { proxyError } from '../errors.ts'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
@@ -35,7 +35,7 @@ export interface SidecarFeedDependencies {
 }
 
 const configRequest = (proxyId: string) => ({
-  path: `/v1/internal/proxy-snapshot/${segment(proxyId)}`,
+  path: `/v1/internal/proxy-snapshot/${encodePathSegment(proxyId)}`,
   kind: SidecarConfig,
 })
 
@@ -66,7 +66,7 @@ export async function watchSidecarConfig(
     ...dependencies,
     retry: RETRY,
     onValue: async (proxyConfig) => {
-      last = last ? withKnownEndpoints(proxyConfig, last) : proxyConfig
+      last = last ? withLastKnownEndpoints(proxyConfig, last) : proxyConfig
       expiry.renewed()
       await consumer.apply(last).catch((error: unknown) => {
         throw proxyError('SIDECAR_NOT_IN_FORCE', { reason: messageOf(error) }, error)
@@ -87,7 +87,7 @@ export async function watchSidecarConfig(
  * Copies endpoints from the previous config into targets whose endpoints the server has not loaded yet (`Pending`), for
  * example after a server restart.
  */
-export function withKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
+export function withLastKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
   if (!proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return proxyConfig
   // Targets are not matched by name, because a target's name changes when a failover is added.
   const keyOf = ({ TargetID, SNI, Gateway }: ResolvedTarget) => `${TargetID} ${SNI} ${Gateway}`

@@ -11,7 +11,7 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { isResumed } from '../../../test/support/resumption.ts'
-import { UNBOUND_DRAIN_MS } from './peer-connections.ts'
+import { UNVERIFIED_ISSUER_DRAIN_MS } from './peer-connections.ts'
 import {
   call,
   echoAtEnd,
@@ -255,7 +255,7 @@ test('a connection whose issuer was never checked stays open for ten minutes onc
   await call(upstreamPort, Buffer.from('x'))
   const IssuerPolicy = { Enforced: true, Issuers: [], RevokedSubjects: [], RevokedDatacenters: [] }
   await api.proxy.apply({ ...sidecarConfigOf({ service: 'api', port: apiPort, app }), IssuerPolicy })
-  clock.advance(UNBOUND_DRAIN_MS - 1)
+  clock.advance(UNVERIFIED_ISSUER_DRAIN_MS - 1)
   assert.equal((await call(upstreamPort, Buffer.from('x')).catch(() => Buffer.alloc(0))).length, 0)
   assert.equal(open.readableEnded || open.destroyed, false)
   clock.advance(1)

@@ -12,8 +12,8 @@
 
 import { asTrustAnchor } from '#codec'
 import type { SidecarConfig } from '#mesh'
-import { LimitedLog, sameIdentity, type TlsIdentity } from '#net'
-import { allApplied } from '../all-applied.ts'
+import { RateLimitedLog, sameIdentity, type TlsIdentity } from '#net'
+import { settleAllOrThrow } from '../all-applied.ts'
 import { drain } from '../relay.ts'
 import type { SidecarDependencies } from './dependencies.ts'
 import { ExposedListeners } from './exposed.ts'
@@ -37,7 +37,7 @@ export class Sidecar {
 
   constructor(dependencies: SidecarDependencies, limits: HandshakeLimits = HANDSHAKE_LIMITS) {
     this.#dependencies = dependencies
-    const log = new LimitedLog(dependencies.log, dependencies.clock)
+    const log = new RateLimitedLog(dependencies.log, dependencies.clock)
     const refused = (why: string, detail: string) => {
       dependencies.metrics.count('hanse.sidecar.refused', 1, { why })
       log.warn(why, 'connection refused', { why, detail })
@@ -56,7 +56,7 @@ export class Sidecar {
    */
   async apply(proxyConfig: SidecarConfig): Promise<void> {
     this.#logUnsupported(proxyConfig)
-    await allApplied([
+    await settleAllOrThrow([
       this.#inbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Incoming')),
       this.#outbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Outgoing')),
       this.#exposed.apply(proxyConfig),

@@ -11,7 +11,7 @@ import { HttpClient } from '#client'
 import { REPORT_INTERVAL_MS } from '#traffic'
 import { LOOPBACK, listening, spiffe } from './testing/sidecar-fixture.ts'
 import { TrafficMeter } from './traffic-meter.ts'
-import { reportSidecarTraffic, UNWANTED_INTERVAL_MS } from './traffic-report.ts'
+import { COLLECTION_DISABLED_RETRY_MS, reportSidecarTraffic } from './traffic-report.ts'
 
 test('a sidecar reports each count once, backs off quietly if reports are unwanted, and reports when it stops', async (t) => {
   const timers = new EventEmitter()
@@ -40,8 +40,8 @@ test('a sidecar reports each count once, backs off quietly if reports are unwant
   for (const [status, body, peers, waitMs] of [
     [200, '', [], REPORT_INTERVAL_MS],
     [500, 'failed', ['after-200'], REPORT_INTERVAL_MS],
-    [404, '404 page not found', ['after-500'], UNWANTED_INTERVAL_MS],
-    [204, '', [], UNWANTED_INTERVAL_MS],
+    [404, '404 page not found', ['after-500'], COLLECTION_DISABLED_RETRY_MS],
+    [204, '', [], COLLECTION_DISABLED_RETRY_MS],
     [200, '', [], 0],
   ] as const) {
     assert.deepEqual(await respond(status, body), peers)

@@ -2,7 +2,7 @@
  * Sends the built-in sidecar's traffic counts to the agent. A failure never affects the traffic itself.
  */
 import { type Clock, type Logger, messageOf, sleep } from '#base'
-import { type HttpClient, segment } from '#client'
+import { encodePathSegment, type HttpClient } from '#client'
 import { TrafficReport } from '#codec'
 import { REPORT_INTERVAL_MS } from '#traffic'
 import { isUnknownEndpoint } from '../unsupported-server.ts'
@@ -12,7 +12,7 @@ import type { TrafficMeter } from './traffic-meter.ts'
  * The report interval while the server does not collect traffic. The sidecar keeps trying, because a server upgrade or
  * restart may enable collection.
  */
-export const UNWANTED_INTERVAL_MS = 60_000
+export const COLLECTION_DISABLED_RETRY_MS = 60_000
 const TIMEOUT_MS = 2_000
 /** The HTTP status that a server returns if traffic collection is disabled. */
 const DISABLED = 204
@@ -40,7 +40,7 @@ export async function reportSidecarTraffic(
     const isLast = signal.aborted
     const isWanted = await send(proxyId, TrafficReport.of({ Samples: meter.take() }), dependencies)
     if (isLast) return
-    await pause(isWanted ? REPORT_INTERVAL_MS : UNWANTED_INTERVAL_MS)
+    await pause(isWanted ? REPORT_INTERVAL_MS : COLLECTION_DISABLED_RETRY_MS)
     if (isWanted) continue
     if (signal.aborted) return
     // Discard the counts from the long pause. If they were sent, the server would attribute a whole minute of traffic
@@ -53,7 +53,7 @@ export async function reportSidecarTraffic(
 async function send(proxyId: string, report: TrafficReport, { client, log }: ReportDependencies): Promise<boolean> {
   const failed = (error: string) => log.debug('failed to report traffic to the agent', { error })
   try {
-    const { status, body } = await client.request('PUT', `/v1/internal/proxy-traffic/${segment(proxyId)}`, {
+    const { status, body } = await client.request('PUT', `/v1/internal/proxy-traffic/${encodePathSegment(proxyId)}`, {
       body: TrafficReport.toJson(report),
       timeoutMs: TIMEOUT_MS,
     })

@@ -3,7 +3,7 @@
  */
 import { type Logger, Metrics, silentLogger, systemClock } from '#base'
 import { DirEntry, HealthCheck, Node, NodeService } from '#codec'
-import { type Engine, openMemory } from '#store'
+import { type Engine, openMemoryStore } from '#store'
 import { State } from '../state.ts'
 
 export function stateOver(engine: Engine, indexFloor = 0, log: Logger = silentLogger): Promise<State> {
@@ -12,7 +12,7 @@ export function stateOver(engine: Engine, indexFloor = 0, log: Logger = silentLo
 
 /** Opens an empty state, passes it to `use`, and always closes the state and its engine. */
 export async function withState(use: (state: State, engine: Engine) => Promise<void>): Promise<void> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await stateOver(engine)
   try {
     await use(state, engine)

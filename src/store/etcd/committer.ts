@@ -16,20 +16,20 @@ import { CommitQueue, type QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { type EtcdClient, isCompacted } from './client.ts'
-import type { Generation, Keyspace } from './keyspace.ts'
-import { conditionKeyGroups, encodeLargeTransaction, needsFence } from './large.ts'
+import type { GenerationKeys, Keyspace } from './keyspace.ts'
+import { conditionKeyGroups, encodeLargeTransaction, hasTooManyConditions } from './large.ts'
 import { range, txn } from './methods.ts'
-import { expectRevision, expectValue, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
+import { etcdPutOp, etcdReadOp, expectRevision, expectValue, keyValueAt, rangeRequest } from './operations.ts'
 import {
-  changedRecords,
-  conflictsOf,
+  comparedKeys,
   createBatchPredicate,
+  decodeRevisionRead,
+  didChangeRecords,
   encodeBatch,
   encodeRevisionRead,
-  expectedKeys,
   type FencingToken,
+  findConflictingKeys,
   fitsInBatch,
-  revisionsIn,
 } from './write-batch.ts'
 
 /** Total timeout for a batch across all attempts. Longer than an etcd leader election. */
@@ -78,7 +78,7 @@ export class EtcdCommitter {
   readonly #options: EtcdCommitterOptions
   readonly #queue = new CommitQueue()
   readonly #delay: BatchDelay
-  #keys: Generation
+  #keys: GenerationKeys
   /** The mod revision of this server's fencing token, or undefined if unknown. */
   #token: number | undefined
   #sequence = 0
@@ -90,7 +90,7 @@ export class EtcdCommitter {
   /** Batches that are committed but not yet delivered to subscribers. */
   readonly #undelivered = new Set<Promise<void>>()
 
-  constructor(options: EtcdCommitterOptions, keys: Generation) {
+  constructor(options: EtcdCommitterOptions, keys: GenerationKeys) {
     this.#options = options
     this.#keys = keys
     this.#delay = new BatchDelay(options.clock)
@@ -103,7 +103,7 @@ export class EtcdCommitter {
    * @param token - the fencing token's revision, if the token was just written
    * @returns the fencing token's revision
    */
-  async start(keys: Generation, token?: number): Promise<number> {
+  async start(keys: GenerationKeys, token?: number): Promise<number> {
     this.#keys = keys
     this.#token = undefined
     this.#token = token ?? (await this.#advanceToken())
@@ -202,12 +202,12 @@ export class EtcdCommitter {
   /** Resolves the conflicting transactions with their conflicts, and requeues the others. */
   #resolveConflicts(
     batch: readonly QueuedTransaction[],
-    keys: Generation,
+    keys: GenerationKeys,
     revisions: ReadonlyMap<string, number>,
   ): void {
     const again: QueuedTransaction[] = []
     for (const queued of batch) {
-      const conflicts = conflictsOf(queued.transaction, keys, revisions)
+      const conflicts = findConflictingKeys(queued.transaction, keys, revisions)
       if (conflicts.length > 0) queued.resolve({ ok: false, conflicts })
       else again.push(queued)
     }
@@ -232,7 +232,7 @@ export class EtcdCommitter {
     const sent = await this.#sendFenced(encodeBatch(batch, this.#keys, token), token)
     if (sent === undefined) return this.#conflict(batch)
     const { revision, reply } = sent
-    return { kind: 'done', revision, changed: reply && changedRecords(batch, reply) }
+    return { kind: 'done', revision, changed: reply && didChangeRecords(batch, reply) }
   }
 
   /**
@@ -269,11 +269,11 @@ export class EtcdCommitter {
 
   async #sendLarge(transaction: Transaction): Promise<Outcome> {
     let fence: number | undefined
-    if (needsFence(transaction)) {
+    if (hasTooManyConditions(transaction)) {
       const found = await this.#lookUp(transaction)
       if (found === undefined) return { kind: 'contended' }
       const { revision, revisions } = found
-      if (conflictsOf(transaction, this.#keys, revisions).length > 0) return { kind: 'conflict', revisions }
+      if (findConflictingKeys(transaction, this.#keys, revisions).length > 0) return { kind: 'conflict', revisions }
       fence = revision
     }
     const token = this.#nextToken()
@@ -297,7 +297,7 @@ export class EtcdCommitter {
         const request = encodeRevisionRead(asked, this.#keys, revision)
         const reply = await this.#call(request)
         revision ||= reply.header?.revision ?? 0
-        for (const [key, found] of revisionsIn(request, reply)) revisions.set(key, found)
+        for (const [key, found] of decodeRevisionRead(request, reply)) revisions.set(key, found)
       }
     } catch (error) {
       if (isCompacted(error)) return undefined
@@ -311,8 +311,8 @@ export class EtcdCommitter {
    * batches (nearly all of them) need no extra reads. Transactions whose conditions hold by then are retried.
    */
   async #conflict(batch: readonly Transaction[]): Promise<Outcome> {
-    const request = encodeRevisionRead(expectedKeys(batch), this.#keys)
-    return { kind: 'conflict', revisions: revisionsIn(request, await this.#call(request)) }
+    const request = encodeRevisionRead(comparedKeys(batch), this.#keys)
+    return { kind: 'conflict', revisions: decodeRevisionRead(request, await this.#call(request)) }
   }
 
   #nextToken(): FencingToken {
@@ -334,14 +334,14 @@ export class EtcdCommitter {
     const { keyspace, client } = this.#options
     const { key, value } = this.#nextToken()
     for (let attempt = 0; attempt < MAX_TOKEN_ATTEMPTS; attempt++) {
-      const { kvs } = await client.call(range, rangeOf(key), { timeoutMs: COMMIT_TIMEOUT_MS })
+      const { kvs } = await client.call(range, rangeRequest(key), { timeoutMs: COMMIT_TIMEOUT_MS })
       const reply = await this.#call({
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(this.#keys.number))),
           expectRevision(key, kvs?.[0]?.modRevision ?? 0),
         ],
-        success: [putOf(key, value)],
-        failure: [readOf(keyspace.generation), readOf(key)],
+        success: [etcdPutOp(key, value)],
+        failure: [etcdReadOp(keyspace.generation), etcdReadOp(key)],
       })
       const revision = reply.header?.revision ?? 0
       if (reply.succeeded) return revision

@@ -26,12 +26,12 @@ import { checkTransaction } from '../transaction.ts'
 import { EtcdClient, type EtcdIdentity, isCompacted } from './client.ts'
 import { EtcdCommitter } from './committer.ts'
 import { GenerationTracker } from './generation-tracker.ts'
-import { claimPrefix, raiseVersion } from './identity.ts'
-import { type Generation, Keyspace } from './keyspace.ts'
+import { claimPrefix, raiseStoreFormatVersion } from './identity.ts'
+import { type GenerationKeys, Keyspace } from './keyspace.ts'
 import { EtcdLeases } from './leases.ts'
 import { range, status } from './methods.ts'
-import { prefixRange, type rangeOf } from './operations.ts'
-import { discard, sweep, writeDraft } from './replacement.ts'
+import { prefixRange, type rangeRequest } from './operations.ts'
+import { cleanUpAfterRestore, deleteUnusedGenerations, writeDraftGeneration } from './replacement.ts'
 import { knownEtcdDefect } from './versions.ts'
 
 /**
@@ -151,7 +151,7 @@ class OpenEtcd implements EtcdEngine {
     this.#tracker.setStoreName(await claimPrefix(this.#client, this.#keyspace, datacenter, uuid(random)))
     await this.#commits.withWriteLock(() => this.#tracker.begin())
     const sweepAgain = () => {
-      void sweep(this.#replacement).catch((error: unknown) => {
+      void deleteUnusedGenerations(this.#replacement).catch((error: unknown) => {
         this.#options.log.debug('failed to clean up data left over from a restore', { error: messageOf(error) })
       })
     }
@@ -195,7 +195,7 @@ class OpenEtcd implements EtcdEngine {
 
   async replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ revision: number }> {
     this.#assertOpen()
-    const draft = await writeDraft(this.#replacement, records)
+    const draft = await writeDraftGeneration(this.#replacement, records)
     try {
       const revision = await this.#commits.withWriteLock(() => this.#tracker.publish(draft))
       this.#options.metrics?.count('hanse.store.replaced')
@@ -203,7 +203,7 @@ class OpenEtcd implements EtcdEngine {
     } finally {
       // Delete the unused copy of the records: the old generation if the restore succeeded, or the new generation (the
       // draft) if it failed. A nearly full etcd has no space for both copies.
-      await discard(this.#replacement, draft).catch((error: unknown) => {
+      await cleanUpAfterRestore(this.#replacement, draft).catch((error: unknown) => {
         this.#options.log.warn('failed to delete the replaced records, will retry later', { error: messageOf(error) })
       })
     }
@@ -211,7 +211,7 @@ class OpenEtcd implements EtcdEngine {
 
   async raiseVersion(): Promise<void> {
     this.#assertOpen()
-    await raiseVersion(this.#client, this.#keyspace)
+    await raiseStoreFormatVersion(this.#client, this.#keyspace)
   }
 
   async load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<LoadResult> {
@@ -233,7 +233,7 @@ class OpenEtcd implements EtcdEngine {
    */
   async #loadPages(
     onRecords: (batch: readonly StoredRecord[]) => void,
-    keys: Generation,
+    keys: GenerationKeys,
     revision: number,
   ): Promise<void> {
     let after = ''
@@ -263,7 +263,7 @@ class OpenEtcd implements EtcdEngine {
   }
 
   /** Returns the current generation, a revision at which it was current, and the revision of the latest commit. */
-  async #current(): Promise<{ readonly keys: Generation; readonly revision: number; readonly lastCommit: number }> {
+  async #current(): Promise<{ readonly keys: GenerationKeys; readonly revision: number; readonly lastCommit: number }> {
     for (;;) {
       const watcher = await this.#tracker.activeWatcher()
       const { keys } = this.#tracker
@@ -278,7 +278,7 @@ class OpenEtcd implements EtcdEngine {
   }
 
   /** Reads a key range from etcd. @throws STORE_HISTORY_GONE if the requested revision has been compacted */
-  async #read(request: ReturnType<typeof rangeOf>) {
+  async #read(request: ReturnType<typeof rangeRequest>) {
     try {
       return await this.#client.call(range, request, { timeoutMs: READ_TIMEOUT_MS })
     } catch (error) {
@@ -371,7 +371,7 @@ function highest(kvs: readonly EtcdKeyValue[] | null): number {
   return Math.max(0, ...(kvs ?? []).map(({ modRevision }) => modRevision))
 }
 
-function recordOf(keys: Generation, { key, value, createRevision, modRevision }: EtcdKeyValue): StoredRecord {
+function recordOf(keys: GenerationKeys, { key, value, createRevision, modRevision }: EtcdKeyValue): StoredRecord {
   return {
     key: keys.keyOf(key) ?? '',
     value: value ?? new Uint8Array(),

@@ -12,9 +12,9 @@ import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdCommitter } from './committer.ts'
 import { currentGeneration, verifyStoreIdentity } from './identity.ts'
-import type { Generation, GenerationRef, Keyspace } from './keyspace.ts'
-import { type Draft, publish } from './replacement.ts'
-import { Watcher } from './watcher.ts'
+import type { GenerationKeys, GenerationRef, Keyspace } from './keyspace.ts'
+import { type DraftGeneration, publishDraftGeneration } from './replacement.ts'
+import { GenerationWatcher } from './watcher.ts'
 
 /** Delay between attempts to watch a new generation or to resync after a gap. */
 const WATCH_RETRY_MS = 500
@@ -39,9 +39,9 @@ export class GenerationTracker {
   /**
    * The generation being watched. This object is replaced when a new generation becomes current, and after each resync.
    */
-  #keys: Generation
+  #keys: GenerationKeys
   #log = new ChangeLog(0)
-  #watcher: Watcher | undefined
+  #watcher: GenerationWatcher | undefined
   /** Resolves when the watch has been re-established. */
   #watchReady = Promise.resolve()
   /** Whether this server is in the middle of making a restored generation current. */
@@ -55,7 +55,7 @@ export class GenerationTracker {
     this.#keys = options.keyspace.of({ number: 0, floor: 0 })
   }
 
-  get keys(): Generation {
+  get keys(): GenerationKeys {
     return this.#keys
   }
 
@@ -102,7 +102,7 @@ export class GenerationTracker {
     const changes = new ChangeLog(revision)
     this.#keys = keys
     this.#log = changes
-    const watcher = new Watcher(
+    const watcher = new GenerationWatcher(
       {
         client: this.#options.client,
         keys,
@@ -123,7 +123,7 @@ export class GenerationTracker {
     this.#watcher = watcher
   }
 
-  #ownTokenKey(keys: Generation): string {
+  #ownTokenKey(keys: GenerationKeys): string {
     return keys.writer(this.#options.writer)
   }
 
@@ -131,7 +131,7 @@ export class GenerationTracker {
    * Whether this server's fencing token is among a generation's tokens. A missing token means that the generation was
    * replaced.
    */
-  hasOwnToken(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
+  hasOwnToken(tokens: readonly EtcdKeyValue[] | null, keys: GenerationKeys): boolean {
     const own = this.#ownTokenKey(keys)
     return tokens?.some(({ key }) => key === own) ?? false
   }
@@ -159,7 +159,7 @@ export class GenerationTracker {
   }
 
   /** Returns the active watcher. @throws the error that prevents watching */
-  async activeWatcher(): Promise<Watcher> {
+  async activeWatcher(): Promise<GenerationWatcher> {
     for (;;) {
       const following = this.#watchReady
       await following
@@ -206,14 +206,14 @@ export class GenerationTracker {
    * Makes a draft (the records that a restore has written) the current generation, and starts watching that generation.
    * Must be called under the write lock.
    */
-  async publish(draft: Draft): Promise<number> {
+  async publish(draft: DraftGeneration): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#watchReady = promise
     this.#publishing = true
     const { client, keyspace, clock } = this.#options
     const token = { writer: this.#options.writer, value: this.#options.commits().newToken() }
     try {
-      const floor = await publish({ client, keyspace, clock }, draft, token)
+      const floor = await publishDraftGeneration({ client, keyspace, clock }, draft, token)
       await this.#watcher?.replaced(floor)
       await this.begin({ number: draft.number, floor })
       this.#options.commits().rejectQueued(storeError('STORE_REPLACED', { revision: floor }))

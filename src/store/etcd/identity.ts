@@ -8,7 +8,15 @@ import { STORE_VERSION } from '../version.ts'
 import type { EtcdClient } from './client.ts'
 import type { GenerationRef, Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
-import { expectRevision, keyValueAt, operationReply, prefixRange, putOf, rangeOf, readOf } from './operations.ts'
+import {
+  etcdPutOp,
+  etcdReadOp,
+  expectRevision,
+  keyValueAt,
+  operationReply,
+  prefixRange,
+  rangeRequest,
+} from './operations.ts'
 
 /** Timeout for the first contact. Long, because etcd may be starting too. */
 const CLAIM_TIMEOUT_MS = 30_000
@@ -34,7 +42,7 @@ export async function claimPrefix(
     {
       compare: [],
       success: [
-        readOf(keyspace.id),
+        etcdReadOp(keyspace.id),
         { range: prefixRange(keyspace.prefix, { countOnly: true }), put: null, delete: null, group: null },
       ],
       failure: [],
@@ -51,8 +59,8 @@ export async function claimPrefix(
     txn,
     {
       compare: [expectRevision(keyspace.id, 0)],
-      success: [putOf(keyspace.id, own), putOf(keyspace.generation, Buffer.from('1'))],
-      failure: [readOf(keyspace.id)],
+      success: [etcdPutOp(keyspace.id, own), etcdPutOp(keyspace.generation, Buffer.from('1'))],
+      failure: [etcdReadOp(keyspace.id)],
     },
     limits,
   )
@@ -67,7 +75,7 @@ export async function claimPrefix(
  * @throws STORE_OTHER_ETCD, STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE
  */
 export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
-  const { kvs, header } = await client.call(range, rangeOf(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
+  const { kvs, header } = await client.call(range, rangeRequest(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
   const stored = kvs?.[0]?.value?.toString()
   if (stored === undefined || check(stored, client.endpointList, datacenter) !== name) {
     const reason = stored === undefined ? 'it is empty' : 'its data was recreated'
@@ -81,20 +89,20 @@ export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace
  * on several servers.
  * @throws STORE_UNREACHABLE
  */
-export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {
+export async function raiseStoreFormatVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {
   const limits = { timeoutMs: CLAIM_TIMEOUT_MS }
-  const { kvs } = await client.call(range, rangeOf(keyspace.id), limits)
+  const { kvs } = await client.call(range, rangeRequest(keyspace.id), limits)
   const [found] = kvs ?? []
   const id = JSON.parse(found?.value?.toString() ?? '{}')
   if (found === undefined || id.layout >= STORE_VERSION) return
   const raised = Buffer.from(JSON.stringify({ ...id, layout: STORE_VERSION }))
   const compare = [expectRevision(keyspace.id, found.modRevision)]
-  await client.call(txn, { compare, success: [putOf(keyspace.id, raised)], failure: [] }, limits)
+  await client.call(txn, { compare, success: [etcdPutOp(keyspace.id, raised)], failure: [] }, limits)
 }
 
 /** Reads which generation (complete set of records; see keyspace.ts) is current. @throws STORE_FOREIGN */
 export async function currentGeneration(client: EtcdClient, keyspace: Keyspace): Promise<GenerationRef> {
-  const { kvs } = await client.call(range, rangeOf(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
+  const { kvs } = await client.call(range, rangeRequest(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
   const number = Number(kvs?.[0]?.value?.toString())
   if (!Number.isSafeInteger(number)) {
     throw foreign(client.endpointList, `"${keyspace.generation}" does not hold a valid generation number`)

@@ -54,8 +54,8 @@ export class Keyspace {
     return stored.startsWith(this.generations) ? stored.slice(this.generations.length).split('/')[0] : undefined
   }
 
-  of(place: GenerationRef): Generation {
-    return new Generation(`${this.generations}${place.number}/`, place)
+  of(place: GenerationRef): GenerationKeys {
+    return new GenerationKeys(`${this.generations}${place.number}/`, place)
   }
 }
 
@@ -69,7 +69,7 @@ export interface GenerationRef {
   readonly floor: number
 }
 
-export class Generation {
+export class GenerationKeys {
   readonly number: number
   readonly floor: number
   /** The prefix of all keys of the generation. */

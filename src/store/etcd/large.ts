@@ -7,9 +7,22 @@
  */
 import type { EtcdCompare, EtcdTxn } from '#codec'
 import type { Transaction } from '../engine.ts'
-import type { Generation } from './keyspace.ts'
-import { expectNoWritesAfter, expectRevision, nestedTxnOf, putOf, readOf, writeOf } from './operations.ts'
-import { countExpectations, expectationsOf, expectedKeys, type FencingToken, MAX_OPERATIONS } from './write-batch.ts'
+import type { GenerationKeys } from './keyspace.ts'
+import {
+  etcdNestedTxnOp,
+  etcdPutOp,
+  etcdReadOp,
+  etcdWriteOp,
+  expectNoWritesAfter,
+  expectRevision,
+} from './operations.ts'
+import {
+  comparedKeys,
+  countExpectedRevisions,
+  expectedRevisionsOf,
+  type FencingToken,
+  MAX_OPERATIONS,
+} from './write-batch.ts'
 
 /**
  * Maximum writes per nested transaction. Half of etcd's operation limit, because etcd counts the outer transaction's
@@ -21,13 +34,13 @@ const MAX_GROUP_OPERATIONS = MAX_OPERATIONS / 2
  * Whether the transaction has too many conditions for etcd to compare, so that they must be checked by a read before
  * the commit.
  */
-export function needsFence(transaction: Transaction): boolean {
-  return countExpectations(transaction) >= MAX_GROUP_OPERATIONS
+export function hasTooManyConditions(transaction: Transaction): boolean {
+  return countExpectedRevisions(transaction) >= MAX_GROUP_OPERATIONS
 }
 
 /** Returns the keys of the transaction's conditions, in groups that each fit one etcd request. */
 export function conditionKeyGroups(transaction: Transaction): string[][] {
-  return inGroups(expectedKeys([transaction]), MAX_OPERATIONS)
+  return inGroups(comparedKeys([transaction]), MAX_OPERATIONS)
 }
 
 /**
@@ -38,22 +51,22 @@ export function conditionKeyGroups(transaction: Transaction): string[][] {
  */
 export function encodeLargeTransaction(
   transaction: Transaction,
-  keys: Generation,
+  keys: GenerationKeys,
   token: FencingToken,
   fence: number | undefined,
 ): EtcdTxn {
   const expected = (): EtcdCompare[] =>
-    expectationsOf(transaction).map(({ key, expect }) =>
+    expectedRevisionsOf(transaction).map(({ key, expect }) =>
       expectRevision(keys.record(key), keys.etcdRevision(key, expect)),
     )
-  const writes = transaction.writes.map(({ key, value }) => writeOf(keys.record(key), value))
+  const writes = transaction.writes.map(({ key, value }) => etcdWriteOp(keys.record(key), value))
   return {
     compare: [
       expectRevision(token.key, token.expect),
       ...(fence === undefined ? expected() : [expectNoWritesAfter(keys.writers, fence)]),
     ],
-    success: [...inGroups(writes, MAX_GROUP_OPERATIONS).map(nestedTxnOf), putOf(token.key, token.value)],
-    failure: [readOf(token.key)],
+    success: [...inGroups(writes, MAX_GROUP_OPERATIONS).map(etcdNestedTxnOp), etcdPutOp(token.key, token.value)],
+    failure: [etcdReadOp(token.key)],
   }
 }
 

@@ -18,7 +18,7 @@ import type { CallLimits, EtcdClient } from './client.ts'
 import { watchKey } from './key-watch.ts'
 import type { Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
-import { deleteOf, expectRevision, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
+import { etcdDeleteOp, etcdPutOp, etcdReadOp, expectRevision, keyValueAt, rangeRequest } from './operations.ts'
 
 /** Delay between attempts to acquire a lease that appears free or cannot be watched. */
 const RETRY_MS = 250
@@ -116,7 +116,7 @@ export class EtcdLeases {
   }
 
   async #read(key: string, limits: CallLimits): Promise<StoredClaim | undefined> {
-    const { kvs } = await this.#options.client.call(range, rangeOf(key), limits)
+    const { kvs } = await this.#options.client.call(range, rangeRequest(key), limits)
     const claim = parseClaim(kvs?.[0])
     if (claim === undefined) this.#seen.delete(key)
     else this.#note(key, claim)
@@ -211,7 +211,7 @@ export class EtcdLeases {
     for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
       const reply = await this.#options.client.call(
         txn,
-        { compare: [expectRevision(key, expect)], success: [putOf(key, value)], failure: [readOf(key)] },
+        { compare: [expectRevision(key, expect)], success: [etcdPutOp(key, value)], failure: [etcdReadOp(key)] },
         limits,
       )
       if (reply.succeeded) return { ...claim, modRevision: reply.header?.revision ?? 0 }
@@ -281,7 +281,7 @@ export class EtcdLeases {
       if (claim?.token !== token) return
       const { succeeded } = await this.#options.client.call(
         txn,
-        { compare: [expectRevision(key, claim.modRevision)], success: [deleteOf(key)], failure: [] },
+        { compare: [expectRevision(key, claim.modRevision)], success: [etcdDeleteOp(key)], failure: [] },
         limits,
       )
       if (succeeded) return

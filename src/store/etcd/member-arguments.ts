@@ -56,7 +56,7 @@ export function dataDirArgument(dataDir: string): string {
 }
 
 /** Returns a member's command-line arguments. `help` is used to detect which flags this etcd version supports. */
-export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary): string[] {
+export function buildEtcdArguments(options: EtcdMemberOptions, { help }: EtcdBinary): string[] {
   const { name, dataDir, bindAddress, clientPort, peerPort, clientUrl, peerUrl, tls, cluster, isNew, token } = options
   const { fileBytes = 0 } = options
   const scheme = tls ? 'https' : 'http'

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
-import { type EtcdMemberOptions, memberArguments } from './member-arguments.ts'
-import { inspectEtcd, memberEnvironment } from './member-binary.ts'
+import { buildEtcdArguments, type EtcdMemberOptions } from './member-arguments.ts'
+import { buildEtcdEnvironment, inspectEtcdBinary } from './member-binary.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-binary-'))
 after(() => rmSync(root, { recursive: true }))
@@ -56,8 +56,8 @@ const REFUSED = [
   { what: 'that is far too old', path: program('older', version('2.9.1')), code: 'ETCD_TOO_OLD', says: /2\.9\.1/ },
 ]
 for (const { what, path, code, says } of REFUSED) {
-  test(`inspectEtcd() rejects a program ${what}`, async () => {
-    await assert.rejects(inspectEtcd(path, { timeoutMs: 500 }), (error) => {
+  test(`inspectEtcdBinary() rejects a program ${what}`, async () => {
+    await assert.rejects(inspectEtcdBinary(path, { timeoutMs: 500 }), (error) => {
       assert.ok(error instanceof HanseError)
       assert.equal(error.code, code)
       assert.match(error.message, says)
@@ -67,23 +67,23 @@ for (const { what, path, code, says } of REFUSED) {
   })
 }
 
-test('inspectEtcd() accepts 3.4 and newer', async () => {
+test('inspectEtcdBinary() accepts 3.4 and newer', async () => {
   for (const found of ['3.4.0', '3.6.1', '4.0.0']) {
-    const binary = await inspectEtcd(program(`etcd-${found}`, version(found)))
+    const binary = await inspectEtcdBinary(program(`etcd-${found}`, version(found)))
     assert.equal(binary.version, found)
     assert.match(binary.help, /--name x/)
   }
 })
 
-test('inspectEtcd() is cancelled by its abort signal', async () => {
+test('inspectEtcdBinary() is cancelled by its abort signal', async () => {
   const stop = new AbortController()
   const reason = new Error('stopped')
-  const asked = inspectEtcd(program('slow', 'sleep 30'), { signal: stop.signal })
+  const asked = inspectEtcdBinary(program('slow', 'sleep 30'), { signal: stop.signal })
   stop.abort(reason)
   await assert.rejects(asked, (error) => error === reason)
 })
 
-test('memberEnvironment() drops etcd settings and tokens, and passes on Go runtime settings', () => {
+test('buildEtcdEnvironment() drops etcd settings and tokens, and passes on Go runtime settings', () => {
   const env = {
     PATH: '/bin',
     ETCD_NAME: 'x',
@@ -91,7 +91,7 @@ test('memberEnvironment() drops etcd settings and tokens, and passes on Go runti
     CONSUL_HTTP_TOKEN: 'secret',
     GOMAXPROCS: '2',
   }
-  assert.deepEqual(memberEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2', GOGC: '25' })
+  assert.deepEqual(buildEtcdEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2', GOGC: '25' })
 })
 
 const OPTIONS: EtcdMemberOptions = {
@@ -113,8 +113,8 @@ const OPTIONS: EtcdMemberOptions = {
 }
 const OLD = { version: '3.5.1', help: '  --experimental-peer-skip-client-san-verification ' }
 
-test('memberArguments() requires mTLS with a server certificate on both ports', () => {
-  const args = memberArguments(OPTIONS, OLD)
+test('buildEtcdArguments() requires mTLS with a server certificate on both ports', () => {
+  const args = buildEtcdArguments(OPTIONS, OLD)
   for (const expected of [
     '--data-dir=/var/lib/hanse/etcd',
     '--listen-client-urls=https://[::]:2379',
@@ -131,22 +131,22 @@ test('memberArguments() requires mTLS with a server certificate on both ports', 
   }
 })
 
-test('memberArguments() raises the quota for a member whose database is already full', () => {
+test('buildEtcdArguments() raises the quota for a member whose database is already full', () => {
   const quota = (fileBytes: number) =>
-    memberArguments({ ...OPTIONS, fileBytes }, OLD).find((each) => each.startsWith('--quota-backend-bytes='))
+    buildEtcdArguments({ ...OPTIONS, fileBytes }, OLD).find((each) => each.startsWith('--quota-backend-bytes='))
   assert.equal(quota(0), `--quota-backend-bytes=${8 * 2 ** 30}`)
   assert.equal(quota(8 * 2 ** 30), `--quota-backend-bytes=${8.5 * 2 ** 30}`)
 })
 
-test('memberArguments() uses only flags that the binary supports, and no TLS flags without TLS', () => {
-  const newer = memberArguments(
+test('buildEtcdArguments() uses only flags that the binary supports, and no TLS flags without TLS', () => {
+  const newer = buildEtcdArguments(
     { ...OPTIONS, isNew: false },
     { version: '3.6.0', help: ' --peer-skip-client-san-verification ' },
   )
   assert.ok(newer.includes('--peer-skip-client-san-verification=true'))
   assert.ok(newer.includes('--initial-cluster-state=existing'))
   assert.ok(!newer.some((each) => each.includes('experimental')))
-  const plain = memberArguments({ ...OPTIONS, tls: undefined }, OLD)
+  const plain = buildEtcdArguments({ ...OPTIONS, tls: undefined }, OLD)
   assert.ok(plain.includes('--listen-client-urls=http://[::]:2379'))
   assert.ok(!plain.some((each) => /cert|key-file/.test(each)))
 })

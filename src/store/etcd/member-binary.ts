@@ -22,7 +22,7 @@ export interface EtcdBinary {
  *
  * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD; the signal's abort reason
  */
-export async function inspectEtcd(
+export async function inspectEtcdBinary(
   binary: string,
   { signal, timeoutMs = INSPECT_TIMEOUT_MS }: { signal?: AbortSignal; timeoutMs?: number } = {},
 ): Promise<EtcdBinary> {
@@ -40,7 +40,12 @@ export async function inspectEtcd(
 
 function run(binary: string, argument: string, timeout: number, signal: AbortSignal | undefined): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>()
-  const options = { timeout, killSignal: 'SIGKILL', env: memberEnvironment(), ...(signal ? { signal } : {}) } as const
+  const options = {
+    timeout,
+    killSignal: 'SIGKILL',
+    env: buildEtcdEnvironment(),
+    ...(signal ? { signal } : {}),
+  } as const
   execFile(binary, [argument], options, (error, stdout, stderr) => {
     if (error === null) resolve(stdout + stderr)
     else if (signal?.aborted) reject(signal.reason)
@@ -70,7 +75,7 @@ const GO_RUNTIME_DEFAULTS = { GOMAXPROCS: '1', GOGC: '25' }
  * Service named "etcd" is enough to set some), and CONSUL_ variables because they hold tokens. Existing Go runtime
  * variables take precedence over the defaults.
  */
-export function memberEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
+export function buildEtcdEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
   const kept = Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name))
   return { ...GO_RUNTIME_DEFAULTS, ...Object.fromEntries(kept) }
 }

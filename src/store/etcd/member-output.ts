@@ -19,7 +19,7 @@ const MAX_LINE_CHARACTERS = 64 * 1024
 /** The file is truncated once it exceeds this size. */
 const MAX_FILE_BYTES = 4 * 1024 * 1024
 
-export class MemberOutput {
+export class EtcdOutputTailer {
   /** The file descriptor that the member writes to, in append mode. */
   readonly descriptor: number
   readonly #reading: number

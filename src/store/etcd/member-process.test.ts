@@ -29,7 +29,7 @@ import {
   systemRandom,
 } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
-import { MemberOutput, parseLogLine } from './member-output.ts'
+import { EtcdOutputTailer, parseLogLine } from './member-output.ts'
 import { EtcdMemberProcess } from './member-process.ts'
 import { stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 
@@ -213,12 +213,12 @@ test('stopOrphanedMember() ignores a missing, empty or malformed pid file', asyn
   }
 })
 
-test('MemberOutput emits whole lines, even from partial writes, and truncates a large file', () => {
+test('EtcdOutputTailer emits whole lines, even from partial writes, and truncates a large file', () => {
   const { folder } = place()
   const path = join(folder, 'log')
   writeFileSync(path, 'of an earlier start\n')
   const lines: string[] = []
-  const output = new MemberOutput(path, systemClock, (line) => lines.push(line))
+  const output = new EtcdOutputTailer(path, systemClock, (line) => lines.push(line))
   appendFileSync(path, 'one\ntw')
   output.read()
   assert.deepEqual(lines, ['one'])
@@ -235,12 +235,12 @@ test('MemberOutput emits whole lines, even from partial writes, and truncates a 
   assert.deepEqual(lines.slice(-2), ['four', 'last'])
 })
 
-test('MemberOutput polls less often while idle, and quickly again after new output', () => {
+test('EtcdOutputTailer polls less often while idle, and quickly again after new output', () => {
   const { folder } = place()
   const path = join(folder, 'log')
   const clock = new ManualClock()
   const lines: string[] = []
-  const output = new MemberOutput(path, clock, (line) => lines.push(line))
+  const output = new EtcdOutputTailer(path, clock, (line) => lines.push(line))
   clock.advance(60_000)
   appendFileSync(path, 'one\n')
   const writtenMs = clock.nowMs()

@@ -9,9 +9,9 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
 import { storeError } from '../errors.ts'
-import { dataDirArgument, type EtcdMemberOptions, memberArguments } from './member-arguments.ts'
-import { type EtcdBinary, memberEnvironment } from './member-binary.ts'
-import { MemberOutput, parseLogLine } from './member-output.ts'
+import { buildEtcdArguments, dataDirArgument, type EtcdMemberOptions } from './member-arguments.ts'
+import { buildEtcdEnvironment, type EtcdBinary } from './member-binary.ts'
+import { EtcdOutputTailer, parseLogLine } from './member-output.ts'
 import { removeMemberPidFile, stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 import { withTimerSlack } from './timer-slack.ts'
 
@@ -67,7 +67,7 @@ export class EtcdMemberProcess {
     this.#options = options
     this.#dependencies = dependencies
     this.#restarts = new Backoff(RESTART_BACKOFF, dependencies)
-    this.#arguments = memberArguments(options, binary)
+    this.#arguments = buildEtcdArguments(options, binary)
   }
 
   /**
@@ -109,12 +109,12 @@ export class EtcdMemberProcess {
     const { binary, dataDir } = this.#options
     this.#launched = true
     this.#startedMs = clock.nowMs()
-    const output = new MemberOutput(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#onOutputLine(line))
+    const output = new EtcdOutputTailer(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#onOutputLine(line))
     const { descriptor } = output
     const child = withTimerSlack(() =>
       spawn(binary, this.#arguments, {
         stdio: ['ignore', descriptor, descriptor],
-        env: memberEnvironment(),
+        env: buildEtcdEnvironment(),
         // Run etcd in a separate process group. Ctrl-C in a terminal signals the whole group, but etcd must keep
         // running until the Hanse server has stopped.
         detached: true,

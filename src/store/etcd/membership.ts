@@ -14,7 +14,7 @@ const CALL_TIMEOUT_MS = 10_000
 const STATUS_TIMEOUT_MS = 2_000
 
 /** An entry of etcd's member list. */
-export interface KnownMember {
+export interface EtcdMemberInfo {
   /** The member ID in hexadecimal, as etcd's own tools print it. */
   readonly id: string
   /** Empty for a member that was added but has not started. */
@@ -25,7 +25,7 @@ export interface KnownMember {
 }
 
 /** Call options. `timeoutMs` covers all attempts. */
-export interface MembershipCall {
+export interface MembershipCallOptions {
   readonly signal?: AbortSignal
   readonly timeoutMs?: number
 }
@@ -45,7 +45,7 @@ export class EtcdMembership {
   }
 
   /** Returns the member list, read linearizably. @throws STORE_UNREACHABLE, STORE_REFUSED */
-  async list(call: MembershipCall = {}): Promise<readonly KnownMember[]> {
+  async list(call: MembershipCallOptions = {}): Promise<readonly EtcdMemberInfo[]> {
     const { members } = await this.#client.call(
       memberList,
       { linearizable: true },
@@ -60,7 +60,7 @@ export class EtcdMembership {
    *
    * @throws the signal's abort reason
    */
-  async isRunning({ id, clientUrl }: KnownMember, { signal }: MembershipCall = {}): Promise<boolean> {
+  async isRunning({ id, clientUrl }: EtcdMemberInfo, { signal }: MembershipCallOptions = {}): Promise<boolean> {
     if (clientUrl === '') return false
     const client = new EtcdClient({ ...this.#options, endpoints: [clientUrl] })
     try {
@@ -75,7 +75,7 @@ export class EtcdMembership {
   }
 
   /** Adds a learner. Not retried, because etcd would reject a duplicate. @throws the same errors as list() */
-  async add(peerUrl: string, call: MembershipCall = {}): Promise<void> {
+  async add(peerUrl: string, call: MembershipCallOptions = {}): Promise<void> {
     const request = { peerUrls: [peerUrl], learner: true }
     await this.#client.call(memberAdd, request, { timeoutMs: CALL_TIMEOUT_MS, ...call, once: true })
   }
@@ -85,7 +85,7 @@ export class EtcdMembership {
    *
    * @throws STORE_REFUSED until the learner has caught up
    */
-  async promote(id: string, call: MembershipCall = {}): Promise<void> {
+  async promote(id: string, call: MembershipCallOptions = {}): Promise<void> {
     try {
       await this.#client.call(memberPromote, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
@@ -94,7 +94,7 @@ export class EtcdMembership {
   }
 
   /** Updates a member's peer URL. */
-  async update(id: string, peerUrl: string, call: MembershipCall = {}): Promise<void> {
+  async update(id: string, peerUrl: string, call: MembershipCallOptions = {}): Promise<void> {
     await this.#client.call(
       memberUpdate,
       { id: parseMemberId(id), peerUrls: [peerUrl] },
@@ -106,7 +106,7 @@ export class EtcdMembership {
    * Removes a member, and does nothing if it is not in the cluster. @throws STORE_REFUSED if too few members would
    * remain
    */
-  async remove(id: string, call: MembershipCall = {}): Promise<void> {
+  async remove(id: string, call: MembershipCallOptions = {}): Promise<void> {
     try {
       await this.#client.call(memberRemove, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
@@ -123,6 +123,6 @@ function parseMemberId(id: string): bigint {
   return BigInt(`0x${id}`)
 }
 
-function known({ id, name, peerUrls, clientUrls, learner }: EtcdMember): KnownMember {
+function known({ id, name, peerUrls, clientUrls, learner }: EtcdMember): EtcdMemberInfo {
   return { id: id.toString(16), name, peerUrl: peerUrls?.[0] ?? '', clientUrl: clientUrls?.[0] ?? '', learner }
 }

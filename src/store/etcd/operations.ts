@@ -49,27 +49,27 @@ export const expectValue = (key: string, value: Buffer): EtcdCompare => ({
   rangeEnd: '',
 })
 /** Writes a key, optionally attached to an etcd `lease`. */
-export const putOf = (key: string, value: Uint8Array, lease = 0n): EtcdOperation => ({
+export const etcdPutOp = (key: string, value: Uint8Array, lease = 0n): EtcdOperation => ({
   range: null,
   put: { key, value: asBuffer(value), lease },
   delete: null,
   group: null,
 })
 /** Deletes a key, or the keys from `key` up to but excluding `rangeEnd`. */
-export const deleteOf = (key: string, rangeEnd = ''): EtcdOperation => ({
+export const etcdDeleteOp = (key: string, rangeEnd = ''): EtcdOperation => ({
   range: null,
   put: null,
   delete: { key, rangeEnd },
   group: null,
 })
 /** Converts an engine write to a put, or to a delete if the value is `null`. */
-export const writeOf = (key: string, value: Uint8Array | null): EtcdOperation =>
-  value === null ? deleteOf(key) : putOf(key, value)
+export const etcdWriteOp = (key: string, value: Uint8Array | null): EtcdOperation =>
+  value === null ? etcdDeleteOp(key) : etcdPutOp(key, value)
 /** A range request for one key, or for several if the options have a `rangeEnd`. */
-export const rangeOf = (key: string, options: Partial<typeof NO_RANGE> = {}) => ({ ...NO_RANGE, ...options, key })
+export const rangeRequest = (key: string, options: Partial<typeof NO_RANGE> = {}) => ({ ...NO_RANGE, ...options, key })
 /** Builds a transaction operation that reads one key, or a key range if the options have a `rangeEnd`. */
-export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): EtcdOperation => ({
-  range: rangeOf(key, options),
+export const etcdReadOp = (key: string, options: Partial<typeof NO_RANGE> = {}): EtcdOperation => ({
+  range: rangeRequest(key, options),
   put: null,
   delete: null,
   group: null,
@@ -78,7 +78,7 @@ export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): Etc
  * A nested transaction. It gets a separate operation limit: `--max-txn-ops` minus the number of nested transactions in
  * its parent.
  */
-export const nestedTxnOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
+export const etcdNestedTxnOp = (success: readonly EtcdOperation[]): EtcdOperation => ({
   range: null,
   put: null,
   delete: null,
@@ -86,7 +86,7 @@ export const nestedTxnOf = (success: readonly EtcdOperation[]): EtcdOperation =>
 })
 /** A range request for all keys under a prefix that ends in a slash. */
 export const prefixRange = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
-  rangeOf(prefix, { ...options, rangeEnd: prefixRangeEnd(prefix) })
+  rangeRequest(prefix, { ...options, rangeEnd: prefixRangeEnd(prefix) })
 
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)

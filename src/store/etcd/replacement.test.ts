@@ -10,7 +10,7 @@ import type { KeyValueRecord } from '../engine.ts'
 import { EtcdClient } from './client.ts'
 import { Keyspace } from './keyspace.ts'
 import { leaseGrant, leaseKeepAlive, range, txn } from './methods.ts'
-import { sweep, writeDraft } from './replacement.ts'
+import { deleteUnusedGenerations, writeDraftGeneration } from './replacement.ts'
 
 const NOTHING = Buffer.alloc(0)
 
@@ -51,11 +51,11 @@ test('a restore keeps its lease when keep-alive streams close or stop responding
     await renewed
     yield [{ key: 'a', value: Buffer.from('1') }]
   }
-  await writeDraft({ client, keyspace: new Keyspace('a/'), clock: fast }, records())
+  await writeDraftGeneration({ client, keyspace: new Keyspace('a/'), clock: fast }, records())
   assert.deepEqual(renewals, [1, 4, 5, 6])
 })
 
-test('sweep() removes the leftovers of a restore, and terminates if foreign keys share the prefix', async (t) => {
+test('deleteUnusedGenerations() removes the leftovers of a restore, and terminates if foreign keys share the prefix', async (t) => {
   const keyspace = new Keyspace('a/')
   const keys = ['1', '07', '1e3', 'other'].flatMap((part) => [`a/g/${part}/r/x`, `a/g/${part}`])
   keys.push('a/g/', 'a/g/5/r/x', 'a/g/5/r/y')
@@ -82,6 +82,6 @@ test('sweep() removes the leftovers of a restore, and terminates if foreign keys
   const endpoints = [member.endpoint]
   const client = new EtcdClient({ endpoints, identity: () => undefined, clock: systemClock, random: systemRandom })
   t.after(() => client.close())
-  await sweep({ client, keyspace, clock: systemClock })
+  await deleteUnusedGenerations({ client, keyspace, clock: systemClock })
   assert.deepEqual(deleted, ['a/g/5/r/x', 'a/g/5/r/y'])
 })

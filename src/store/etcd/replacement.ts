@@ -4,19 +4,27 @@
  * no server can write to the old generation and every server notices the switch.
  *
  * While a draft is being written, it has a marker key that is attached to an etcd lease. A draft without a marker was
- * left by a crash, and `sweep()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a
+ * left by a crash, and `deleteUnusedGenerations()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a
  * retried call that etcd applies late could write to a generation that is live by then.
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
 import type { KeyValueRecord } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import { checkReplacement, MAX_TRANSACTION_BYTES, newKeyOrderCursor } from '../transaction.ts'
+import { MAX_TRANSACTION_BYTES, newKeyOrderCursor, validateReplacementRecords } from '../transaction.ts'
 import type { EtcdClient } from './client.ts'
 import { currentGeneration } from './identity.ts'
 import { type Keyspace, parseGenerationNumber, prefixRangeEnd } from './keyspace.ts'
 import { leaseGrant, leaseKeepAlive, leaseRevoke, range, txn } from './methods.ts'
-import { deleteOf, expectRevision, expectValue, keyValueAt, prefixRange, putOf, readOf } from './operations.ts'
+import {
+  etcdDeleteOp,
+  etcdPutOp,
+  etcdReadOp,
+  expectRevision,
+  expectValue,
+  keyValueAt,
+  prefixRange,
+} from './operations.ts'
 import { MAX_OPERATIONS } from './write-batch.ts'
 
 const CALL_TIMEOUT_MS = 10_000
@@ -29,14 +37,14 @@ const RENEW_RETRY_MS = 500
 /** Maximum attempts to publish a draft. An attempt fails if a concurrent restore publishes its draft first. */
 const MAX_PUBLISH_ATTEMPTS = 8
 
-export interface ReplacementOptions {
+export interface EtcdRestoreDependencies {
   readonly client: EtcdClient
   readonly keyspace: Keyspace
   readonly clock: Clock
 }
 
 /** The records that a restore has written to etcd, as a new generation that is not current yet. */
-export interface Draft {
+export interface DraftGeneration {
   readonly number: number
   /** The mod revision of the draft's marker key. */
   readonly markerRevision: number
@@ -46,10 +54,10 @@ export interface Draft {
 /**
  * Writes the records to a new draft generation. @throws the errors of Engine.replaceAll(), after discarding the draft
  */
-export async function writeDraft(
-  options: ReplacementOptions,
+export async function writeDraftGeneration(
+  options: EtcdRestoreDependencies,
   records: AsyncIterable<readonly KeyValueRecord[]>,
-): Promise<Draft> {
+): Promise<DraftGeneration> {
   const { client, clock } = options
   const draft = await begin(options)
   const done = new AbortController()
@@ -72,18 +80,18 @@ export async function writeDraft(
       bytes = 0
     }
     for await (const batch of records) {
-      checkReplacement(batch, ascent)
+      validateReplacementRecords(batch, ascent)
       for (const { key, value } of batch) {
         const own = Buffer.byteLength(key) + value.byteLength
         if (operations.length === MAX_OPERATIONS || bytes + own > MAX_TRANSACTION_BYTES) await flush()
-        operations.push(putOf(keys.record(key), value))
+        operations.push(etcdPutOp(keys.record(key), value))
         bytes += own
       }
     }
     await flush()
     return draft
   } catch (error) {
-    await discard(options, draft).catch(() => {})
+    await cleanUpAfterRestore(options, draft).catch(() => {})
     throw error
   } finally {
     done.abort()
@@ -91,20 +99,20 @@ export async function writeDraft(
   }
 }
 
-async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
+async function begin({ client, keyspace }: EtcdRestoreDependencies): Promise<DraftGeneration> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
   const { id: lease } = await client.call(leaseGrant, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
   // etcd revisions are unique, so use a revision as the new generation's number.
   const { header } = await client.call(
     txn,
-    { compare: [], success: [putOf(keyspace.drafts, Buffer.of())], failure: [] },
+    { compare: [], success: [etcdPutOp(keyspace.drafts, Buffer.of())], failure: [] },
     limits,
   )
   const number = header?.revision ?? 0
   const name = keyspace.draft(number)
   const reply = await client.call(
     txn,
-    { compare: [expectRevision(name, 0)], success: [putOf(name, Buffer.of(), lease)], failure: [readOf(name)] },
+    { compare: [expectRevision(name, 0)], success: [etcdPutOp(name, Buffer.of(), lease)], failure: [etcdReadOp(name)] },
     limits,
   )
   // If the marker already exists, an earlier attempt of this same request created it.
@@ -150,9 +158,9 @@ async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: Abor
  * @returns the revision of the switch
  * @throws STORE_FAILED if the draft has been swept; STORE_UNREACHABLE, in which case the outcome is unknown
  */
-export async function publish(
-  { client, keyspace }: ReplacementOptions,
-  draft: Draft,
+export async function publishDraftGeneration(
+  { client, keyspace }: EtcdRestoreDependencies,
+  draft: DraftGeneration,
   token: { readonly writer: string; readonly value: Buffer },
 ): Promise<number> {
   const number = Buffer.from(String(draft.number))
@@ -169,12 +177,12 @@ export async function publish(
           expectRevision(keyspace.draft(draft.number), draft.markerRevision),
         ],
         success: [
-          putOf(keyspace.generation, number),
-          putOf(next.writer(token.writer), token.value),
-          deleteOf(old.writers, prefixRangeEnd(old.writers)),
-          deleteOf(keyspace.draft(draft.number)),
+          etcdPutOp(keyspace.generation, number),
+          etcdPutOp(next.writer(token.writer), token.value),
+          etcdDeleteOp(old.writers, prefixRangeEnd(old.writers)),
+          etcdDeleteOp(keyspace.draft(draft.number)),
         ],
-        failure: [readOf(keyspace.generation), readOf(keyspace.draft(draft.number))],
+        failure: [etcdReadOp(keyspace.generation), etcdReadOp(keyspace.draft(draft.number))],
       },
       { timeoutMs: CALL_TIMEOUT_MS },
     )
@@ -193,13 +201,13 @@ export async function publish(
  * Cleans up after a restore: revokes the draft's lease and deletes unused generations. If the draft was not published,
  * it is deleted too and can no longer be published.
  */
-export async function discard(options: ReplacementOptions, draft: Draft): Promise<void> {
+export async function cleanUpAfterRestore(options: EtcdRestoreDependencies, draft: DraftGeneration): Promise<void> {
   await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
-  await sweep(options)
+  await deleteUnusedGenerations(options)
 }
 
 /** Deletes generations that are neither current nor being written. Keys that Hanse did not create are skipped. */
-export async function sweep({ client, keyspace }: ReplacementOptions): Promise<void> {
+export async function deleteUnusedGenerations({ client, keyspace }: EtcdRestoreDependencies): Promise<void> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
   let after = keyspace.generations
   let last: string | undefined
@@ -221,7 +229,7 @@ export async function sweep({ client, keyspace }: ReplacementOptions): Promise<v
             expectValue(keyspace.generation, Buffer.from(String(current.number))),
             expectRevision(keyspace.draft(found), 0),
           ],
-          success: [deleteOf(prefix, prefixRangeEnd(prefix))],
+          success: [etcdDeleteOp(prefix, prefixRangeEnd(prefix))],
           failure: [],
         },
         limits,

@@ -10,8 +10,8 @@ import { ChangeLog } from '../change-log.ts'
 import { EtcdClient } from './client.ts'
 import { Keyspace } from './keyspace.ts'
 import { range, watch } from './methods.ts'
-import { rangeOf } from './operations.ts'
-import { Watcher } from './watcher.ts'
+import { rangeRequest } from './operations.ts'
+import { GenerationWatcher } from './watcher.ts'
 
 test('a broken stream is reopened only once, even if its stall is detected at the same moment', async (t) => {
   const header = { cluster: 1n, member: 1n, revision: 1, term: 1 }
@@ -42,7 +42,7 @@ test('a broken stream is reopened only once, even if its stall is detected at th
     begun.resolve()
     return { member: header.member }
   }
-  const watcher = new Watcher(
+  const watcher = new GenerationWatcher(
     { client, keys, log: new ChangeLog(1), clock, logger, ownTokenKey: '', verify, onEnd() {} },
     1,
   )
@@ -57,6 +57,6 @@ test('a broken stream is reopened only once, even if its stall is detected at th
   await second
   clock.advance(100)
   // This call reaches the member after any stream that was opened earlier.
-  await client.call(range, rangeOf('a'), { timeoutMs: 5_000 })
+  await client.call(range, rangeRequest('a'), { timeoutMs: 5_000 })
   assert.equal(open.length, 2)
 })

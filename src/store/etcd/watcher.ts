@@ -14,7 +14,7 @@ import type { ChangeLog } from '../change-log.ts'
 import type { Change } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
-import { type Generation, prefixRangeEnd } from './keyspace.ts'
+import { type GenerationKeys, prefixRangeEnd } from './keyspace.ts'
 import { watch } from './methods.ts'
 
 /** How long the stream may stall while a caller is waiting, before it is reopened on another member. */
@@ -26,7 +26,7 @@ const REPLACEMENT_TIMEOUT_MS = 2_000
 
 export interface WatcherOptions {
   readonly client: EtcdClient
-  readonly keys: Generation
+  readonly keys: GenerationKeys
   readonly log: ChangeLog
   readonly clock: Clock
   readonly logger: Logger
@@ -48,7 +48,7 @@ interface Waiter {
   readonly reject: (error: unknown) => void
 }
 
-export class Watcher {
+export class GenerationWatcher {
   readonly #options: WatcherOptions
   /** The revision up to which all changes have been appended to the log. */
   #progress: number

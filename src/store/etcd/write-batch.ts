@@ -13,8 +13,8 @@ import type { EtcdCompare, EtcdOperation, EtcdTxn, EtcdTxnReply } from '#codec'
 import type { QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { MAX_TRANSACTION_BYTES } from '../transaction.ts'
-import type { Generation } from './keyspace.ts'
-import { expectRevision, keyValueAt, operationReply, putOf, readOf, writeOf } from './operations.ts'
+import type { GenerationKeys } from './keyspace.ts'
+import { etcdPutOp, etcdReadOp, etcdWriteOp, expectRevision, keyValueAt, operationReply } from './operations.ts'
 
 /**
  * etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one comparison and
@@ -23,7 +23,7 @@ import { expectRevision, keyValueAt, operationReply, putOf, readOf, writeOf } fr
 export const MAX_OPERATIONS = 128
 
 /** Returns all expected revisions of a transaction: writes first, then conditions. */
-export function expectationsOf({ writes, conditions = [] }: Transaction): { key: string; expect: number }[] {
+export function expectedRevisionsOf({ writes, conditions = [] }: Transaction): { key: string; expect: number }[] {
   const expected: { key: string; expect: number }[] = []
   for (const { key, expect } of writes) if (expect !== undefined) expected.push({ key, expect })
   expected.push(...conditions)
@@ -32,10 +32,10 @@ export function expectationsOf({ writes, conditions = [] }: Transaction): { key:
 
 /** Whether the transaction and the fencing token fit etcd's operation limit. If not, see large.ts. */
 export function fitsInBatch(transaction: Transaction): boolean {
-  return transaction.writes.length < MAX_OPERATIONS && countExpectations(transaction) < MAX_OPERATIONS
+  return transaction.writes.length < MAX_OPERATIONS && countExpectedRevisions(transaction) < MAX_OPERATIONS
 }
 
-export function countExpectations({ writes, conditions }: Transaction): number {
+export function countExpectedRevisions({ writes, conditions }: Transaction): number {
   let count = conditions?.length ?? 0
   for (const { expect } of writes) if (expect !== undefined) count++
   return count
@@ -59,7 +59,7 @@ export function createBatchPredicate(): (queued: QueuedTransaction) => boolean {
   return ({ transaction, bytes: ownBytes }) => {
     if (alone) return false
     const conditions = transaction.conditions ?? []
-    const own = countExpectations(transaction) - conditions.filter(({ key }) => relied.has(key)).length
+    const own = countExpectedRevisions(transaction) - conditions.filter(({ key }) => relied.has(key)).length
     if (written.size + relied.size > 0) {
       if (writes + transaction.writes.length > MAX_OPERATIONS || expectations + own > MAX_OPERATIONS) return false
       if (bytes + ownBytes > MAX_TRANSACTION_BYTES || !fitsInBatch(transaction)) return false
@@ -84,7 +84,7 @@ export interface FencingToken {
   readonly value: Buffer
 }
 
-export function encodeBatch(batch: readonly Transaction[], keys: Generation, token: FencingToken): EtcdTxn {
+export function encodeBatch(batch: readonly Transaction[], keys: GenerationKeys, token: FencingToken): EtcdTxn {
   const compare: EtcdCompare[] = []
   const success: EtcdOperation[] = []
   const conditions = new Map<string, number>()
@@ -94,7 +94,7 @@ export function encodeBatch(batch: readonly Transaction[], keys: Generation, tok
   for (const transaction of batch) {
     for (const { key, value, expect: revision } of transaction.writes) {
       if (revision !== undefined) expect(key, revision)
-      success.push(writeOf(keys.record(key), value))
+      success.push(etcdWriteOp(keys.record(key), value))
     }
     for (const { key, expect: revision } of transaction.conditions ?? []) {
       // Compare a condition only once, even if many transactions share it.
@@ -104,13 +104,13 @@ export function encodeBatch(batch: readonly Transaction[], keys: Generation, tok
     }
   }
   compare.push(expectRevision(token.key, token.expect))
-  success.push(putOf(token.key, token.value))
-  return { compare, success, failure: [readOf(token.key)] }
+  success.push(etcdPutOp(token.key, token.value))
+  return { compare, success, failure: [etcdReadOp(token.key)] }
 }
 
 /** Returns the distinct keys that a batch compares. */
-export function expectedKeys(batch: readonly Transaction[]): string[] {
-  return [...new Set(batch.flatMap((transaction) => expectationsOf(transaction)).map(({ key }) => key))]
+export function comparedKeys(batch: readonly Transaction[]): string[] {
+  return [...new Set(batch.flatMap((transaction) => expectedRevisionsOf(transaction)).map(({ key }) => key))]
 }
 
 /**
@@ -118,16 +118,16 @@ export function expectedKeys(batch: readonly Transaction[]): string[] {
  *
  * @param revision - the revision to read at, or 0 for the latest
  */
-export function encodeRevisionRead(recordKeys: readonly string[], keys: Generation, revision = 0): EtcdTxn {
+export function encodeRevisionRead(recordKeys: readonly string[], keys: GenerationKeys, revision = 0): EtcdTxn {
   return {
     compare: [],
-    success: recordKeys.map((key) => readOf(keys.record(key), { keysOnly: true, revision })),
+    success: recordKeys.map((key) => etcdReadOp(keys.record(key), { keysOnly: true, revision })),
     failure: [],
   }
 }
 
 /** Returns the mod revision of each key in a revision read, or 0 if the key does not exist. */
-export function revisionsIn(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
+export function decodeRevisionRead(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
   const revisions = new Map<string, number>()
   for (const [position, operation] of (request.success ?? []).entries()) {
     revisions.set(operation.range?.key ?? '', keyValueAt(reply, position)?.modRevision ?? 0)
@@ -136,18 +136,18 @@ export function revisionsIn(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<
 }
 
 /** Returns the keys whose expected revisions do not match, in the transaction's order. */
-export function conflictsOf(
+export function findConflictingKeys(
   transaction: Transaction,
-  keys: Generation,
+  keys: GenerationKeys,
   revisions: ReadonlyMap<string, number>,
 ): readonly string[] {
-  return expectationsOf(transaction)
+  return expectedRevisionsOf(transaction)
     .filter(({ key, expect }) => (revisions.get(keys.record(key)) ?? 0) !== keys.etcdRevision(key, expect))
     .map(({ key }) => key)
 }
 
 /** Whether a successful batch changed a record, by a put or by deleting an existing key. */
-export function changedRecords(batch: readonly Transaction[], reply: EtcdTxnReply): boolean {
+export function didChangeRecords(batch: readonly Transaction[], reply: EtcdTxnReply): boolean {
   const writes = batch.flatMap((transaction) => transaction.writes)
   if (writes.some(({ value }) => value !== null)) return true
   return writes.some((_, position) => (operationReply(reply, position)?.delete?.deleted ?? 0) > 0)

@@ -1,8 +1,8 @@
 /**
  * A traffic store with a clock that the test moves.
  */
-import { type TrafficFigures, TrafficSample } from '#codec'
-import { figuresOf, mergeTallies } from '../figures.ts'
+import { TrafficSample, type TrafficStats } from '#codec'
+import { computeTrafficStats, mergeEdgeCounters } from '../figures.ts'
 import { TRAFFIC_LIMITS, type TrafficLimits, TrafficStore } from '../store.ts'
 import { windowBounds } from '../windows.ts'
 
@@ -39,9 +39,9 @@ export class StoreFixture {
   }
 
   /** Returns the sum of all edges. */
-  figures(windowMs = MINUTE_MS): TrafficFigures {
+  figures(windowMs = MINUTE_MS): TrafficStats {
     const { tallies, durationMs } = this.read(windowMs)
-    return figuresOf(mergeTallies(tallies), durationMs)
+    return computeTrafficStats(mergeEdgeCounters(tallies), durationMs)
   }
 
   edges(): string[] {

@@ -11,7 +11,7 @@ import type {
   EntryOf,
   RouteDestination,
 } from '#codec'
-import { proximityOf } from '#mesh'
+import { localityPreferenceOf } from '#mesh'
 import type { ExplainedLine } from '../explained-line.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeMatch } from './describe-match.ts'
@@ -148,7 +148,7 @@ class Explanation {
     const passing = Subset.OnlyPassing ? ', only passing instances' : ''
     this.#addLine(depth, `${when}instances of ${Service} in ${Datacenter}${subset}${passing}`, source)
     const here = this.#facts.question.datacenter
-    const proximity = proximityOf(target, here)
+    const proximity = localityPreferenceOf(target, here)
     if (proximity) {
       const place = proximity === 'node' ? "on the caller's node, then in its zone" : "in the caller's zone"
       this.#addLine(depth + 1, `preferably ${place}`, this.#sourceOfProximity(target))

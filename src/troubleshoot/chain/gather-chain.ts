@@ -31,7 +31,7 @@ export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacente
  */
 const MAX_SERVICES = 100
 
-export interface FoundChain {
+export interface UpstreamChainResult {
   /** The ID of the source service's upstream. */
   readonly id: string
   /** The source service's overrides of the discovery chain. */
@@ -40,7 +40,7 @@ export interface FoundChain {
 }
 
 /** A chain and the entries that it was compiled from. */
-export interface ChainFacts extends Omit<FoundChain, 'chain'> {
+export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
   readonly question: ExplainQuery
   readonly chain: CompiledDiscoveryChain
   /** Keyed by entryKey(). */
@@ -55,7 +55,7 @@ export async function gatherChain(
   client: TroubleshootClient,
   question: ExplainQuery,
   { sidecar, trustDomain }: { readonly sidecar: NodeService | undefined; readonly trustDomain: string },
-): Promise<FoundChain> {
+): Promise<UpstreamChainResult> {
   const defaults = await defaultsOf(client, question, sidecar)
   const { id, chain: overrides } = upstreamQueryOf(sidecar, question, { trustDomain, defaults })
   const args = DiscoveryChainRequest.of({

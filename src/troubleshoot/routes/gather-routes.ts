@@ -4,7 +4,7 @@
 import { foldCase } from '#base'
 import { ConfigEntryQuery, DCSpecificRequest, type GatewayTarget, type KubernetesRoute, type NodeService } from '#codec'
 import { catalog, configEntry } from '#endpoints'
-import { callerNamespaceOf, compileRoutes, OVERRIDING_KINDS, routedPorts } from '#mesh'
+import { callerNamespaceOf, compileRoutes, ROUTE_OVERRIDING_ENTRY_KINDS, routedPorts } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, valueOr } from '../facts.ts'
 import { findUpstream } from '../upstream.ts'
@@ -39,7 +39,7 @@ export async function gatherRoutes(
       : routedPorts(records, destination, sidecar ? callerNamespaceOf(sidecar) : '')
   const [services, ...entries] = await Promise.all([
     client.read(catalog.listKubernetesServices, args, ({ Services }) => Services ?? []),
-    ...OVERRIDING_KINDS.map(async (Kind) => {
+    ...ROUTE_OVERRIDING_ENTRY_KINDS.map(async (Kind) => {
       const query = ConfigEntryQuery.of({ Kind, Name: destination, Datacenter })
       return valueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) && `${Kind}/${destination}`
     }),

@@ -2,9 +2,9 @@
  * Matches a request against the Gateway API routes on a Service's main port, and diagnoses the result.
  */
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
-import { type CallRequest, isFullRegexMatch, routeHeaderValues } from '#mesh'
+import { isFullRegexMatch, type MatchableRequest, routeHeaderValues } from '#mesh'
 import { type CallFacts, type ServiceFacts, valueOr } from '../facts.ts'
-import { broken, type Hop, shellWord, unknown, warning, works } from '../hop.ts'
+import { brokenHop, type Hop, shellQuote, unknownHop, warningHop, workingHop } from '../hop.ts'
 import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
 import type { PortRoutes, RoutedCall } from './route-facts.ts'
 
@@ -26,7 +26,7 @@ export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): s
  * Finds the route rule and backends for a request to the Service's main port. Returns undefined if no routes apply to
  * that port.
  */
-export function routedCall(ports: readonly PortRoutes[], request: CallRequest): RoutedCall | undefined {
+export function matchCallToRoute(ports: readonly PortRoutes[], request: MatchableRequest): RoutedCall | undefined {
   const port = ports.find(({ isMain, overriddenBy }) => isMain && overriddenBy === '')
   if (!port) return undefined
   const rule = port.routes.find(({ Match }) => matches(Match, request))
@@ -34,7 +34,7 @@ export function routedCall(ports: readonly PortRoutes[], request: CallRequest): 
   return { port, rule, backends: backends.flatMap(({ Upstream }) => port.targets.get(Upstream) ?? []) }
 }
 
-function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: CallRequest): boolean {
+function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: MatchableRequest): boolean {
   const [path = '', ...query] = request.target.split('?')
   const parameters = query.join('?').split('&')
   const fits = ({ Type, Value }: GatewayValueMatch, text: string | undefined) =>
@@ -52,28 +52,29 @@ function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: C
  * Returns one diagnosis step for each port that has Gateway API routes. Only the port that the call uses
  * (`routed.port`) can be reported as broken.
  */
-export function routeHops({ question, caller, routedPorts: ports, routed }: CallFacts): readonly Hop[] {
+export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }: CallFacts): readonly Hop[] {
   const { source, destination, request } = question
-  const remedy = { Command: `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}` }
+  const remedy = { Command: `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}` }
   return ports.map((port) => {
     const [calls, names] = [describeCalls(port), routeNames(port)]
     const why = port.overriddenBy === '' ? whyRoutesAreIgnored(caller) : `${port.overriddenBy} takes precedence`
-    if (why !== undefined) return warning('chain', `${calls} ignore ${names}: ${why}`, remedy)
-    if (port !== routed?.port) return works('chain', `${calls} follow ${names}, which is not checked here`, remedy)
+    if (why !== undefined) return warningHop('chain', `${calls} ignore ${names}: ${why}`, remedy)
+    if (port !== routed?.port) return workingHop('chain', `${calls} follow ${names}, which is not checked here`, remedy)
     const { rule, backends } = routed
     const call = `${request.method} ${request.target}`
-    if (!rule) return broken('chain', `no rule of ${names} matches ${call}, so the sidecar responds with 404`, remedy)
+    if (!rule)
+      return brokenHop('chain', `no rule of ${names} matches ${call}, so the sidecar responds with 404`, remedy)
     const which = `rule ${rule.Rule + 1} of ${rule.Route}`
-    if (rule.Filters.Redirect) return works('chain', `${which} responds to ${call} with a redirect`, remedy)
+    if (rule.Filters.Redirect) return workingHop('chain', `${which} responds to ${call} with a redirect`, remedy)
     if (backends.length === 0 || backends.length < rule.Backends.length) {
-      const [kind = '', namespace = '', name = ''] = rule.Route.split('/').map(shellWord)
+      const [kind = '', namespace = '', name = ''] = rule.Route.split('/').map(shellQuote)
       const Command = `kubectl describe ${kind.toLowerCase()} -n ${namespace} ${name}`
       const problem = rule.Backends.length === 0 ? 'no backend' : 'an invalid backend'
-      return broken('chain', `${call} matches ${which}, which has ${problem}`, { Command })
+      return brokenHop('chain', `${call} matches ${which}, which has ${problem}`, { Command })
     }
     const text = `${which} sends ${call} to ${backends.map(describeTarget).join(', ')}`
     return backends.some(({ ClusterSet }) => ClusterSet)
-      ? unknown('chain', `${text}; a ServiceImport is not checked here`, remedy)
-      : works('chain', text, remedy)
+      ? unknownHop('chain', `${text}; a ServiceImport is not checked here`, remedy)
+      : workingHop('chain', text, remedy)
   })
 }

@@ -12,21 +12,21 @@ import { type Message, typed } from '../messages.ts'
 import { filterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import { REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { deferredCreation, isNamespacedSidecar } from './deferred-creation.ts'
+import { deferredClusterCreationOptions, isNamespacedSidecar } from './deferred-creation.ts'
 import { loginFilter, loginMetadata, type ProxyLogin } from './login.ts'
 import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
 import {
-  addressAt,
   buildAdminPathListener,
   HTTP1,
   HTTP2,
   http2WithFilters,
   singleEndpointCluster,
+  toEnvoyAddress,
 } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { extractedStatsTags, fastStatsTags, fixedStatsTags } from './stats-tags.ts'
-import { type Credentials, credentialsFilter, trafficSink } from './traffic-reports.ts'
+import { type Credentials, credentialsFilter, trafficStatsSink } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -112,7 +112,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const shown = adminPathListeners(options, settings)
   const reports = settings.flag(TRAFFIC_REPORTS_CONFIG) ?? true
   const { sinks: ownSinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
-  const sinks = reports ? [...ownSinks, trafficSink(credentialsOf(options))] : ownSinks
+  const sinks = reports ? [...ownSinks, trafficStatsSink(credentialsOf(options))] : ownSinks
   const listeners: readonly Listener[] = [
     ...shown.map(buildAdminPathListener),
     ...settings.messages('envoy_extra_static_listeners_json'),
@@ -122,7 +122,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   return {
     admin: {
       access_log: adminLog(options),
-      address: typeof admin === 'string' ? { pipe: { path: admin, mode: 0o600 } } : addressAt(admin),
+      address: typeof admin === 'string' ? { pipe: { path: admin, mode: 0o600 } } : toEnvoyAddress(admin),
     },
     node: {
       cluster: service,
@@ -148,7 +148,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
-    ...deferredCreation(config),
+    ...deferredClusterCreationOptions(config),
     dynamic_resources: dynamicResources(options),
   }
 }
@@ -233,22 +233,22 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
   ]
 }
 
-const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : addressAt(at))
+const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : toEnvoyAddress(at))
 
 /** Returns the local clusters that the listeners of adminPathListeners() route to. */
 function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
-  const fallback = service?.fallbackHost ? addressAt({ ...service.at, host: service.fallbackHost }) : undefined
+  const fallback = service?.fallbackHost ? toEnvoyAddress({ ...service.at, host: service.fallbackHost }) : undefined
   return [
     ...[
       singleEndpointCluster(ADMIN_CLUSTER, endpointAt(admin), own),
-      singleEndpointCluster(METRICS_BACKEND_CLUSTER, addressAt(backend), own),
+      singleEndpointCluster(METRICS_BACKEND_CLUSTER, toEnvoyAddress(backend), own),
     ].filter(({ name = '' }) => wanted.has(name)),
     ...(service === undefined
       ? []
-      : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, addressAt(service.at), own, fallback)]),
+      : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, toEnvoyAddress(service.at), own, fallback)]),
   ]
 }
 

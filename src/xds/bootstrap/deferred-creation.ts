@@ -10,7 +10,7 @@ type Fields = Pick<Message<'envoy.config.bootstrap.v3.Bootstrap'>, 'deferred_sta
  * Makes Envoy create a cluster's traffic statistics, and each worker's load balancer, on first use. Envoy already has
  * the cluster's configuration by then, so the first call does not wait for the xDS server.
  */
-export const DEFERRED_CREATION: Fields = {
+export const DEFERRED_CLUSTER_CREATION: Fields = {
   deferred_stat_options: { enable_deferred_creation_stats: true },
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
@@ -23,5 +23,5 @@ export const isNamespacedSidecar = (config: Readonly<Record<string, unknown>>): 
  * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. For
  * other proxies, existing alerts may rely on the stats of unused clusters.
  */
-export const deferredCreation = (config: Readonly<Record<string, unknown>>): Fields =>
-  isNamespacedSidecar(config) ? DEFERRED_CREATION : {}
+export const deferredClusterCreationOptions = (config: Readonly<Record<string, unknown>>): Fields =>
+  isNamespacedSidecar(config) ? DEFERRED_CLUSTER_CREATION : {}

@@ -28,7 +28,7 @@ export const http2WithFilters = (filters: readonly HttpFilter[], more: Message<t
 /** Protocol options for Envoy's admin interface. */
 export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 
-export const addressAt = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
+export const toEnvoyAddress = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
 
 /**
  * Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS.
@@ -87,7 +87,7 @@ export function buildAdminPathListener(options: AdminPathListener): Listener {
   const bothFamilies = { socket_address: { address: at.host, port_value: at.port, ipv4_compat: true } }
   return {
     name,
-    address: options.acceptsIPv4 && at.host === '::' ? bothFamilies : addressAt(at),
+    address: options.acceptsIPv4 && at.host === '::' ? bothFamilies : toEnvoyAddress(at),
     filter_chains: [{ filters: [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }] }],
   }
 }

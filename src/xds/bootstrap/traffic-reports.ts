@@ -17,7 +17,7 @@ export type Credentials = readonly { readonly key: string; readonly value: strin
  * Returns the stats sink for traffic reports. Counters are sent as deltas, so a server can process a report without
  * having seen earlier reports.
  */
-export const trafficSink = (credentials: Credentials): Message<'envoy.config.metrics.v3.StatsSink'> => ({
+export const trafficStatsSink = (credentials: Credentials): Message<'envoy.config.metrics.v3.StatsSink'> => ({
   name: 'envoy.stat_sinks.metrics_service',
   typed_config: typed('envoy.config.metrics.v3.MetricsServiceConfig', {
     transport_api_version: 'V3',

@@ -13,9 +13,9 @@ import { isMeshSecret } from '../resources/issuer-secrets.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { CHILD_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import { Fallbacks } from './fallbacks.ts'
-import type { ResourceCodec, Trial } from './isolation.ts'
-import { isDivisible, PROBE_LISTENER } from './resource-parts.ts'
+import { NackFallbacks } from './fallbacks.ts'
+import type { IsolationProbe, ResourceCodec } from './isolation.ts'
+import { isListenerOrRouteKind, PROBE_LISTENER } from './resource-parts.ts'
 import { Subscription } from './subscription.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
@@ -52,7 +52,7 @@ function nextSecrets(unsent: readonly EncodedResource[]): readonly EncodedResour
 /** The state of one stream. */
 export class DeltaStream {
   readonly #subscriptions = new Map<ResourceKind, Subscription>()
-  readonly #fallbacks = new Fallbacks()
+  readonly #fallbacks = new NackFallbacks()
   #resources: EncodedResources | undefined
   #policy = FAIL_CLOSED_POLICY
   #sent = 0
@@ -77,14 +77,14 @@ export class DeltaStream {
     policy = FAIL_CLOSED_POLICY,
     codec?: ResourceCodec,
   ): void {
-    for (const kind of ['clusters', 'endpoints'] as const) this.#keepLeaving(kind, resources, policy.pending)
+    for (const kind of ['clusters', 'endpoints'] as const) this.#retainRemovedResources(kind, resources, policy.pending)
     for (const name of this.#pendingSinceMs.keys()) if (!policy.pending.has(name)) this.#pendingSinceMs.delete(name)
     this.#resources = resources
     this.#policy = policy
     this.#fallbacks.update({ resources, substitutes, policy, codec }, this.#subscriptions)
   }
 
-  #keepLeaving(kind: ResourceKind, resources: EncodedResources, pending: ReadonlySet<string>): void {
+  #retainRemovedResources(kind: ResourceKind, resources: EncodedResources, pending: ReadonlySet<string>): void {
     const subscription = this.#subscriptions.get(kind)
     const before = this.#resources?.[kind]
     if (!subscription || !before || (before === resources[kind] && pending === this.#policy.pending)) return
@@ -238,11 +238,11 @@ export class DeltaStream {
     const subscription = this.#subscriptions.get(kind)
     if (!subscription) return undefined
     if (subscription.inFlight.length > 0 && kind !== 'clusters') {
-      return isDivisible(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
+      return isListenerOrRouteKind(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
     }
     const unsent = this.#unsent(kind, subscription, all)
     if (subscription.inFlight.length > 0 && (unsent.length === 0 || !this.#mayPipeline(subscription))) return undefined
-    const { ready, removed } = isDivisible(kind)
+    const { ready, removed } = isListenerOrRouteKind(kind)
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(kind === 'secrets' ? nextSecrets(ready) : ready)
@@ -303,7 +303,7 @@ export class DeltaStream {
     subscription: Subscription,
     resources: readonly EncodedResource[],
     removed: readonly string[],
-    trial?: Trial,
+    trial?: IsolationProbe,
   ): DeltaResponse {
     if (!trial) this.#expectChildren(kind, resources)
     const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
@@ -337,7 +337,7 @@ export class DeltaStream {
       const resource = this.#offered(kind, subscription, name, all)
       if (!resource) continue
       if (subscription.known.get(name) !== resource.version) unsent.push(resource)
-      else if (isDivisible(kind)) subscription.recognize(resource)
+      else if (isListenerOrRouteKind(kind)) subscription.recognize(resource)
     }
     return unsent
   }

@@ -12,9 +12,14 @@ import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resou
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
 import { referencesOf } from './references.ts'
-import { type DivisibleResource, isDivisible, splitResource, withEncodableParts } from './resource-parts.ts'
-import type { DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './types.ts'
-import { messageBytes, resourceBytes } from './wire.ts'
+import {
+  isListenerOrRouteKind,
+  type ListenerOrRouteConfig,
+  splitResource,
+  withEncodableParts,
+} from './resource-parts.ts'
+import type { EncodedResource, EncodedResources, FallbackPolicy, ListenerOrRouteKind, Nack } from './types.ts'
+import { extractMessageBytes, resourceBytes } from './wire.ts'
 
 /** The child resource type of each type: EDS for clusters, RDS for listeners. */
 export const CHILD_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> = {
@@ -87,8 +92,8 @@ export class ResourceEncoder {
       } catch (error) {
         onProblem({ kind, names: [name], reason: messageOf(error) })
         const earlier = before?.[kind].get(name)
-        const instead = isDivisible(kind)
-          ? this.#fallback(kind, resource as DivisibleResource, earlier, policy)
+        const instead = isListenerOrRouteKind(kind)
+          ? this.#fallback(kind, resource as ListenerOrRouteConfig, earlier, policy)
           : earlier
         if (instead) all.set(name, instead)
       }
@@ -101,27 +106,27 @@ export class ResourceEncoder {
    *
    * @throws XDS_MESSAGE_INVALID
    */
-  encodeOne(kind: DivisibleKind, resource: DivisibleResource): EncodedResource {
+  encodeOne(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): EncodedResource {
     return this.#encoded(kind, resource.name ?? '', resource)
   }
 
   /**
    * The inverse of encodeOne(). Streams keep only the encoded bytes, because few streams ever need the decoded form.
    */
-  decode(kind: DivisibleKind, { bytes }: EncodedResource): DivisibleResource {
-    return this.messages.decoded(RESOURCE_KINDS[kind].message, messageBytes(bytes))
+  decode(kind: ListenerOrRouteKind, { bytes }: EncodedResource): ListenerOrRouteConfig {
+    return this.messages.decoded(RESOURCE_KINDS[kind].message, extractMessageBytes(bytes))
   }
 
   /** Returns the fallback for a listener or route configuration that cannot be encoded. */
   #fallback(
-    kind: DivisibleKind,
-    resource: DivisibleResource,
+    kind: ListenerOrRouteKind,
+    resource: ListenerOrRouteConfig,
     earlier: EncodedResource | undefined,
     { failsClosed, isShared }: FallbackPolicy,
   ): EncodedResource | undefined {
     const lastGood = earlier && !failsClosed(kind, earlier) ? earlier : undefined
     if (lastGood && kind === 'routes' && !isShared(lastGood.name)) return lastGood
-    const write = (each: DivisibleResource) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
+    const write = (each: ListenerOrRouteConfig) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
     const rest = withEncodableParts(splitResource(kind, resource), write)
     return rest ? this.encodeOne(kind, rest) : lastGood
   }

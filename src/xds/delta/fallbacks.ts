@@ -8,17 +8,24 @@
  *   route configuration that enforces intentions is replaced by a route configuration that responds with 503.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { FaultIsolation, type ResourceCodec, type Trial } from './isolation.ts'
-import { isDivisible, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
+import { FaultIsolation, type IsolationProbe, type ResourceCodec } from './isolation.ts'
+import { isListenerOrRouteKind, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
 import type { Subscription } from './subscription.ts'
-import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './types.ts'
+import type {
+  DeltaResponse,
+  EncodedResource,
+  EncodedResources,
+  FallbackPolicy,
+  ListenerOrRouteKind,
+  Nack,
+} from './types.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
 /**
  * How long stale intentions may stay in effect while the server bisects a NACKed resource to find its invalid parts.
  */
-export const SEARCH_TIMEOUT_MS = 400
+export const FAULT_ISOLATION_TIMEOUT_MS = 400
 
 /** The desired state of a proxy. */
 interface Desired {
@@ -29,7 +36,7 @@ interface Desired {
 }
 
 interface Isolated {
-  readonly kind: DivisibleKind
+  readonly kind: ListenerOrRouteKind
   readonly name: string
   readonly isolation: FaultIsolation
   /** The last version that was offered. */
@@ -46,7 +53,7 @@ const keyOf = (kind: ResourceKind, name: string) => `${kind} ${name}`
 /** Memoizes whether a listener has several filter chains. */
 const sharedListeners = new WeakMap<EncodedResource, boolean>()
 
-export class Fallbacks {
+export class NackFallbacks {
   #desired: Desired | undefined
   readonly #isolated = new Map<string, Isolated>()
   #nowMs = 0
@@ -89,7 +96,7 @@ export class Fallbacks {
     if (!wanted || (!this.isolates && !subscription.rejections.has(name))) return wanted
     const plain = this.#desired?.substitutes?.[kind].get(name)
     const whole = [wanted, plain].find((each) => each && !subscription.isRejected(each))
-    if (!isDivisible(kind) || (whole && !this.#isolated.has(keyOf(kind, name)))) return whole
+    if (!isListenerOrRouteKind(kind) || (whole && !this.#isolated.has(keyOf(kind, name)))) return whole
     const isolated = this.#isolatedOf(kind, subscription, wanted, plain)
     if (!isolated) return undefined
     const { isolation } = isolated
@@ -112,7 +119,7 @@ export class Fallbacks {
    */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
     const { isolation, searchingSinceMs = Infinity } = isolated
-    if (this.#nowMs < searchingSinceMs + SEARCH_TIMEOUT_MS) return undefined
+    if (this.#nowMs < searchingSinceMs + FAULT_ISOLATION_TIMEOUT_MS) return undefined
     const { interim } = isolation
     if (!interim) return undefined
     isolated.version = interim.version
@@ -123,14 +130,14 @@ export class Fallbacks {
    * Whether a listener must be removed to fail closed. That is the case if Envoy rejects every new version of the
    * listener, and the listener's last good version would admit downstream services that are now denied.
    */
-  isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
+  isClosed(kind: ListenerOrRouteKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
     if (kind !== 'listeners' || !wanted || !this.#desired?.policy.failsClosed(kind, wanted)) return false
     return !this.offered(kind, subscription, name) && !this.#isolated.get(keyOf(kind, name))?.isolation.isSearching
   }
 
   #isolatedOf(
-    kind: DivisibleKind,
+    kind: ListenerOrRouteKind,
     { accepted }: Subscription,
     wanted: EncodedResource,
     plain: EncodedResource | undefined,
@@ -178,7 +185,7 @@ export class Fallbacks {
    * Returns the next probe that may be sent. Probes that search for invalid parts take priority over probes that retry
    * known invalid parts, and resources that enforce intentions come first.
    */
-  nextTrial(maySend: (probe: EncodedResource) => boolean): Trial | undefined {
+  nextTrial(maySend: (probe: EncodedResource) => boolean): IsolationProbe | undefined {
     const rank = ({ kind, name, isolation }: Isolated) =>
       (isolation.isSearching ? 0 : 2) + (this.#desired?.resources[kind].get(name)?.enforces ? 0 : 1)
     for (const isolated of [...this.#isolated.values()].sort((a, b) => rank(a) - rank(b))) {

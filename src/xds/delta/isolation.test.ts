@@ -9,7 +9,7 @@ import { addressOf } from '../resources/values.ts'
 import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import { SEARCH_TIMEOUT_MS } from './fallbacks.ts'
+import { FAULT_ISOLATION_TIMEOUT_MS } from './fallbacks.ts'
 import { PROBE_LISTENER } from './resource-parts.ts'
 
 const ROUND_TRIP_MS = 20
@@ -67,7 +67,7 @@ test('many faults are isolated with few probes, and stale intentions do not stay
       [...many('closed'), 'denies', 'unchanged'],
     ],
   )
-  assert.ok(acked[0]!.afterMs < 2 * SEARCH_TIMEOUT_MS)
+  assert.ok(acked[0]!.afterMs < 2 * FAULT_ISOLATION_TIMEOUT_MS)
   assert.ok(probes() < 600, `${probes()} probes`)
   assert.equal(stream.nacks.length, 100)
 })

@@ -19,7 +19,7 @@ import {
   servesTraffic,
   splitResource,
 } from './resource-parts.ts'
-import type { DivisibleKind, EncodedResource } from './types.ts'
+import type { EncodedResource, ListenerOrRouteKind } from './types.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
 
@@ -36,7 +36,7 @@ interface Variant {
  * The versions of a NACKed resource. If a part of `wanted` is invalid, the other versions supply replacements for that
  * part.
  */
-export interface Versions {
+export interface ResourceVersions {
   readonly wanted: EncodedResource
   /** The desired version without access logs and optional extensions. */
   readonly plain: EncodedResource | undefined
@@ -50,7 +50,7 @@ export interface Versions {
  * A probe listener that tests whether Envoy accepts some parts of a resource, and the callback that records Envoy's
  * response.
  */
-export interface Trial {
+export interface IsolationProbe {
   readonly probe: EncodedResource
   /**
    * @param reason - undefined for an ACK
@@ -88,9 +88,9 @@ function numbered(texts: readonly string[]): string[] {
 
 /** The fault isolation state of one resource on one stream. */
 export class FaultIsolation {
-  readonly #kind: DivisibleKind
+  readonly #kind: ListenerOrRouteKind
   readonly #codec: ResourceCodec
-  #versions: Versions
+  #versions: ResourceVersions
   #analysis: Analysis
   /**
    * The variants of each part, best first. A part is omitted from the resource if Envoy accepts none of the part's
@@ -123,7 +123,7 @@ export class FaultIsolation {
    */
   #verified: string | undefined
 
-  constructor(kind: DivisibleKind, codec: ResourceCodec, versions: Versions) {
+  constructor(kind: ListenerOrRouteKind, codec: ResourceCodec, versions: ResourceVersions) {
     this.#kind = kind
     this.#codec = codec
     this.#versions = versions
@@ -132,7 +132,7 @@ export class FaultIsolation {
   }
 
   /** Updates the versions of the resource, and keeps the probe results for parts that have not changed. */
-  update(versions: Versions): void {
+  update(versions: ResourceVersions): void {
     const before = this.#versions
     const { wanted, plain, accepted, keepsLastGood } = versions
     const isSame = wanted === before.wanted && plain === before.plain && keepsLastGood === before.keepsLastGood
@@ -208,7 +208,7 @@ export class FaultIsolation {
   }
 
   /** Returns the next probe; undefined if there is nothing to test. */
-  nextTrial(): Trial | undefined {
+  nextTrial(): IsolationProbe | undefined {
     const chosen = this.#chosen()
     if (this.#span === undefined) return this.#retrial(chosen)
     if (this.#span === 0 && chosen[0] && this.#valid.size > 0) {
@@ -241,7 +241,7 @@ export class FaultIsolation {
     })
   }
 
-  #retrial(chosen: readonly (Variant | undefined)[]): Trial | undefined {
+  #retrial(chosen: readonly (Variant | undefined)[]): IsolationProbe | undefined {
     if (this.#due.size === 0) return undefined
     for (const [index, variants] of this.#variants.entries()) {
       const variant = variants.find((each) => each === chosen[index] || this.#due.has(each.id))
@@ -260,7 +260,7 @@ export class FaultIsolation {
     chosen: readonly (Variant | undefined)[],
     tried: readonly number[],
     onRejected: (reason: string) => boolean,
-  ): Trial {
+  ): IsolationProbe {
     const added = new Set([0, ...tried, ...tried.map((index) => this.#analysis.parts[index]?.parent ?? 0)])
     const choice = chosen.map((variant, at) =>
       variant && (added.has(at) || this.#valid.has(variant.id)) ? variant.value : undefined,

@@ -11,7 +11,7 @@ import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { ChunkedMemo } from '#base'
 import type { Message, MessageWriter } from '../messages.ts'
 import type { LoadAssignment } from '../resources/kinds.ts'
-import { lengthOf } from './wire.ts'
+import { totalByteLength } from './wire.ts'
 
 type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
 
@@ -27,7 +27,7 @@ export class LoadAssignmentWriter {
   readonly #messages: MessageWriter
   /** Memoized bytes of each endpoint, including its tag and length. */
   readonly #endpoints = new WeakMap<object, Uint8Array>()
-  readonly #stretches = new ChunkedMemo((endpoints: readonly LbEndpoint[]) => [
+  readonly #chunks = new ChunkedMemo((endpoints: readonly LbEndpoint[]) => [
     Buffer.concat(endpoints.map((each) => this.#endpoint(each))),
   ])
 
@@ -44,9 +44,9 @@ export class LoadAssignmentWriter {
     const localities = endpoints.flatMap(({ lb_endpoints = [], ...locality }) => {
       const parts = [
         this.#messages.bytes('envoy.config.endpoint.v3.LocalityLbEndpoints', locality),
-        ...this.#stretches.get(lb_endpoints),
+        ...this.#chunks.get(lb_endpoints),
       ]
-      return [head(lengthOf(parts)), ...parts]
+      return [head(totalByteLength(parts)), ...parts]
     })
     return [this.#messages.bytes('envoy.config.endpoint.v3.ClusterLoadAssignment', assignment), ...localities]
   }

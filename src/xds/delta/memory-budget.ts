@@ -29,11 +29,11 @@ export const AUTHENTICATED_LIMITS: BudgetLimits = { totalBytes: 128 * MB, stream
 
 interface Client {
   bytes: number
-  readonly accounts: Set<Account>
+  readonly accounts: Set<MemoryAccount>
 }
 
 /** Tracks one xDS stream's usage of a MemoryBudget. */
-export interface Account {
+export interface MemoryAccount {
   readonly bytes: number
   /**
    * Sets the stream's current usage.
@@ -51,7 +51,7 @@ export class MemoryBudget {
   readonly #limits: BudgetLimits
   /** The clients whose memory usage is not zero. */
   readonly #clients = new Map<string, Client>()
-  readonly #evictions = new WeakMap<Account, (error: GrpcError) => void>()
+  readonly #evictions = new WeakMap<MemoryAccount, (error: GrpcError) => void>()
   #bytes = 0
 
   constructor(limits: BudgetLimits) {
@@ -59,7 +59,7 @@ export class MemoryBudget {
   }
 
   /** @param evict - closes the stream when its memory is needed for another stream */
-  open(client: string, evict: (error: GrpcError) => void): Account {
+  open(client: string, evict: (error: GrpcError) => void): MemoryAccount {
     let isClosed = false
     const set = (bytes: number) => {
       this.#add(client, account, bytes - account.bytes, bytes > 0)
@@ -81,7 +81,7 @@ export class MemoryBudget {
     return account
   }
 
-  #add(name: string, account: Account, bytes: number, holds: boolean): void {
+  #add(name: string, account: MemoryAccount, bytes: number, holds: boolean): void {
     if (bytes === 0) return
     const client = this.#clients.get(name) ?? { bytes: 0, accounts: new Set() }
     client.bytes += bytes
@@ -96,7 +96,7 @@ export class MemoryBudget {
    * Evicts the largest streams until usage is within the limit. On a tie the newest stream is evicted, so that older
    * streams can finish.
    */
-  #makeRoom(grown: Account): void {
+  #makeRoom(grown: MemoryAccount): void {
     while (this.#bytes > this.#limits.totalBytes) {
       const victim = largest(largest(this.#clients.values()).accounts)
       victim.close()
@@ -128,7 +128,7 @@ export class StreamMemory {
   readonly #budgets: StreamBudgets
   readonly #client: string
   readonly #evict: (error: GrpcError) => void
-  #account: Account
+  #account: MemoryAccount
   #isAnonymous: boolean
   #keptBytes = 0
   #incomingBytes = 0

@@ -9,13 +9,14 @@ import { typed } from '../messages.ts'
 import { CLOSE_CONNECTION_FILTER } from '../resources/http-manager.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf } from '../resources/values.ts'
-import type { DivisibleKind } from './types.ts'
+import type { ListenerOrRouteKind } from './types.ts'
 
-export type DivisibleResource = Listener | RouteConfiguration
+export type ListenerOrRouteConfig = Listener | RouteConfiguration
 type VirtualHost = NonNullable<RouteConfiguration['virtual_hosts']>[number]
 type RouteMatch = NonNullable<Route['match']>
 
-export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
+export const isListenerOrRouteKind = (kind: ResourceKind): kind is ListenerOrRouteKind =>
+  kind === 'listeners' || kind === 'routes'
 
 /**
  * One part of a listener or route configuration: a filter chain, virtual host or route. The first part, called the
@@ -36,12 +37,12 @@ export type PartChoice = readonly (object | undefined)[]
 
 export interface SplitResource {
   readonly parts: readonly ResourcePart[]
-  readonly assemble: (choice: PartChoice) => DivisibleResource
+  readonly assemble: (choice: PartChoice) => ListenerOrRouteConfig
   /** Whether sending the resource with this choice of parts is better than sending no resource at all. */
   readonly serves: (choice: PartChoice) => boolean
 }
 
-export const splitResource = (kind: DivisibleKind, resource: DivisibleResource): SplitResource =>
+export const splitResource = (kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): SplitResource =>
   kind === 'listeners' ? splitListener(resource) : splitRoutes(resource)
 
 /**
@@ -56,8 +57,8 @@ export const servesTraffic = ({ closed }: ResourcePart, form: object | undefined
  */
 export function withEncodableParts(
   { parts, assemble, serves }: SplitResource,
-  write: (resource: DivisibleResource) => unknown,
-): DivisibleResource | undefined {
+  write: (resource: ListenerOrRouteConfig) => unknown,
+): ListenerOrRouteConfig | undefined {
   const choice: (object | undefined)[] = []
   for (const [index, { parent = 0, value, closed }] of parts.entries()) {
     const isWritable = (form: object) => {
@@ -219,7 +220,7 @@ const PROBE_LISTENER_FIELDS = {
 }
 
 /** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
-export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResource): Listener {
+export function probeListenerFor(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): Listener {
   if (kind === 'listeners') {
     const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
     return {

@@ -6,10 +6,19 @@
  * access to the proxy.
  */
 import { aclError } from '#acl'
-import { type Clock, HanseError, IdentityMemo, type Logger, messageOf, networkOf, sleep, type Timer } from '#base'
+import {
+  type Clock,
+  clientNetworkKey,
+  HanseError,
+  IdentityMemo,
+  type Logger,
+  messageOf,
+  sleep,
+  type Timer,
+} from '#base'
 import { meshError, type ProxyConfig } from '#mesh'
-import { GRPC_STATUS, type GrpcCall, GrpcError, LimitedLog } from '#net'
-import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher, TrustSession } from '#proxy-watch'
+import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
+import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher, TrustLedgerSession } from '#proxy-watch'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
@@ -48,9 +57,9 @@ export interface DeltaDependencies {
 }
 
 /** State shared by all streams of a server, created with the first stream. */
-const shared = new IdentityMemo<{ readonly budgets: StreamBudgets; readonly warnings: LimitedLog }>()
+const shared = new IdentityMemo<{ readonly budgets: StreamBudgets; readonly warnings: RateLimitedLog }>()
 const sharedOf = ({ proxies, log, clock }: DeltaDependencies) =>
-  shared.get([proxies], () => ({ budgets: new StreamBudgets(), warnings: new LimitedLog(log, clock) }))
+  shared.get([proxies], () => ({ budgets: new StreamBudgets(), warnings: new RateLimitedLog(log, clock) }))
 
 /** Starts memory accounting for a stream, before any of its requests is read. @throws GrpcError */
 async function memoryOf(
@@ -61,7 +70,7 @@ async function memoryOf(
   const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
   const memory = new StreamMemory(
     sharedOf(dependencies).budgets,
-    writer || networkOf(call.remote.address),
+    writer || clientNetworkKey(call.remote.address),
     writer === undefined,
     evict,
   )
@@ -183,7 +192,7 @@ class DeltaSession {
   #endpoints: RenderedEndpoints | undefined
   #desired: EncodedResources | undefined
   readonly #revocation = new Revocation()
-  #trust: TrustSession | undefined
+  #trust: TrustLedgerSession | undefined
   #revocationTimer: Timer | undefined
   /** Fires when the stream should stop waiting for clusters or endpoints to warm. */
   #warmingTimer: Timer | undefined
@@ -219,15 +228,15 @@ class DeltaSession {
   /** @throws GrpcError if the stream exceeds its memory budget */
   handleRequest({ kind, typeUrl, ...request }: DecodedRequest): void {
     const { log } = this.#dependencies
-    const refusal = kind && this.#stream.request({ kind, ...request })
+    const nack = kind && this.#stream.request({ kind, ...request })
     const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
     this.#memory.onProcessed(identityBytes + this.#stream.clientBytes + this.#revocation.clientBytes)
     if (!kind) {
       log.debug('Envoy requested an unsupported xDS resource type', { proxy: this.#name.id, type: typeUrl })
       return
     }
-    if (refusal) {
-      this.#warn(refusal)
+    if (nack) {
+      this.#warn(nack)
       // Reset the resend backoff, so that a new NACK does not inherit the delay of an earlier NACK.
       if (this.#resendMs > RESEND_MS.first) {
         this.#resend?.cancel()
@@ -252,9 +261,9 @@ class DeltaSession {
 
   #update(proxyConfig: ProxyConfig, encoder: ResourceEncoder): void {
     const context = { envoy: this.#envoy, messages: encoder.messages }
-    const treatment = fallbackPolicyOf(proxyConfig)
+    const fallbackPolicy = fallbackPolicyOf(proxyConfig)
     const { desired, problems } =
-      this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, treatment)
+      this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
     const onProblem = () => undefined
     const plain = () => withRevocation(proxyConfig, fallbackResourcesFor(proxyConfig, { ...context, onProblem }))
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
@@ -262,13 +271,13 @@ class DeltaSession {
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
     this.#desired = desired
     this.#catchUp()
-    this.#stream.update(this.#withRevocationRoutes(desired, proxyConfig, encoder), substitutes, treatment, encoder)
+    this.#stream.update(this.#withRevocationRoutes(desired, proxyConfig, encoder), substitutes, fallbackPolicy, encoder)
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))
     this.#problems = problems
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
   }
 
-  #renderAll(proxyConfig: ProxyConfig, encoder: ResourceEncoder, treatment: FallbackPolicy): RenderedConfig {
+  #renderAll(proxyConfig: ProxyConfig, encoder: ResourceEncoder, fallbackPolicy: FallbackPolicy): RenderedConfig {
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
@@ -278,7 +287,7 @@ class DeltaSession {
     if (previous) this.#revocation.configChanged(previous, proxyConfig, () => resourcesFor(previous, quiet))
     const resources = this.#revocation.apply(proxyConfig, rendered)
     this.#endpoints = { proxyConfig, endpoints: resources.endpoints }
-    return { desired: encoder.encode(resources, this.#desired, onProblem, treatment), problems }
+    return { desired: encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), problems }
   }
 
   /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
@@ -343,21 +352,21 @@ class DeltaSession {
     let known: ProxyConfigSnapshot | undefined
     while (!signal.aborted) {
       try {
-        for await (const answer of proxyConfigs.follow(
+        for await (const snapshot of proxyConfigs.follow(
           this.#name,
           { signal, token, isEnvoy: true },
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return
-          if (answer === known) continue
-          this.#update(answer.proxyConfig, encoder)
-          this.#rerender = () => this.#update(answer.proxyConfig, encoder)
-          known = answer
+          if (snapshot === known) continue
+          this.#update(snapshot.proxyConfig, encoder)
+          this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
+          known = snapshot
           this.#changed.resolve()
         }
       } catch (error) {
         if (error instanceof HanseError && error.status === 403) throw error
-        if (meshError.is(error, 'UNKNOWN_PROXY')) await proxyConfigs.registered(this.#name, signal)
+        if (meshError.is(error, 'UNKNOWN_PROXY')) await proxyConfigs.waitUntilRegistered(this.#name, signal)
         else {
           const facts = { proxy: this.#name.id, error: messageOf(error) }
           sharedOf(this.#dependencies).warnings.warn(

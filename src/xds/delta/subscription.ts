@@ -2,8 +2,8 @@
  * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or NACKed. Pure.
  */
 
-import type { Trial } from './isolation.ts'
-import { isDivisible } from './resource-parts.ts'
+import type { IsolationProbe } from './isolation.ts'
+import { isListenerOrRouteKind } from './resource-parts.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
 const WILDCARD = '*'
@@ -21,12 +21,12 @@ export interface Rejection {
 }
 
 /** A response that Envoy has neither ACKed nor NACKed. */
-export interface InFlight {
+export interface InFlightResponse {
   readonly response: DeltaResponse
   readonly sentMs: number
   /** The names of the resources in this response that Envoy cannot use, in any version, until it ACKs the response. */
   readonly fresh: ReadonlySet<string>
-  readonly trial?: Trial
+  readonly trial?: IsolationProbe
 }
 
 export class Subscription {
@@ -53,7 +53,7 @@ export class Subscription {
    */
   readonly #suspects: ReadonlySet<string>[] = []
   /** The responses that Envoy has neither ACKed nor NACKed, oldest first. */
-  readonly inFlight: InFlight[] = []
+  readonly inFlight: InFlightResponse[] = []
   /** Whether Envoy has received a response, even an empty one. */
   hasResponded = false
   #nameBytes = 0
@@ -64,7 +64,7 @@ export class Subscription {
     this.isWildcard = subscribe.length === 0
     for (const [name, version] of Object.entries(initialVersions)) {
       this.known.set(name, version)
-      if (isDivisible(kind)) this.accepted.set(name, undefined)
+      if (isListenerOrRouteKind(kind)) this.accepted.set(name, undefined)
       const bytes = name.length + version.length + ENTRY_BYTES
       this.#initial ??= new Map()
       this.#initial.set(name, bytes)
@@ -130,7 +130,7 @@ export class Subscription {
     this.awaited.add(name)
   }
 
-  send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
+  send(response: DeltaResponse, sentMs: number, trial?: IsolationProbe): void {
     const { resources, removed } = response
     // Other resources wait for the ACK of an updated EDS cluster, because it warms within one round trip. They do not
     // wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps serving.
@@ -146,7 +146,7 @@ export class Subscription {
   }
 
   /** Removes a response from the in-flight list and returns it. */
-  settled(nonce: string): InFlight | undefined {
+  settled(nonce: string): InFlightResponse | undefined {
     const index = this.inFlight.findIndex(({ response }) => response.nonce === nonce)
     return index < 0 ? undefined : this.inFlight.splice(index, 1)[0]
   }
@@ -154,7 +154,7 @@ export class Subscription {
   acked({ kind, resources, removed }: DeltaResponse): void {
     for (const resource of resources) {
       const { name, version } = resource
-      if (isDivisible(kind) && this.known.has(name)) this.accepted.set(name, resource)
+      if (isListenerOrRouteKind(kind) && this.known.has(name)) this.accepted.set(name, resource)
       this.keepRejections(name, (each) => each !== version)
     }
     for (const name of removed) this.accepted.delete(name)

@@ -23,12 +23,12 @@ export interface EncodedResource {
 }
 
 /** The resource types that can contain the configuration of several services. */
-export type DivisibleKind = Extract<ResourceKind, 'listeners' | 'routes'>
+export type ListenerOrRouteKind = Extract<ResourceKind, 'listeners' | 'routes'>
 
 /** How one proxy's resources are handled when they are incomplete or Envoy rejects them. */
 export interface FallbackPolicy {
   /** Whether a rejected listener or route configuration must fail closed instead of keeping its last good version. */
-  readonly failsClosed: (kind: DivisibleKind, resource: EncodedResource) => boolean
+  readonly failsClosed: (kind: ListenerOrRouteKind, resource: EncodedResource) => boolean
   /** Whether a route configuration contains the routes of several services. */
   readonly isShared: (routes: string) => boolean
   /**

@@ -177,8 +177,8 @@ function structText(struct: Uint8Array, key: string): string {
   readFields(struct, {
     1: (reader) => {
       const entry = reader.bytes()
-      if (truncated(fieldOf(entry, 1), key.length + 1) !== key) return
-      readFields(fieldOf(entry, 2), { 3: (value) => (text = nodeText(value, `"${key}"`)) })
+      if (truncated(readBytesField(entry, 1), key.length + 1) !== key) return
+      readFields(readBytesField(entry, 2), { 3: (value) => (text = nodeText(value, `"${key}"`)) })
     },
   })
   return text
@@ -187,7 +187,7 @@ function structText(struct: Uint8Array, key: string): string {
 const NO_BYTES = new Uint8Array()
 
 /** Returns a length-delimited field of a message; empty if absent. @throws Error if the bytes are malformed */
-export function fieldOf(message: Uint8Array, number: number): Uint8Array {
+export function readBytesField(message: Uint8Array, number: number): Uint8Array {
   let found: Uint8Array = NO_BYTES
   readFields(message, { [number]: (reader) => (found = reader.bytes()) })
   return found
@@ -197,20 +197,22 @@ export function fieldOf(message: Uint8Array, number: number): Uint8Array {
  * Extracts the encoded Envoy message from the output of resourceBytes(). The message is nested three levels deep: in
  * the response's `Resource`, in that resource's `Any`, and in the `value` field of the `Any`.
  */
-export const messageBytes = (resource: Uint8Array): Uint8Array => fieldOf(fieldOf(fieldOf(resource, 2), 2), 2)
+export const extractMessageBytes = (resource: Uint8Array): Uint8Array =>
+  readBytesField(readBytesField(readBytesField(resource, 2), 2), 2)
 
 /** Reused, because creating a writer takes longer than the write itself. */
 const writer = new BinaryWriter()
 
 /** Returns the total length of the chunks. */
-export const lengthOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0)
+export const totalByteLength = (parts: readonly Uint8Array[]): number =>
+  parts.reduce((sum, { length }) => sum + length, 0)
 
 /**
  * Concatenates chunks into an unpooled buffer. A long-lived slice of Node's buffer pool would keep the whole pool slab
  * in memory.
  */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const all = Buffer.allocUnsafeSlow(lengthOf(parts))
+  const all = Buffer.allocUnsafeSlow(totalByteLength(parts))
   let at = 0
   for (const part of parts) {
     all.set(part, at)
@@ -230,7 +232,7 @@ export function resourceBytes(
   version: string,
   message: readonly Uint8Array[],
 ): Uint8Array {
-  const messageLength = lengthOf(message)
+  const messageLength = totalByteLength(message)
   const any = writer.tag(1, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   const anyHead = any.tag(2, WireType.LengthDelimited).uint32(messageLength).finish()
   writer.tag(1, WireType.LengthDelimited).string(version).tag(3, WireType.LengthDelimited).string(name)

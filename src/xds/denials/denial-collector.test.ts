@@ -20,7 +20,7 @@ import {
 import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { DenialCollector, LOG_BYTES_PER_SECOND } from './denial-collector.ts'
-import { deniedCall } from './inbound-denials.ts'
+import { deniedCallFromLogEntry } from './inbound-denials.ts'
 import { MAX_LOG_ENTRIES, readLogMessage } from './log-entries.ts'
 
 const field = (number: number, ...parts: readonly (string | Uint8Array)[]) =>
@@ -103,7 +103,7 @@ test('a caller that the issuer policy rejects was not denied by an intention', (
   const facts = { trustDomain: 'mesh.consul', issuers, ownService: String, allowsConnection: () => false }
   const counts = (datacenter: string, issuer: string) =>
     readLogMessage(http(request('api', idOf('web', datacenter), undefined, issuer))).some((entry) =>
-      deniedCall(entry, facts),
+      deniedCallFromLogEntry(entry, facts),
     )
   assert.deepEqual(
     [counts('dc2', 'CN=dc2.1'), counts('dc2', 'CN=dc3.2'), counts('dc2', 'CN=dc2.0'), counts('dc4', 'CN=dc4.2')],

@@ -6,13 +6,13 @@
 import { type Clock, foldCase, type Metrics } from '#base'
 import { trustDomainOf } from '#ca'
 import { TrafficSample } from '#codec'
-import { DeniedAddresses, entrySource, gatewayLinks } from '#endpoints'
+import { DeniedDestinationResolver, entrySource, gatewayLinks } from '#endpoints'
 import { checkIntention } from '#mesh'
-import { authorizedProxy, readIssuerPolicy, withListedProxies } from '#proxy-watch'
+import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import type { TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
-import { deniedCall, type InboundFacts } from './inbound-denials.ts'
+import { deniedCallFromLogEntry, type InboundDenialContext } from './inbound-denials.ts'
 import { type LogEntry, readLogMessage } from './log-entries.ts'
 
 /**
@@ -41,20 +41,20 @@ function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
   }
   const node = tx.nodes.get(proxy.node)
   if (service.Kind !== 'connect-proxy' || !node) return []
-  const { additional } = authorizedProxy(withListedProxies(tx, { node, service }), rights)
+  const { additional } = authorizeAdditionalProxies(withAdditionalProxies(tx, { node, service }), rights)
   return [service, ...additional].map(({ Proxy: own }) => own.DestinationServiceName)
 }
 
 /** Converts Envoy's gRPC access log messages into traffic samples that count denied calls. */
 export class DenialCollector {
   readonly #dependencies: DenialDependencies
-  readonly #addresses: DeniedAddresses
+  readonly #addresses: DeniedDestinationResolver
   /** The bytes that have been decoded in the current second. */
   #spent = { second: 0, total: 0, byService: new Map<string, number>() }
 
   constructor(dependencies: DenialDependencies) {
     this.#dependencies = dependencies
-    this.#addresses = new DeniedAddresses(dependencies.state, dependencies.defaultAllow)
+    this.#addresses = new DeniedDestinationResolver(dependencies.state, dependencies.defaultAllow)
   }
 
   /** Counts the denials in one message. @throws Error if the message is malformed */
@@ -89,7 +89,7 @@ export class DenialCollector {
     return true
   }
 
-  #factsOf(tx: ReadTx, proxy: ReportingProxy): InboundFacts {
+  #factsOf(tx: ReadTx, proxy: ReportingProxy): InboundDenialContext {
     const { state, defaultAllow } = this.#dependencies
     const services = new Map(servicesOf(tx, proxy).map((name) => [foldCase(name), name]))
     return {
@@ -101,8 +101,8 @@ export class DenialCollector {
     }
   }
 
-  #sampleOf(entry: LogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundFacts) {
-    const call = deniedCall(entry, facts)
+  #sampleOf(entry: LogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
+    const call = deniedCallFromLogEntry(entry, facts)
     if (call) {
       const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }
       const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }

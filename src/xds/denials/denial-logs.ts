@@ -15,7 +15,7 @@ import type { ProxyConfig } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { isMeshTls } from '../resources/issuer-secrets.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
+import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
 import { ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
@@ -24,7 +24,7 @@ type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
 
 /** Prefix of Envoy's response code details or connection termination details after an RBAC denial. */
-export const RBAC_DENIAL = 'rbac_access_denied'
+export const RBAC_DENIAL_PREFIX = 'rbac_access_denied'
 /** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
 export const HANDSHAKE_DENIAL = 'CERTIFICATE_VERIFY_FAILED'
 /** The size of a TLS alert, which is all that a sidecar sends to a client that speaks plaintext. */
@@ -75,7 +75,7 @@ const DENIED_REQUESTS: AccessLog = {
 const DENIED_CONNECTIONS = connectionLog(
   cel(
     `connection.transport_failure_reason.contains('${HANDSHAKE_DENIAL}') || ` +
-      `connection.termination_details.startsWith('${RBAC_DENIAL}')`,
+      `connection.termination_details.startsWith('${RBAC_DENIAL_PREFIX}')`,
   ),
 )
 /** Logs outbound connections that match no filter chain, which happens if the proxy allows only mesh destinations. */
@@ -105,7 +105,7 @@ function withLogs(listener: Listener): Listener {
   const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
     // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
-    return withChains(logging(listener, DENIED_CONNECTIONS), (chain) =>
+    return mapFilterChains(logging(listener, DENIED_CONNECTIONS), (chain) =>
       isMeshTls(chain.transport_socket) ? withLog(chain, DENIED_REQUESTS, isManager) : chain,
     )
   }

@@ -4,7 +4,7 @@
  */
 import { foldCase } from '#base'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
-import { HANDSHAKE_DENIAL, RBAC_DENIAL } from './denial-logs.ts'
+import { HANDSHAKE_DENIAL, RBAC_DENIAL_PREFIX } from './denial-logs.ts'
 import type { LogEntry } from './log-entries.ts'
 
 /** A call to one of the proxy's own services. */
@@ -15,7 +15,7 @@ export interface InboundCall {
 }
 
 /** The mesh and proxy state that is needed to decide whether an access log entry is an intention denial. */
-export interface InboundFacts {
+export interface InboundDenialContext {
   readonly trustDomain: string
   readonly issuers: ProxyIssuerPolicy | null
   /** Returns the catalog's spelling of a service; undefined if the proxy does not serve it. */
@@ -40,7 +40,7 @@ function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter
 }
 
 /** Returns the call that an entry describes, if an intention denied it. */
-export function deniedCall(entry: LogEntry, facts: InboundFacts): InboundCall | undefined {
+export function deniedCallFromLogEntry(entry: LogEntry, facts: InboundDenialContext): InboundCall | undefined {
   const { trustDomain, issuers } = facts
   const [callee, caller] = [parseServiceSpiffeId(entry.localUri), parseServiceSpiffeId(entry.peerUri)]
   if (!callee || !caller || foldCase(caller.trustDomain) !== foldCase(trustDomain)) return undefined
@@ -49,7 +49,7 @@ export function deniedCall(entry: LogEntry, facts: InboundFacts): InboundCall | 
   if (service === undefined) return undefined
   if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, callerDatacenter)) return undefined
   const call = { service, caller: caller.service, callerDatacenter }
-  if (entry.details.startsWith(RBAC_DENIAL)) return call
+  if (entry.details.startsWith(RBAC_DENIAL_PREFIX)) return call
   if (!entry.tlsFailure.includes(HANDSHAKE_DENIAL)) return undefined
   if (DENIED_NAME.test(entry.tlsFailure)) return call
   // An untrusted chain can be an intention denial only if issuers are enforced. An L4 port then stops trusting the CA

@@ -19,11 +19,11 @@ import { hasCustomListener, type InboundGroup, inboundGroups, portClusterName } 
 import { ingressRouteConfigNames } from '../resources/ingress-routes.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
-import { configuredPodListeners, podListenerCluster } from '../resources/pod-listeners.ts'
+import { configuredPodListeners, podListenerClusterName } from '../resources/pod-listeners.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { directionOf, directionsOf } from './direction.ts'
 import { extAuthz } from './ext-authz.ts'
-import type { ClassifiedResource, ExtendedProxy, Extension } from './extension.ts'
+import type { ClassifiedResource, Extension, ExtensionContext } from './extension.ts'
 import { lambda } from './lambda.ts'
 import { lua } from './lua.ts'
 import { otelAccessLogging } from './otel-access-logging.ts'
@@ -36,7 +36,7 @@ import { supportsWasm, wasm } from './wasm.ts'
  *
  * @param publicListener - the name of the inbound mTLS listener
  */
-export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: string): ExtendedProxy {
+export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListener: string): ExtensionContext {
   const [group] = inboundGroups(proxyConfig)
   // Skip inbound extensions, even required ones, if the sidecar accepts no inbound traffic.
   const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
@@ -48,7 +48,7 @@ export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: stri
     inbound: new Set([
       ...extendedClusters(group),
       ...exposedPathsAndChecks(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
-      ...configuredPodListeners(proxyConfig).map(podListenerCluster),
+      ...configuredPodListeners(proxyConfig).map(podListenerClusterName),
     ]),
     protocol: group.protocol,
     supportsLambda: true,
@@ -58,10 +58,10 @@ export function extendedSidecar(proxyConfig: SidecarConfig, publicListener: stri
 }
 
 /**
- * Like extendedSidecar(), for an additional InboundGroup. The group's extensions may call the sidecar's upstreams, but
+ * Like sidecarExtensionContext(), for an additional InboundGroup. The group's extensions may call the sidecar's upstreams, but
  * cannot modify the upstreams' resources.
  */
-export function extendedGroup(proxyConfig: SidecarConfig, group: InboundGroup): ExtendedProxy {
+export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: InboundGroup): ExtensionContext {
   const extensions = group.service.Extensions.filter((each) => directionsOf(each).includes('inbound'))
   const upstreams = extensions.length === 0 ? [] : allUpstreams(proxyConfig)
   return {
@@ -90,7 +90,12 @@ const clusterSuffixOf = ({ service }: InboundGroup): string => (service.Public.S
  * Describes a gateway for applying Envoy extensions. The listeners and routes for traffic from outside the mesh are
  * treated as inbound.
  */
-export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtendedProxy => ({
+export const gatewayExtensionContext = ({
+  Extensions,
+  Upstreams,
+  Clusters,
+  Listeners,
+}: IngressConfig): ExtensionContext => ({
   extensions: Extensions,
   upstreams: Upstreams,
   clusters: Clusters,
@@ -102,7 +107,7 @@ export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: 
 
 /** Returns a proxy's resources with its extensions applied. */
 export function withExtensions(
-  proxy: ExtendedProxy,
+  proxy: ExtensionContext,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
@@ -138,7 +143,7 @@ export function withExtensions(
 
 /** The context in which one extension is applied. */
 interface Scope {
-  readonly proxy: ExtendedProxy
+  readonly proxy: ExtensionContext
   readonly classifier: ResourceClassifier
   readonly context: RenderContext
   /** The upstream that the extension is configured on; empty for the proxy's own extensions. */
@@ -258,10 +263,10 @@ const nameOf = (resource: object): string =>
 
 /** Classifies resources by direction, and outbound resources by upstream. */
 class ResourceClassifier {
-  readonly #proxy: ExtendedProxy
+  readonly #proxy: ExtensionContext
   readonly #upstreams = new Map<string, string>()
 
-  constructor(proxy: ExtendedProxy) {
+  constructor(proxy: ExtensionContext) {
     this.#proxy = proxy
     const targets = new Map(proxy.clusters.map(({ Name, Targets }) => [Name, Targets.map((target) => target.Name)]))
     for (const upstream of proxy.upstreams) {

@@ -6,11 +6,11 @@ import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
 import {
-  type ExtendedProxy,
   type Extension,
-  forListeners,
+  type ExtensionContext,
   grpcService,
   insertBeforeTerminalFilter,
+  listenerExtension,
   resolveTargetCluster,
   type TargetCluster,
   withHttpFilters,
@@ -31,7 +31,7 @@ const STAT_PREFIX = 'response'
  */
 export function extAuthz(
   { ListenerType, InsertOptions, Config }: ExtAuthzArguments,
-  proxy: ExtendedProxy,
+  proxy: ExtensionContext,
   isRequired: boolean,
 ): Extension {
   const target = Config.GrpcService?.Target ?? Config.HttpService?.Target
@@ -46,7 +46,10 @@ export function extAuthz(
     const changed = withHttpFilters(listener, insert)
     return changed === listener ? withConnections(listener, Config, service, isRequired) : changed
   }
-  return { ...forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', change), clusters: service.clusters }
+  return {
+    ...listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', change),
+    clusters: service.clusters,
+  }
 }
 
 function requestFilter(config: Config, service: TargetCluster, isRequired: boolean): HttpFilter {

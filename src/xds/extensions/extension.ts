@@ -5,13 +5,13 @@ import type { ExtensionTarget, GrpcTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { connectionManagerOf, withChains } from '../resources/listener-settings.ts'
+import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
 import { http2Options } from '../resources/local-cluster.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 import type { Direction } from './direction.ts'
 
 /** The information about a proxy that is needed to apply its Envoy extensions. */
-export interface ExtendedProxy {
+export interface ExtensionContext {
   readonly extensions: readonly ProxyExtension[]
   /** All upstreams of the proxy. */
   readonly upstreams: readonly ResolvedUpstream[]
@@ -61,10 +61,10 @@ export interface Extension {
 const NS_PER_MS = 1e6
 const TIMEOUT_MS = 1_000
 
-export const millisecondsOf = (ns: number | bigint): number => Number(ns) / NS_PER_MS
+export const nanosToMillis = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
 /** Creates a change that applies only to the listeners of one direction. */
-export const forListeners = (
+export const listenerExtension = (
   direction: Direction,
   change: (listener: Listener, upstream: string | undefined) => Listener,
 ): Pick<Extension, 'change'> => ({
@@ -80,7 +80,7 @@ export function withHttpFilters(
   change: (filters: readonly HttpFilter[], manager: Filter) => readonly HttpFilter[],
 ): Listener {
   if (!chainsOf(listener).some((chain) => chain.filters?.some((filter) => connectionManagerOf(filter)))) return listener
-  return withChains(listener, (chain) => ({
+  return mapFilterChains(listener, (chain) => ({
     ...chain,
     filters: (chain.filters ?? []).map((filter) => {
       const manager = connectionManagerOf(filter)
@@ -104,7 +104,7 @@ export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): 
 
 /** Adds a network filter to the listener's L4 filter chains, or to all of its filter chains. */
 export const withNetworkFilter = (listener: Listener, added: Filter, includesL7 = false): Listener =>
-  withChains(listener, (chain) =>
+  mapFilterChains(listener, (chain) =>
     !includesL7 && chain.filters?.some((filter) => connectionManagerOf(filter))
       ? chain
       : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
@@ -129,10 +129,10 @@ export interface TargetCluster {
  */
 export function resolveTargetCluster(
   { Service, URI, Timeout }: ExtensionTarget,
-  { upstreams, clusterSuffix = '' }: ExtendedProxy,
+  { upstreams, clusterSuffix = '' }: ExtensionContext,
   { local, protocol }: { readonly local: string; readonly protocol: 'http' | 'grpc' },
 ): TargetCluster {
-  const timeout = seconds(millisecondsOf(Timeout) || TIMEOUT_MS)
+  const timeout = seconds(nanosToMillis(Timeout) || TIMEOUT_MS)
   if (Service?.Name) {
     const upstream = upstreams.find(({ Name }) => Name === Service.Name)
     const [cluster] = Object.values(upstream?.ClusterOfNode ?? {})

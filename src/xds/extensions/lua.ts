@@ -3,10 +3,10 @@
  */
 import type { LuaArguments } from '#codec'
 import { typed } from '../messages.ts'
-import { type Extension, forListeners, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
+import { type Extension, insertBeforeTerminalFilter, listenerExtension, withHttpFilters } from './extension.ts'
 
 export const lua = ({ ListenerType, Listener, Script }: ReturnType<typeof LuaArguments.of>): Extension =>
-  forListeners((ListenerType || Listener) === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  listenerExtension((ListenerType || Listener) === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     withHttpFilters(listener, (filters) =>
       insertBeforeTerminalFilter(filters, {
         name: 'envoy.filters.http.lua',

@@ -3,14 +3,14 @@
  */
 import type { OtelAccessLoggingArguments } from '#codec'
 import { type AnyMessage, typed, typeUrlOf } from '../messages.ts'
-import { withChains } from '../resources/listener-settings.ts'
+import { mapFilterChains } from '../resources/listener-settings.ts'
 import { seconds } from '../resources/values.ts'
 import {
-  type ExtendedProxy,
   type Extension,
-  forListeners,
+  type ExtensionContext,
   grpcService,
-  millisecondsOf,
+  listenerExtension,
+  nanosToMillis,
   resolveTargetCluster,
 } from './extension.ts'
 import { retryPolicy } from './wasm.ts'
@@ -25,11 +25,11 @@ const LOGGING_FILTER_TYPES: ReadonlySet<string> = new Set([
 
 export function otelAccessLogging(
   { ListenerType, Config: config }: OtelAccessLoggingArguments,
-  proxy: ExtendedProxy,
+  proxy: ExtensionContext,
 ): Extension {
   if (!config.GrpcService) throw new Error('no collector is configured')
   const collector = resolveTargetCluster(config.GrpcService.Target, proxy, { local: LOCAL_CLUSTER, protocol: 'grpc' })
-  const flushMs = millisecondsOf(config.BufferFlushInterval)
+  const flushMs = nanosToMillis(config.BufferFlushInterval)
   const log = {
     name: 'envoy.access_loggers.open_telemetry',
     typed_config: typed('envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig', {
@@ -50,8 +50,8 @@ export function otelAccessLogging(
     ...filterConfig,
     access_log: [...(Array.isArray(filterConfig['access_log']) ? filterConfig['access_log'] : []), log],
   })
-  const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
-    withChains(listener, (chain) => ({
+  const change = listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+    mapFilterChains(listener, (chain) => ({
       ...chain,
       filters: (chain.filters ?? []).map((filter) =>
         filter.typed_config && LOGGING_FILTER_TYPES.has(filter.typed_config['@type'])

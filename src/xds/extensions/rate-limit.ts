@@ -3,7 +3,7 @@
  */
 import type { LocalRateLimitArguments } from '#codec'
 import { rateLimit } from '../resources/rate-limits.ts'
-import { type Extension, forListeners, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
+import { type Extension, insertBeforeTerminalFilter, listenerExtension, withHttpFilters } from './extension.ts'
 
 const FILTER = 'envoy.filters.http.local_ratelimit'
 
@@ -21,7 +21,7 @@ export function localRateLimit({
     enabled: FilterEnabled ?? 100,
     enforced: FilterEnforced ?? 100,
   })
-  return forListeners('inbound', (listener) =>
+  return listenerExtension('inbound', (listener) =>
     withHttpFilters(listener, (filters) => insertBeforeTerminalFilter(filters, { name: FILTER, typed_config })),
   )
 }

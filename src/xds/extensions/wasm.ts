@@ -7,11 +7,11 @@ import { type AnyMessage, type Message, typed } from '../messages.ts'
 import { isVersionAtLeast } from '../resources/render-context.ts'
 import { seconds } from '../resources/values.ts'
 import {
-  type ExtendedProxy,
   type Extension,
-  forListeners,
+  type ExtensionContext,
   insertBeforeTerminalFilter,
-  millisecondsOf,
+  listenerExtension,
+  nanosToMillis,
   resolveTargetCluster,
   type TargetCluster,
   withHttpFilters,
@@ -42,7 +42,7 @@ export const supportsWasm = (version: string, extension: ProxyExtension): boolea
  */
 export function wasm(
   { Protocol, ListenerType, PluginConfig }: WasmArguments,
-  proxy: ExtendedProxy,
+  proxy: ExtensionContext,
   isRequired: boolean,
 ): Extension {
   const remote = PluginConfig.VmConfig.Code.Remote
@@ -50,7 +50,7 @@ export function wasm(
     ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL_CLUSTER, protocol: 'http' })
     : undefined
   const config = pluginOf(PluginConfig, source, isRequired)
-  const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  const change = listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'
       ? withHttpFilters(listener, (filters) =>
           insertBeforeTerminalFilter(filters, {
@@ -124,7 +124,7 @@ export const retryPolicy = ({
 }: ExtensionRetryPolicy): Message<'envoy.config.core.v3.RetryPolicy'> => ({
   ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
   retry_back_off: {
-    base_interval: seconds(millisecondsOf(RetryBackOff?.BaseInterval ?? 0) || BASE_MS),
-    max_interval: seconds(millisecondsOf(RetryBackOff?.MaxInterval ?? 0) || MAX_MS),
+    base_interval: seconds(nanosToMillis(RetryBackOff?.BaseInterval ?? 0) || BASE_MS),
+    max_interval: seconds(nanosToMillis(RetryBackOff?.MaxInterval ?? 0) || MAX_MS),
   },
 })

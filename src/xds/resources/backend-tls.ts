@@ -10,12 +10,12 @@ import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
 import type { IngressConfig, ResolvedUpstream, TableTarget } from '#mesh'
 import { typed } from '../messages.ts'
-import { importTcpRetries } from './cluster-set.ts'
+import { serviceImportTcpRetries } from './cluster-set.ts'
 import { tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import { certificateSecretName } from './ingress-tls.ts'
 import type { Cluster, ProxyResources, TransportSocket } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
-import { type SubjectNames, SYSTEM_ROOTS } from './tls.ts'
+import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
 import { RETRY_BUDGET } from './upstream-limits.ts'
 import { ADS, addressOf, seconds } from './values.ts'
 
@@ -29,12 +29,12 @@ export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBack
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
-export type CalledTarget = TableTarget & { readonly IsGrpc: boolean }
+export type GatewayBackendTarget = TableTarget & { readonly IsGrpc: boolean }
 
 /** Returns the clusters and listeners that originate TLS to a gateway's backends. Backends without `TLS` need none. */
 export function backendTlsResources(
   { Node, ProxyID, ClientCertificate = '' }: IngressConfig,
-  targets: readonly CalledTarget[],
+  targets: readonly GatewayBackendTarget[],
   upstreams: ReadonlyMap<string, ResolvedUpstream>,
 ): Pick<ProxyResources, 'clusters' | 'listeners'> {
   // The socket name depends on the proxy ID, because gateways in the same network namespace share abstract socket
@@ -67,7 +67,10 @@ export function backendTlsResources(
     filter_chains: [
       {
         filters: [
-          tcpProxyWithRetries('backend_tls', { ...tcpDestination(upstream.Splits), ...importTcpRetries([upstream]) }),
+          tcpProxyWithRetries('backend_tls', {
+            ...tcpDestination(upstream.Splits),
+            ...serviceImportTcpRetries([upstream]),
+          }),
         ],
       },
     ],
@@ -77,7 +80,7 @@ export function backendTlsResources(
 
 function applicationTls(tls: GatewayBackendTls, clientCertificate: string): TransportSocket {
   const { Hostname, CACertificates, DNSNames, URIs } = tls
-  const listed: SubjectNames = [
+  const listed: SanMatchers = [
     ...(DNSNames ?? []).map((exact) => ({ san_type: 'DNS', matcher: { exact } }) as const),
     ...(URIs ?? []).map((exact) => ({ san_type: 'URI', matcher: { exact } }) as const),
   ]

@@ -7,26 +7,26 @@
  */
 import { DEFAULT_NAMESPACE, intentionNamespace, isNamespaceWildcard, namespaceWildcard } from '#base'
 import { CallerMatrix, type CallerPolicy, MALFORMED_QUALIFIED_NAME, OTHER_CALLERS } from '#mesh'
-import type { SubjectNames } from './tls.ts'
+import type { SanMatchers } from './tls.ts'
 
 const ANY = '[^/]*'
 /** Names that need no percent-encoding in a URI, and so have only one spelling apart from case. */
 const URI_SAFE_NAME = /^[\w.-]+$/
 const URI_UNSAFE_NAME = `${ANY}[^\\w./-]${ANY}`
 /** Matches no certificate, because every identity is a URI. */
-const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
+const NOBODY: SanMatchers = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**
  * Matches every service in the trust domain. The mesh CA also signs certificates for agents, servers and mesh gateways,
  * and intentions do not cover those identities. Without these SAN matchers, an RBAC filter that lists only the denied
  * services would accept those certificates.
  */
-export const anyServiceSanMatchers = (trustDomain: string): SubjectNames => [
+export const anyServiceSanMatchers = (trustDomain: string): SanMatchers => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },
 ]
 
 /** Returns the SAN matchers for the downstream services that the TLS handshake admits. */
-export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): SubjectNames {
+export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): SanMatchers {
   const callers = new CallerMatrix(policy)
   /** Groups datacenters by the regex for their allowed services. */
   const datacenters = new Map<string, string[]>()

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withRespelledFiles, withSafeFileWatches } from './certificate-files.ts'
+import { withAlternateSecretPaths, withSafeFileWatches } from './certificate-files.ts'
 import type { ProxyResources } from './kinds.ts'
 
 const watched_directory = { path: '/tls' }
@@ -27,7 +27,7 @@ test('only an Envoy that survives missing files gets a watched directory', () =>
 })
 
 test('the substitute of a secret names the same files differently', () => {
-  assert.deepEqual(withRespelledFiles(RESOURCES).secrets, [
+  assert.deepEqual(withAlternateSecretPaths(RESOURCES).secrets, [
     inline,
     { name: 'own', tls_certificate: { private_key: { filename: '/tls/..data/./tls.key' }, watched_directory } },
     { name: 'ca', validation_context: { trusted_ca: { filename: '/tls/./ca.crt' }, watched_directory } },

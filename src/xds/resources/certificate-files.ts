@@ -13,7 +13,7 @@ import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
  * it reads the files, but sets the callback only afterwards. If the read fails, the next change in the directory
  * crashes Envoy.
  */
-const SURVIVES_MISSING_FILES = [1, 40]
+const MIN_WATCHED_DIRECTORY_VERSION = [1, 40]
 
 /** Whether Envoy reads a secret from files. */
 export const readsFiles = ({ tls_certificate, validation_context }: Secret): boolean =>
@@ -40,7 +40,7 @@ function withPaths(resources: ProxyResources, change: (path: string) => string, 
  * directory instead, but only after reading the files.
  */
 export function withSafeFileWatches(resources: ProxyResources, { version }: EnvoyBuild): ProxyResources {
-  if (version === '' || isVersionAtLeast(version, SURVIVES_MISSING_FILES)) return resources
+  if (version === '' || isVersionAtLeast(version, MIN_WATCHED_DIRECTORY_VERSION)) return resources
   // Remove `..data` from the path, so that Envoy watches the volume root. The kubelet updates a volume by replacing the
   // `..data` symlink, and never changes the directory that the symlink points to.
   return withPaths(resources, (path) => path.replace(/\/\.\.data(\/[^/]+)$/, '$1'), false)
@@ -50,5 +50,5 @@ export function withSafeFileWatches(resources: ProxyResources, { version }: Envo
  * Rewrites each file path in the secrets from `dir/file` to `dir/./file`, so that Envoy treats the secrets as new and
  * reads the files again.
  */
-export const withRespelledFiles = (resources: ProxyResources): ProxyResources =>
+export const withAlternateSecretPaths = (resources: ProxyResources): ProxyResources =>
   withPaths(resources, (path) => `${dirname(path)}/./${basename(path)}`, true)

@@ -25,7 +25,7 @@ const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
  * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
  * the datacenter should receive all calls while it has a usable endpoint.
  */
-export function exporterShare(
+export function exporterTrafficShare(
   { ClusterSet: policy, Targets }: ResolvedCluster,
   target: ResolvedTarget,
 ): Pick<LoadAssignment, 'policy'> | undefined {
@@ -40,7 +40,7 @@ export function exporterShare(
  * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because affinity to
  * a single pod works only locally.
  */
-export function memberOrder(
+export function orderAggregateClusterMembers(
   { Node, ProxyID }: Pick<SidecarConfig, 'Node' | 'ProxyID'>,
   { ClusterSet: policy, Targets }: ResolvedCluster,
 ): readonly ResolvedTarget[] {
@@ -57,7 +57,7 @@ export function memberOrder(
  * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
  * are not used, because gRPC servers disconnect clients that send them.
  */
-export const exporterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
+export const exporterClusterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
   ...PANIC_IF_ALL_EJECTED,
   ...(!isLocal(target) &&
     http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
@@ -68,25 +68,25 @@ export const exporterSettings = (target: ResolvedTarget, protocol: string): Part
  * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
  * constant, because a change would drain the TCP connections.
  */
-export const IMPORT_CONNECT_ATTEMPTS = 10
+export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
 
 /** Whether a discovery chain node is the resolver node of a ServiceImport. */
-export const isImportNode = (node: DiscoveryGraphNode | null): boolean =>
+export const isServiceImportNode = (node: DiscoveryGraphNode | null): boolean =>
   node !== null && clusterSetPolicyOf(node) !== undefined
 
 /** Whether an upstream calls a ServiceImport. */
-export const isImport = (upstream: ResolvedUpstream | undefined): boolean =>
-  Object.values(upstream?.Chain.Nodes ?? {}).some(isImportNode)
+export const isServiceImportUpstream = (upstream: ResolvedUpstream | undefined): boolean =>
+  Object.values(upstream?.Chain.Nodes ?? {}).some(isServiceImportNode)
 
 /**
  * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main
  * thread time to eject a failing endpoint. Without it, a worker could spend all attempts on an exporter that refuses
  * connections immediately.
  */
-export const importTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
-  upstreams.some(isImport)
+export const serviceImportTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
+  upstreams.some(isServiceImportUpstream)
     ? {
-        max_connect_attempts: IMPORT_CONNECT_ATTEMPTS,
+        max_connect_attempts: SERVICE_IMPORT_CONNECT_ATTEMPTS,
         backoff_options: { base_interval: '0.025s', max_interval: '0.250s' },
       }
     : {}

@@ -5,7 +5,12 @@ import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
-import { exporterSettings, exporterShare, memberOrder, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
+import {
+  exporterClusterSettings,
+  exporterTrafficShare,
+  orderAggregateClusterMembers,
+  PANIC_IF_ALL_EJECTED,
+} from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withPriorities } from './discovery.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
@@ -67,7 +72,7 @@ function clustersOf(
     (target, index): Cluster => ({
       ...targetCluster(proxyConfig, target, upstream, balancer),
       outlier_detection: outliers[index]!,
-      ...(cluster.ClusterSet && exporterSettings(target, upstream.Protocol)),
+      ...(cluster.ClusterSet && exporterClusterSettings(target, upstream.Protocol)),
     }),
   )
   if (!isAggregate(cluster)) return targets
@@ -83,7 +88,7 @@ function clustersOf(
     cluster_type: {
       name: 'envoy.clusters.aggregate',
       typed_config: typed('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
-        clusters: memberOrder(proxyConfig, cluster).map(({ Name }) => Name),
+        clusters: orderAggregateClusterMembers(proxyConfig, cluster).map(({ Name }) => Name),
       }),
     },
   }
@@ -102,7 +107,7 @@ const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
 
 const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
   ...assignment,
-  ...(exporterShare(cluster, target) ?? NO_SPILLOVER),
+  ...(exporterTrafficShare(cluster, target) ?? NO_SPILLOVER),
 })
 
 function targetCluster(

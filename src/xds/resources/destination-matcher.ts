@@ -14,7 +14,7 @@ type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
 type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProtocol' | 'ApplicationProtocol'
 
 /** A filter chain, and the original destinations that select it. */
-export interface AddressedChain {
+export interface FilterChainWithAddresses {
   /** Unique in the listener. */
   readonly name: string
   readonly filters: readonly Filter[]
@@ -31,7 +31,10 @@ export type ListenerRouting = Pick<Listener, 'filter_chains' | 'filter_chain_mat
  *
  * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
  */
-export function matcherRouting(inMesh: readonly AddressedChain[], external: readonly FilterChain[]): ListenerRouting {
+export function buildDestinationChainMatcher(
+  inMesh: readonly FilterChainWithAddresses[],
+  external: readonly FilterChain[],
+): ListenerRouting {
   const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
     const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
     const addressPorts = ranges.map(({ address_prefix: Address = '' }) => ({ Address, Port }))
@@ -46,7 +49,7 @@ export function matcherRouting(inMesh: readonly AddressedChain[], external: read
   return matcher ? { filter_chains, filter_chain_matcher: matcher } : { filter_chains }
 }
 
-function actionsByAddress(chains: readonly AddressedChain[]): ReadonlyMap<string, OnMatch> {
+function actionsByAddress(chains: readonly FilterChainWithAddresses[]): ReadonlyMap<string, OnMatch> {
   const anyPort = new Map<string, OnMatch>()
   const byPort = new Map<string, Map<string, OnMatch>>()
   for (const { name, addresses, addressPorts } of chains) {

@@ -85,7 +85,7 @@ const hostOf = (cluster: string, domain: string, action: Action) => ({
 })
 
 /** Returns the TLS and HTTP inspectors, enabled only on the ports whose destinations are matched by name. */
-export function inspectors(destinations: readonly TransparentDestination[]): ListenerFilter[] {
+export function inspectorListenerFilters(destinations: readonly TransparentDestination[]): ListenerFilter[] {
   const requests = destinations.filter(isHttp)
   const names = destinations.filter((each) => isHttp(each) || isNamed(each))
   const tls: ListenerFilter = {

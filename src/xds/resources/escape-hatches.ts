@@ -9,12 +9,12 @@ import { messageOf } from '#base'
 import { ANY_SNI, inboundPorts, isL7Protocol, type PublicListener, type SidecarConfig, sniRules } from '#mesh'
 import { type MessageName, typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { alpnProtocols, unservedPortChains } from './inbound.ts'
+import { alpnProtocols, denyNamedPortChains } from './inbound.ts'
 import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
 import { selectsBySni } from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
 import type { Cluster, Filter, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
-import { connectionManagerOf, type Manager, withChains } from './listener-settings.ts'
+import { connectionManagerOf, type Manager, mapFilterChains } from './listener-settings.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 import type { RenderContext } from './render-context.ts'
 import { downstreamTls } from './tls.ts'
@@ -109,7 +109,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
     throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
   }
-  const enforced = withChains(own, (chain) => {
+  const enforced = mapFilterChains(own, (chain) => {
     const filters = chain.filters ?? []
     const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => connectionManagerOf(filter))
     const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
@@ -128,7 +128,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   })
   // A custom listener does not serve named ports, so connections that select a named port are denied.
   if (!selectsBySni(proxyConfig)) return enforced
-  const closed = own.filter_chain_matcher ? [] : unservedPortChains(proxyConfig)
+  const closed = own.filter_chain_matcher ? [] : denyNamedPortChains(proxyConfig)
   return {
     ...enforced,
     filter_chains: [...(enforced.filter_chains ?? []), ...closed],

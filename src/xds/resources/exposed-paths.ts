@@ -10,7 +10,7 @@ import {
 } from '#mesh'
 import { httpConnectionManager } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from './kinds.ts'
-import { ANY_CERTIFICATE, atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
+import { LOCAL_APP_CLUSTER, localAppAtPort, localCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
 import { configuredPodListeners, exposedListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
 import { addressOf, speaksHttp2 } from './values.ts'
 
@@ -20,8 +20,8 @@ export function exposedClusters(proxyConfig: SidecarConfig): Cluster[] {
   const others = plainPaths(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
   const clusters = [...ports].map(([port, protocol]) => ({
-    ...localCluster(exposedCluster(port), atPort(Public.LocalApp, port), protocol),
-    ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
+    ...localCluster(exposedCluster(port), localAppAtPort(Public.LocalApp, port), protocol),
+    ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
   }))
   return [...clusters, ...podListenerClusters(proxyConfig)]
 }

@@ -32,12 +32,12 @@ const hasEscapeHatch = (service: InboundService): boolean =>
  * different service becomes the sidecar's primary service, so an open connection is never routed to the wrong service.
  * A service with escape-hatch overrides keeps the plain names, because the overrides refer to the `local_app` cluster.
  */
-export const hasQualifiedResources = (service: InboundService): boolean =>
+export const usesPerServiceResourceNames = (service: InboundService): boolean =>
   service.Public.Shared && !hasEscapeHatch(service)
 
 /** The name of a port's cluster. */
 export function portClusterName({ service, port, protocol, isMain, names }: InboundPort): string {
-  if (hasQualifiedResources(service)) return `${LOCAL_APP_CLUSTER}_${service.Service}_${port}_${protocol}`
+  if (usesPerServiceResourceNames(service)) return `${LOCAL_APP_CLUSTER}_${service.Service}_${port}_${protocol}`
   return isMain ? LOCAL_APP_CLUSTER : `${LOCAL_APP_CLUSTER}_${names[0]}`
 }
 
@@ -45,7 +45,7 @@ export function portClusterName({ service, port, protocol, isMain, names }: Inbo
  * Returns the additional services that Envoy cannot serve because of an escape-hatch override. Inbound overrides
  * support only one service per sidecar.
  */
-export const overriddenServices = (proxyConfig: SidecarConfig): readonly InboundService[] =>
+export const servicesDisabledByEscapeHatch = (proxyConfig: SidecarConfig): readonly InboundService[] =>
   proxyConfig.Additional.filter((each) => hasCustomListener(proxyConfig) || hasEscapeHatch(each))
 
 /**
@@ -53,7 +53,7 @@ export const overriddenServices = (proxyConfig: SidecarConfig): readonly Inbound
  * service has one.
  */
 export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGroup, ...InboundGroup[]] {
-  const overridden = overriddenServices(proxyConfig)
+  const overridden = servicesDisabledByEscapeHatch(proxyConfig)
   const [first, ...others] = inboundServices(proxyConfig)
     .filter((each) => !overridden.includes(each))
     .flatMap(groupsOf)

@@ -5,12 +5,12 @@
  */
 import type { PublicListener } from '#mesh'
 import { type HttpConnectionManagerOptions, httpConnectionManager } from './http-manager.ts'
-import { type Access, httpRbacFilter } from './intentions.ts'
+import { httpRbacFilter, type RbacInputs } from './intentions.ts'
 import { ISSUER_FILTER } from './issuer-rbac.ts'
 import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import type { Manager } from './listener-settings.ts'
-import { intentionLuaFilter, REQUEST_READER } from './request-reader.ts'
+import { INTENTION_LUA_FILTER_NAME, intentionLuaFilter } from './request-reader.ts'
 
 /** The HTTP settings of the `mesh` config entry. */
 export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
@@ -22,7 +22,7 @@ export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 export interface InboundConnectionManagerOptions extends Omit<HttpConnectionManagerOptions, 'more'> {
   readonly mesh: MeshHttp
   /** The destination service's intentions; undefined if the clients are outside the mesh. */
-  readonly access: Access | undefined
+  readonly access: RbacInputs | undefined
   /**
    * Whether the client's certificate is appended to `x-forwarded-client-cert`. If false, or if the `mesh` config entry
    * sanitizes the header, Envoy removes the header.
@@ -47,7 +47,7 @@ export function inboundConnectionManager({
 /** The RBAC filter's name in an escape-hatch listener. */
 const ESCAPE_HATCH_RBAC_FILTER = 'connect_authz'
 /** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
-export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, REQUEST_READER, ISSUER_FILTER]
+export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, INTENTION_LUA_FILTER_NAME, ISSUER_FILTER]
 
 /**
  * Applies intentions and the HTTP settings of the `mesh` config entry to the connection manager of an escape-hatch
@@ -55,7 +55,7 @@ export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, RE
  *
  * @returns the fields to override
  */
-export function inboundOverrides(manager: Manager, listener: Access & MeshHttp): Manager {
+export function inboundOverrides(manager: Manager, listener: RbacInputs & MeshHttp): Manager {
   const access = accessFilters(listener, ESCAPE_HATCH_RBAC_FILTER)
   const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
   const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
@@ -74,7 +74,7 @@ export function inboundOverrides(manager: Manager, listener: Access & MeshHttp):
   }
 }
 
-function accessFilters(access: Access, rbacName?: string): HttpFilter[] {
+function accessFilters(access: RbacInputs, rbacName?: string): HttpFilter[] {
   return [
     ...jwtAuthnFilter(access),
     intentionLuaFilter(access.Rules),

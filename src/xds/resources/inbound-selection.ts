@@ -7,7 +7,7 @@
  */
 import { ANY_SNI, type InboundPort, inboundServices, type SidecarConfig, sniRules } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { hasQualifiedResources, portClusterName } from './inbound-groups.ts'
+import { portClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import type { FilterChain, Listener } from './kinds.ts'
 import { ORIGINAL_DESTINATION, TLS_INSPECTOR } from './values.ts'
 
@@ -16,7 +16,7 @@ type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchP
 
 const CLOSED = 'closed'
 /** The filter chain that closes a connection before the TLS handshake, so that the caller tries another instance. */
-export const CLOSED_CHAIN: FilterChain = {
+export const CLOSE_CONNECTION_CHAIN: FilterChain = {
   name: CLOSED,
   filters: [
     {
@@ -35,7 +35,7 @@ export const selectsBySni = ({ Public }: SidecarConfig): boolean => Public.Share
  * connections therefore keep receiving intention updates when named ports are added.
  */
 export const chainName = (port: InboundPort): string =>
-  port.isMain && !hasQualifiedResources(port.service) ? '0' : portClusterName(port)
+  port.isMain && !usesPerServiceResourceNames(port.service) ? '0' : portClusterName(port)
 
 export const permissiveChainName = (port: InboundPort): string => `permissive_${portClusterName(port)}`
 
@@ -48,7 +48,7 @@ export const acceptsPlaintext = ({ service: { Public }, port }: InboundPort): bo
   Public.Permissive && port !== 0 && port !== Public.Port && (Public.Shared || port === Public.LocalApp.Port)
 
 /** Returns the listener filters and the matcher that direct connections to the filter chains of `ports`. */
-export function chainSelection(
+export function inboundFilterChainMatching(
   proxyConfig: SidecarConfig,
   ports: readonly InboundPort[],
 ): Pick<Listener, 'listener_filters' | 'filter_chain_matcher'> {
@@ -67,7 +67,7 @@ export function chainSelection(
     ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: selectChain(name) })),
     ...(isAllPermissive ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: selectChain(CLOSED) }] : []),
     ...rules.flatMap(({ pattern, on_match }) =>
-      pattern === ANY_SNI ? [] : [{ predicate: hasSni(pattern), on_match }],
+      pattern === ANY_SNI ? [] : [{ predicate: sniPredicate(pattern), on_match }],
     ),
   ]
   return {
@@ -104,7 +104,7 @@ const hasPort = (port: number): Predicate => ({
 })
 
 /** Matches a connection whose whole SNI matches a regex, ignoring case. */
-export const hasSni = (pattern: string): Predicate => ({
+export const sniPredicate = (pattern: string): Predicate => ({
   single_predicate: {
     input: {
       name: 'sni',

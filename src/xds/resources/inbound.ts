@@ -6,20 +6,20 @@ import { typed } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { exposedClusters } from './exposed-paths.ts'
 import { singleClusterRoutes, tcpProxy } from './http-manager.ts'
-import { hasQualifiedResources, inboundGroups, portClusterName } from './inbound-groups.ts'
+import { inboundGroups, portClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import {
   acceptsPlaintext,
-  CLOSED_CHAIN,
+  CLOSE_CONNECTION_CHAIN,
   chainName,
-  chainSelection,
+  inboundFilterChainMatching,
   permissiveChainName,
   selectsBySni,
 } from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from './kinds.ts'
-import { atPort, LOCAL_APP_CLUSTER, localCluster } from './local-cluster.ts'
+import { LOCAL_APP_CLUSTER, localAppAtPort, localCluster } from './local-cluster.ts'
 import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
 import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2 } from './values.ts'
@@ -35,7 +35,7 @@ const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 's
 /**
  * Builds the public listener, which accepts mTLS connections from the mesh.
  *
- * @param ports - defaults to the first group of ports; further-groups.ts adds the others
+ * @param ports - defaults to the first group of ports; additional-inbound-groups.ts adds the others
  */
 export function publicListener(proxyConfig: SidecarConfig, ports = inboundGroups(proxyConfig)[0].ports): Listener {
   const { Public, Config } = proxyConfig
@@ -49,7 +49,7 @@ export function publicListener(proxyConfig: SidecarConfig, ports = inboundGroups
 }
 
 function mainPortChains(proxyConfig: SidecarConfig, main: InboundPort | undefined): Listener {
-  if (!main) return { filter_chains: [CLOSED_CHAIN] }
+  if (!main) return { filter_chains: [CLOSE_CONNECTION_CHAIN] }
   if (!acceptsPlaintext(main)) return { filter_chains: [meshChain(proxyConfig, main)] }
   const atOwnPort = { filter_chain_match: { destination_port: main.port }, ...plaintextChain(main) }
   return { filter_chains: [meshChain(proxyConfig, main), atOwnPort], listener_filters: [ORIGINAL_DESTINATION] }
@@ -59,9 +59,9 @@ const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[
   filter_chains: [
     ...ports.map((port) => ({ name: chainName(port), ...meshChain(proxyConfig, port) })),
     ...ports.filter(acceptsPlaintext).map((port) => ({ name: permissiveChainName(port), ...plaintextChain(port) })),
-    CLOSED_CHAIN,
+    CLOSE_CONNECTION_CHAIN,
   ],
-  ...chainSelection(proxyConfig, ports),
+  ...inboundFilterChainMatching(proxyConfig, ports),
 })
 
 const plaintextChain = (port: InboundPort): FilterChain => ({
@@ -101,7 +101,7 @@ const isCallerRead = ({
  * A filter chain that denies connections to any named port. It is added to escape-hatch listeners, which serve only the
  * main port.
  */
-export function unservedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
+export function denyNamedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
   const nobody = { ...Public, Protocol: 'tcp', DefaultAllow: false, Rules: [] }
@@ -192,9 +192,9 @@ export const portClusters = (ports: readonly InboundPort[]): Cluster[] =>
   ports.map((each) => {
     const { service, port, protocol, isMain } = each
     const { LocalApp, MaxInboundConnections: max_connections } = service.Public
-    const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || hasQualifiedResources(service))
+    const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || usesPerServiceResourceNames(service))
     return {
-      ...localCluster(portClusterName(each), isMain ? LocalApp : atPort(LocalApp, port), protocol),
+      ...localCluster(portClusterName(each), isMain ? LocalApp : localAppAtPort(LocalApp, port), protocol),
       ...(isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}),
     }
   })

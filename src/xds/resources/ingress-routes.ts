@@ -3,8 +3,8 @@
  */
 import type { IngressHost, IngressListenerConfig, ResolvedUpstream } from '#mesh'
 import type { Route, RouteConfiguration } from './kinds.ts'
-import { envoyRoutes } from './route-table.ts'
-import { routesOf, toEnvoyHeaderFields } from './routes.ts'
+import { renderTableRoute } from './route-table.ts'
+import { renderDiscoveryChainRoutes, toEnvoyHeaderFields } from './routes.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
@@ -34,9 +34,9 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
-        return upstream ? routesOf(upstream) : []
+        return upstream ? renderDiscoveryChainRoutes(upstream) : []
       }
-      if (!rendered.has(route)) rendered.set(route, envoyRoutes(route, table, upstreams))
+      if (!rendered.has(route)) rendered.set(route, renderTableRoute(route, table, upstreams))
       return rendered.get(route) ?? []
     })
   const configuration = (hosts: readonly IngressHost[], server?: string): RouteConfiguration => {

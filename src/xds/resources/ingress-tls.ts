@@ -4,7 +4,7 @@
 import { basename, dirname } from 'node:path'
 import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
 import { typed } from '../messages.ts'
-import { hasSni, selectChain } from './inbound-selection.ts'
+import { selectChain, sniPredicate } from './inbound-selection.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from './kinds.ts'
 import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from './tls.ts'
 import { ADS, speaksHttp2, TLS_INSPECTOR } from './values.ts'
@@ -90,14 +90,14 @@ const specificity = (hostname: string): number => (hostname.startsWith('*') ? ho
  *
  * @param chains - by hostname
  */
-export function serverSelection(
+export function sniFilterChainMatching(
   chains: ReadonlyMap<string, FilterChain>,
   other: FilterChain,
 ): Pick<Listener, 'listener_filters' | 'filter_chain_matcher' | 'filter_chains'> {
   const matchers = [...chains.keys()]
     .sort((a, b) => specificity(b) - specificity(a))
     .map((hostname) => ({
-      predicate: hasSni(hostname.replaceAll('.', '\\.').replace('*', '.+')),
+      predicate: sniPredicate(hostname.replaceAll('.', '\\.').replace('*', '.+')),
       on_match: selectChain(hostname),
     }))
   return {

@@ -10,20 +10,20 @@ import {
   type IngressListenerConfig,
   isL7Protocol,
   type ResolvedUpstream,
+  routeBackendsAndMirrors,
   type TableRoute,
-  tableTargets,
 } from '#mesh'
 import { backendTlsClusterName, backendTlsResources } from './backend-tls.ts'
-import { importTcpRetries } from './cluster-set.ts'
+import { serviceImportTcpRetries } from './cluster-set.ts'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { CLOSE_CONNECTION_FILTER, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
-import { ingressSecrets, ingressTls, serverSelection } from './ingress-tls.ts'
+import { ingressSecrets, ingressTls, sniFilterChainMatching } from './ingress-tls.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { CORS_FILTER } from './route-filters.ts'
-import { secretsOf } from './tls.ts'
+import { meshTlsSecrets } from './tls.ts'
 import { addressOf } from './values.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
@@ -34,12 +34,14 @@ export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
   const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
   const routes = [...new Set(hosts.flatMap(tableRoutesOf))]
-  const targets = routes.flatMap((route) => tableTargets(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })))
+  const targets = routes.flatMap((route) =>
+    routeBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
+  )
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
   const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
   return {
     secrets: [
-      ...secretsOf({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+      ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig),
     ],
     clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...(hasTcpRoute ? [NO_BACKEND] : [])],
@@ -78,7 +80,7 @@ function ingressListener(
   return {
     name: listener.Name,
     address: addressOf(listener),
-    ...(Servers ? serverSelection(new Map(named), chain) : { filter_chains: [chain] }),
+    ...(Servers ? sniFilterChainMatching(new Map(named), chain) : { filter_chains: [chain] }),
     traffic_direction: 'OUTBOUND',
   }
 }
@@ -116,5 +118,8 @@ function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams
   const called = backends.map(({ Upstream }) => upstreams.get(Upstream))
   const first = called.find(Boolean)
   if (!first) return CLOSE_CONNECTION_FILTER
-  return tcpProxyWithRetries(upstreamStatPrefix(first), { ...tcpDestination(splits), ...importTcpRetries(called) })
+  return tcpProxyWithRetries(upstreamStatPrefix(first), {
+    ...tcpDestination(splits),
+    ...serviceImportTcpRetries(called),
+  })
 }

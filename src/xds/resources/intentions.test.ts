@@ -20,7 +20,7 @@ import type { Message } from '../messages.ts'
 import { callerSanMatchers } from './caller-sans.ts'
 import { httpRbacFilter, networkRbacFilter } from './intentions.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import { REQUEST_READER } from './request-reader.ts'
+import { INTENTION_LUA_FILTER_NAME } from './request-reader.ts'
 import { matchesString, passes, type RbacRequest } from './testing/access-fixture.ts'
 
 const TRUST_DOMAIN = 't.consul'
@@ -171,7 +171,7 @@ for (const isDefaultAllow of [false, true]) {
     ]
     const asks = client([intentions([{ Name: 'web', Permissions }])])
     const read = (exact: string, generous: string, { metadata } = token({})) =>
-      asks(exact, { metadata: { ...metadata, [REQUEST_READER]: { exact, generous } } })
+      asks(exact, { metadata: { ...metadata, [INTENTION_LUA_FILTER_NAME]: { exact, generous } } })
     assert.deepEqual([read('//a', '/a'), read('/a%2Fb', '/a/b'), read('/a%2Fb', '/a/b', ADMIN)], [false, false, true])
     assert.equal(read('//c', '/c'), true)
   })

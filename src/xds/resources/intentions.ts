@@ -6,7 +6,7 @@
  * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
  * matches.
  */
-import { coversName, foldCase, isWildcardName, nameBreadth } from '#base'
+import { foldCase, isWildcardName, patternCoversName, wildcardRank } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
@@ -19,7 +19,7 @@ type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
 
 /** The inputs for a service's RBAC rules. */
-export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' | 'JwtProviders'> &
+export type RbacInputs = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' | 'JwtProviders'> &
   Partial<Pick<PublicListener, 'Normalization'>>
 
 /**
@@ -35,7 +35,7 @@ type L7Handling = 'judged here' | 'judged later' | 'not seen'
  *
  * @param hasL7Filter - whether an HTTP RBAC filter evaluates each request afterwards
  */
-export const networkRbacFilter = (listener: Access, hasL7Filter = false): Filter => ({
+export const networkRbacFilter = (listener: RbacInputs, hasL7Filter = false): Filter => ({
   name: 'envoy.filters.network.rbac',
   typed_config: typed('envoy.extensions.filters.network.rbac.v3.RBAC', {
     rules: accessRules(listener, hasL7Filter ? 'judged later' : 'not seen'),
@@ -44,14 +44,14 @@ export const networkRbacFilter = (listener: Access, hasL7Filter = false): Filter
 })
 
 /** Builds the HTTP (L7) RBAC filter. */
-export const httpRbacFilter = (listener: Access): HttpFilter => ({
+export const httpRbacFilter = (listener: RbacInputs): HttpFilter => ({
   name: 'envoy.filters.http.rbac',
   typed_config: typed('envoy.extensions.filters.http.rbac.v3.RBAC', {
     rules: accessRules(listener, isL7Protocol(listener.Protocol) ? 'judged here' : 'not seen'),
   }),
 })
 
-function accessRules(access: Access, requests: L7Handling): Rules {
+function accessRules(access: RbacInputs, requests: L7Handling): Rules {
   const { Rules: rules, DefaultAllow, JwtProviders } = access
   const whole: Principal[] = []
   const policies: Record<string, Message<'envoy.config.rbac.v3.Policy'>> = {}
@@ -107,18 +107,18 @@ const RANK: Readonly<Record<string, number>> = { deny: 0, '': 1, allow: 2 }
 const isGeneral = ({ SourceDatacenter }: IntentionRule): number => Number(SourceDatacenter === '')
 const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
   (b.Precedence - a.Precedence ||
-    nameBreadth(a.Source) - nameBreadth(b.Source) ||
+    wildcardRank(a.Source) - wildcardRank(b.Source) ||
     isGeneral(a) - isGeneral(b) ||
     (RANK[a.Action] ?? 0) - (RANK[b.Action] ?? 0)) < 0
 
 /** Whether `rule` matches every source service that `other` matches. */
 const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
-  coversName(rule.Source, other.Source) &&
+  patternCoversName(rule.Source, other.Source) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
 /** Whether any source service matches both rules. */
 const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
-  (coversName(a.Source, b.Source) || coversName(b.Source, a.Source)) &&
+  (patternCoversName(a.Source, b.Source) || patternCoversName(b.Source, a.Source)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
 /**
@@ -137,7 +137,7 @@ function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Princi
  * matching intention permission wins, so requests that match an earlier permission with the opposite result are
  * excluded.
  */
-function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: Access): Permission[] {
+function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: RbacInputs): Permission[] {
   const isNormalized = !Normalization?.InsecureDisablePathNormalization
   const listed: Permission[] = []
   const excluded: Permission[] = []

@@ -46,7 +46,7 @@ const anyGeneration = (subject: string) => quoted(subject).replace(/\\\.\d+$/, '
  * Returns one principal per datacenter. It matches certificates whose issuer and SPIFFE ID both belong to that
  * datacenter.
  */
-function honestCallers(trustDomain: string, issuers: ProxyIssuerPolicy['Issuers']): Principal[] {
+function matchingIssuerPrincipals(trustDomain: string, issuers: ProxyIssuerPolicy['Issuers']): Principal[] {
   return [...Map.groupBy(issuers, ({ Datacenter }) => Datacenter)].map(([datacenter, own]) => {
     const subjects = new Set(own.map(({ Subject }) => anyGeneration(Subject)))
     return issuedTo(trustDomain, `(?:${[...subjects].join('|')})`, `(?i:${quoted(datacenter)})`)
@@ -73,14 +73,14 @@ export const checksIssuers = (policy: ProxyIssuerPolicy): boolean =>
  * of intentions. A connection without the filter state does not match: it predates the policy, and Envoy is draining
  * it.
  */
-export function deniedCallers(trustDomain: string, policy: ProxyIssuerPolicy): Principal {
+export function rejectedIssuerPrincipal(trustDomain: string, policy: ProxyIssuerPolicy): Principal {
   const revoked = revokedIssuers(policy)
   if (!policy.Enforced) return { or_ids: { ids: revoked } }
-  const dishonest = honestCallers(trustDomain, policy.Issuers).map((not_id) => ({ not_id }))
+  const mismatched = matchingIssuerPrincipals(trustDomain, policy.Issuers).map((not_id) => ({ not_id }))
   return {
     or_ids: {
       ids: [
-        { and_ids: { ids: [startsWith(CALLER.key, 'issuer='), ...dishonest] } },
+        { and_ids: { ids: [startsWith(CALLER.key, 'issuer='), ...mismatched] } },
         ...policy.RevokedSubjects.map((subject) => startsWith(CALLER.key, `issuer=${subject} `)),
         ...revoked,
       ],
@@ -94,7 +94,7 @@ function filterState({ Enforced }: ProxyIssuerPolicy) {
   return [{ object_key: key, factory_key: 'envoy.string', format_string }]
 }
 
-/** Builds the HTTP filter that stores the issuer for deniedCallers(). */
+/** Builds the HTTP filter that stores the issuer for rejectedIssuerPrincipal(). */
 export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
   name: ISSUER_FILTER,
   typed_config: typed('envoy.extensions.filters.http.set_filter_state.v3.Config', {
@@ -103,7 +103,7 @@ export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
 })
 
 /** The oldest Envoy version whose network filters can read the issuer. */
-export const L4_ISSUER_VERSION = [1, 37, 0]
+export const L4_ISSUER_MIN_ENVOY_VERSION = [1, 37, 0]
 
 /** Wraps a message with fields that the generated definitions lack. Envoy converts the message from JSON. */
 const typedStruct = (name: MessageName, value: object): AnyMessage => ({
@@ -144,7 +144,9 @@ function l4Policies(trustDomain: string, { Issuers }: ProxyIssuerPolicy): object
       condition: SAME_DATACENTER,
       cel_config: { enable_string_conversion: true },
     },
-    ...(shortened.length > 0 && { long_name: { permissions: ANY, principals: honestCallers(trustDomain, shortened) } }),
+    ...(shortened.length > 0 && {
+      long_name: { permissions: ANY, principals: matchingIssuerPrincipals(trustDomain, shortened) },
+    }),
   }
 }
 

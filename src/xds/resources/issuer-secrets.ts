@@ -20,7 +20,7 @@ import type { Cluster, Secret, TransportSocket } from './kinds.ts'
 import { leafSecretName, ROOTS_SECRET_NAME } from './tls.ts'
 
 /** The config of a proxy that terminates or originates mesh TLS. */
-export type MeshTlsConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
+export type MeshTlsProxyConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 
 /** The secret with the issuers of all datacenters. */
@@ -55,21 +55,21 @@ function trusting(socket: TransportSocket, name: string): TransportSocket {
  * Returns the datacenter in the SPIFFE ID that a cluster expects. Falls back to the local datacenter if there is no
  * such ID, as for a prepared query without a result.
  */
-function datacenterOf({ Datacenter }: MeshTlsConfig, socket: TransportSocket): string {
+function datacenterOf({ Datacenter }: MeshTlsProxyConfig, socket: TransportSocket): string {
   const validation = commonContextOf(socket)?.combined_validation_context?.default_validation_context
   const uri = validation?.match_typed_subject_alt_names?.[0]?.matcher?.exact
   return (parseServiceSpiffeId(uri ?? '')?.datacenter ?? Datacenter).toLowerCase()
 }
 
 /** Makes a cluster trust only the issuers of the datacenter in its upstream's SPIFFE ID. */
-export function withUpstreamIssuers(config: MeshTlsConfig, cluster: Cluster): Cluster {
+export function trustUpstreamIssuers(config: MeshTlsProxyConfig, cluster: Cluster): Cluster {
   const socket = cluster.transport_socket
   if (!isMeshTls(socket)) return cluster
   return { ...cluster, transport_socket: trusting(socket, datacenterSecretName(datacenterOf(config, socket))) }
 }
 
 /** Makes an L7 filter chain trust all issuers. The chain compares issuer and datacenter for each request. */
-export const withAllIssuers = (socket: TransportSocket): TransportSocket => trusting(socket, ALL_ISSUERS)
+export const trustAllIssuers = (socket: TransportSocket): TransportSocket => trusting(socket, ALL_ISSUERS)
 
 /**
  * Makes an L4 filter chain trust only the issuers of datacenters that have at least one allowed caller.
@@ -80,13 +80,13 @@ export const withAllIssuers = (socket: TransportSocket): TransportSocket => trus
  * The check is in the TLS handshake because no other check runs before a server-first protocol sends its greeting, and
  * because Envoy 1.36 has no other way to check issuers at L4.
  */
-export function withCallerIssuers(config: MeshTlsConfig, socket: TransportSocket): TransportSocket {
+export function trustAllowedCallerIssuers(config: MeshTlsProxyConfig, socket: TransportSocket): TransportSocket {
   const leaf = commonContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
   const [service] = callerPolicies(config).find(([name]) => leafSecretName(name) === leaf) ?? []
   return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(service))
 }
 
-function callerPolicies(config: MeshTlsConfig): readonly (readonly [service: string, CallerPolicy])[] {
+function callerPolicies(config: MeshTlsProxyConfig): readonly (readonly [service: string, CallerPolicy])[] {
   if (config.Kind === 'connect-proxy') return inboundServices(config).map(({ Service, Public }) => [Service, Public])
   return config.Kind === 'terminating-gateway' ? config.Services.map((service) => [service.Name, service]) : []
 }
@@ -97,10 +97,10 @@ const sharedSecrets = new IdentityMemo<readonly Secret[]>()
  * Returns the SDS secrets with the trusted issuers: for all datacenters, for each datacenter, and for each service's
  * callers. Envoy subscribes only to those that it needs.
  *
- * @param clusters - the clusters before withUpstreamIssuers()
+ * @param clusters - the clusters before trustUpstreamIssuers()
  */
 export function issuerSecrets(
-  config: MeshTlsConfig,
+  config: MeshTlsProxyConfig,
   policy: ProxyIssuerPolicy,
   clusters: readonly Cluster[],
 ): Secret[] {
@@ -116,11 +116,11 @@ export function issuerSecrets(
   const called = clusters.flatMap(({ transport_socket: tls }) => (isMeshTls(tls) ? [datacenterOf(config, tls)] : []))
   const closed = [...new Set([...called, ...RevokedDatacenters])].filter((name) => !byDatacenter.has(name))
   const orClosed = (name: string, issuers: readonly ProxyIssuer[]) =>
-    issuers.length > 0 ? secretOf(name, issuers) : closedSecret(name, config)
+    issuers.length > 0 ? secretOf(name, issuers) : rejectAllSecret(name, config)
   return [
     ...shared,
-    ...(Issuers.length === 0 ? [closedSecret(ALL_ISSUERS, config)] : []),
-    ...closed.map((datacenter) => closedSecret(datacenterSecretName(datacenter), config)),
+    ...(Issuers.length === 0 ? [rejectAllSecret(ALL_ISSUERS, config)] : []),
+    ...closed.map((datacenter) => rejectAllSecret(datacenterSecretName(datacenter), config)),
     ...callerPolicies(config).map(([service, intentions]) => {
       const callers = new CallerMatrix(intentions)
       const isAdmitted = (datacenter: string) => [...callers.services].some((name) => callers.allows(name, datacenter))
@@ -144,7 +144,7 @@ const secretOf = (name: string, issuers: readonly ProxyIssuer[]): Secret => ({
  * A secret that fails every handshake. Omitting the secret would make Envoy wait for it, and an empty CA list would
  * disable verification.
  */
-const closedSecret = (name: string, { Roots }: MeshTlsConfig): Secret => ({
+const rejectAllSecret = (name: string, { Roots }: MeshTlsProxyConfig): Secret => ({
   name,
   validation_context: { trusted_ca: { inline_string: Roots.join('') }, verify_certificate_hash: [NO_CERTIFICATE] },
 })

@@ -4,7 +4,7 @@
  */
 import type { Message } from '../messages.ts'
 import type { Cluster, Listener, ProxyResources, TransportSocket } from './kinds.ts'
-import { withChains } from './listener-settings.ts'
+import { mapFilterChains } from './listener-settings.ts'
 import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
@@ -32,7 +32,7 @@ export function withHybridKeyExchange(resources: ProxyResources, { version, tls 
     ),
     listeners: resources.listeners.map(
       (listener): Listener =>
-        withChains(listener, (chain) => (chain.transport_socket ? { ...chain, ...withGroups(chain) } : chain)),
+        mapFilterChains(listener, (chain) => (chain.transport_socket ? { ...chain, ...withGroups(chain) } : chain)),
     ),
   }
 }

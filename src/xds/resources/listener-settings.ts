@@ -28,7 +28,7 @@ export interface ListenerSettings {
 }
 
 /** Returns a copy of the listener with `change` applied to each filter chain, including the default chain. */
-export const withChains = (listener: Listener, change: (chain: FilterChain) => FilterChain): Listener => ({
+export const mapFilterChains = (listener: Listener, change: (chain: FilterChain) => FilterChain): Listener => ({
   ...listener,
   ...(listener.filter_chains ? { filter_chains: listener.filter_chains.map(change) } : {}),
   ...(listener.default_filter_chain ? { default_filter_chain: change(listener.default_filter_chain) } : {}),
@@ -47,7 +47,7 @@ export function withListenerSettings(listener: Listener, settings: ListenerSetti
     ...(tracing ? { tracing } : {}),
     ...(settings.maxHeadersKb > 0 ? { max_request_headers_kb: settings.maxHeadersKb } : {}),
   }
-  const changed = withChains(listener, (chain) => ({
+  const changed = mapFilterChains(listener, (chain) => ({
     ...chain,
     filters: (chain.filters ?? []).map((filter) => {
       const config = filter.typed_config

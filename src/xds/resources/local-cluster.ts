@@ -10,7 +10,7 @@ import { addressOf, seconds, speaksHttp2 } from './values.ts'
 export const LOCAL_APP_CLUSTER = 'local_app'
 
 /** Returns a copy of the local application's settings with a different TCP port. */
-export const atPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port, SocketPath: '' })
+export const localAppAtPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port, SocketPath: '' })
 
 /** Builds a static cluster for the application's address. */
 export function localCluster(name: string, app: LocalApp, protocol: string): Cluster {
@@ -49,7 +49,7 @@ export const http2Options = (
  * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
  * local address.
  */
-export const ANY_CERTIFICATE: TransportSocket = {
+export const UNVERIFIED_TLS_SOCKET: TransportSocket = {
   name: 'tls',
   typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
     common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },

@@ -10,8 +10,8 @@ import {
   type ConfigEntry,
   configEntryName,
   decode,
+  downgradeNamespaceDestinations,
   encode,
-  entriesWithoutNamespaceDestinations,
   IndexedIntentionMatches,
   type Intention,
   type Kind,
@@ -197,7 +197,7 @@ for (const [software, unknown] of [
       const defaultAllow = random.int(2) === 0
       const destination = CALLED[round % CALLED.length]!
       const intentions = matching(entries, destination)
-      const replicas = entriesWithoutNamespaceDestinations(entries).map((entry) =>
+      const replicas = downgradeNamespaceDestinations(entries).map((entry) =>
         received(ServiceIntentions, entry as ServiceIntentions),
       )
       for (const replica of replicas) validateEntry(replica)

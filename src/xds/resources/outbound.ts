@@ -8,11 +8,11 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
-import { importTcpRetries } from './cluster-set.ts'
+import { serviceImportTcpRetries } from './cluster-set.ts'
 import { httpConnectionManager, type TcpDestination, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { CORS_FILTER } from './route-filters.ts'
-import { tableRoutes } from './route-table.ts'
+import { renderRouteTable } from './route-table.ts'
 import { upstreamRouteConfiguration } from './routes.ts'
 import { addressOf, connectionBalance } from './values.ts'
 
@@ -51,7 +51,7 @@ export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUps
   if (!isHttp(upstream)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
   const { Routing } = upstream
-  const routes = Routing && tableRoutes(Routing.Table, new Map(Routing.Upstreams.map((each) => [each.ID, each])))
+  const routes = Routing && renderRouteTable(Routing.Table, new Map(Routing.Upstreams.map((each) => [each.ID, each])))
   return [upstreamRouteConfiguration(upstream, routeConfigName(proxyConfig, upstream), host, routes)]
 }
 
@@ -100,7 +100,7 @@ export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID)
     return tcpProxyWithRetries(statPrefix, {
       ...tcpDestination(Splits),
       ...tcpHashPolicy(upstream),
-      ...importTcpRetries([upstream]),
+      ...serviceImportTcpRetries([upstream]),
     })
   return httpConnectionManager({
     statPrefix,

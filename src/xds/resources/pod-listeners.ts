@@ -2,12 +2,12 @@
  * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
  * listener serves a single path.
  */
-import { type LocalApp, POD_LISTENERS_CONFIG, type PodListener, podListenersOf, type SidecarConfig } from '#mesh'
+import { type LocalApp, POD_LISTENERS_CONFIG, type PodListener, parsePodListeners, type SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import { httpConnectionManager } from './http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener } from './kinds.ts'
 import { kubeletFilter } from './kubelet-filter.ts'
-import { ANY_CERTIFICATE, atPort, localCluster } from './local-cluster.ts'
+import { localAppAtPort, localCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
 import { addressOf, NO_TIMEOUTS, seconds } from './values.ts'
 
 /**
@@ -18,18 +18,18 @@ const MIN_CONNECT_INTERVAL_MS = 250
 
 /** Returns the probe, lifecycle hook and metrics listeners in a sidecar's `Config`. */
 export const configuredPodListeners = ({ Config }: SidecarConfig): readonly PodListener[] =>
-  podListenersOf(Config[POD_LISTENERS_CONFIG])
+  parsePodListeners(Config[POD_LISTENERS_CONFIG])
 
 /** Returns the name of the cluster for a probe, lifecycle hook or metrics listener. */
-export const podListenerCluster = ({ kind, port, protocol }: PodListener): string =>
+export const podListenerClusterName = ({ kind, port, protocol }: PodListener): string =>
   `exposed_cluster_${port}_${kind === 'connect' ? 'tcp' : protocol === 'https' ? 'https' : 'http'}`
 
 /** Returns the Envoy clusters for the pod's probe, lifecycle hook and metrics listeners. */
 export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   // Of several listeners with the same cluster, the one with the shortest interval comes last and wins.
   const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
-  return [...new Map(listeners.map((each) => [podListenerCluster(each), each]))].map(([name, listener]) => {
-    const app = atPort(proxyConfig.Public.LocalApp, listener.port)
+  return [...new Map(listeners.map((each) => [podListenerClusterName(each), each]))].map(([name, listener]) => {
+    const app = localAppAtPort(proxyConfig.Public.LocalApp, listener.port)
     return listener.kind === 'connect' ? connectCluster(name, app, listener) : requestCluster(name, app, listener)
   })
 }
@@ -37,7 +37,7 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
 /** Like the kubelet, Envoy uses HTTP/1.1 whatever the service's protocol is, and a new connection for each request. */
 const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener): Cluster => ({
   ...localCluster(name, app, 'http'),
-  ...(protocol === 'https' ? { transport_socket: ANY_CERTIFICATE } : {}),
+  ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
   typed_extension_protocol_options: {
     'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
       'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
@@ -99,7 +99,7 @@ export const isExposedListener = ({ name = '' }: Listener): boolean => name.star
 function managerOf(listener: PodListener): Filter {
   const { kind, listenerPort, delayMs } = listener
   const name = `exposed_path_filter_${kind}_${listenerPort}`
-  const cluster = podListenerCluster(listener)
+  const cluster = podListenerClusterName(listener)
   const request_headers_to_remove = ['x-forwarded-proto'].filter((header) => !listener.headers?.includes(header))
   // Disable Envoy's timeouts. The kubelet and Prometheus have their own timeouts, and a preStop hook may take the whole
   // grace period.

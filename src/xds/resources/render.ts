@@ -12,7 +12,7 @@ import type { ProxyResources, RouteConfiguration } from './kinds.ts'
 import { meshGatewayResources } from './mesh-gateway.ts'
 import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound.ts'
 import { terminatingGatewayResources } from './terminating-gateway.ts'
-import { secretsOf } from './tls.ts'
+import { meshTlsSecrets } from './tls.ts'
 import { transparentClusters, transparentListeners } from './transparent.ts'
 
 /** Returns all resources of a proxy. */
@@ -29,7 +29,7 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
   const Upstreams = allUpstreams(proxyConfig)
   const called = { ...proxyConfig, Upstreams }
   return {
-    secrets: secretsOf(
+    secrets: meshTlsSecrets(
       Object.fromEntries(inboundServices(proxyConfig).map(({ Service, Leaf }) => [Service, Leaf])),
       proxyConfig.Roots,
     ),

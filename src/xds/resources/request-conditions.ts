@@ -10,7 +10,7 @@ import type { HttpPermission } from '#codec'
 import { pathConditions } from '#mesh'
 import type { Message } from '../messages.ts'
 import { type HeaderCondition, headerMatch, methodMatch, stringMatch } from './matches.ts'
-import { REQUEST_METADATA_KEYS, REQUEST_READER } from './request-reader.ts'
+import { INTENTION_LUA_FILTER_NAME, REQUEST_METADATA_KEYS } from './request-reader.ts'
 
 export type Permission = Message<'envoy.config.rbac.v3.Permission'>
 type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
@@ -21,7 +21,9 @@ const anyRule = (rules: readonly Permission[]): Permission => ({ or_rules: { rul
 const not = (not_rule: Permission): Permission => ({ not_rule })
 
 const reading = (keys: readonly string[], value: ValueMatcher): Permission => ({
-  sourced_metadata: { metadata_matcher: { filter: REQUEST_READER, path: keys.map((key) => ({ key })), value } },
+  sourced_metadata: {
+    metadata_matcher: { filter: INTENTION_LUA_FILTER_NAME, path: keys.map((key) => ({ key })), value },
+  },
 })
 const has = (...keys: readonly string[]): Permission => reading(keys, { present_match: true })
 

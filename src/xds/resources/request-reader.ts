@@ -6,12 +6,12 @@
  * own normalization settings would change what the application receives. This filter does not modify the request, and
  * writes no metadata for an unambiguous request. It mirrors mesh/calls/request-path.ts and request-headers.ts.
  */
-import { type IntentionRule, MAX_DECODINGS, MAX_HEADER_VALUES } from '#mesh'
+import { type IntentionRule, MAX_HEADER_VALUES, MAX_PERCENT_DECODE_PASSES } from '#mesh'
 import { typed } from '../messages.ts'
 import type { HttpFilter } from './kinds.ts'
 
 /** The filter's name, and the namespace of its metadata. */
-export const REQUEST_READER = 'hanse.request_readings'
+export const INTENTION_LUA_FILTER_NAME = 'hanse.request_readings'
 
 /** The dynamic metadata keys that the Lua filter writes and the RBAC rules read. */
 export const REQUEST_METADATA_KEYS = {
@@ -52,7 +52,7 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
   if (!rules.some(hasHttpConditions)) {
     // The filter is optional, so that an Envoy built without Lua can still serve services whose intentions do not need
     // the filter.
-    return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true, is_optional: true }
+    return { name: INTENTION_LUA_FILTER_NAME, typed_config: typed(type, {}), disabled: true, is_optional: true }
   }
   const conditions = rules.flatMap(({ Permissions }) => Permissions.flatMap(({ HTTP }) => HTTP?.Header ?? []))
   const names = new Set(conditions.filter(({ Present }) => !Present).map(({ Name }) => Name.toLowerCase()))
@@ -60,7 +60,7 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
     .sort()
     .map((name) => `[${quoted(REQUEST_METADATA_KEYS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
   const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}`
-  return { name: REQUEST_READER, typed_config: typed(type, { default_source_code: { inline_string } }) }
+  return { name: INTENTION_LUA_FILTER_NAME, typed_config: typed(type, { default_source_code: { inline_string } }) }
 }
 
 /** Quotes user input as a Lua string literal, escaping every byte that could have a special meaning in Lua. */
@@ -72,7 +72,7 @@ function quoted(text: string): string {
 /** The filter's Lua script. Every Lua pattern in it runs in linear time. */
 const SCRIPT = String.raw`
 local function set(handle, key, value)
-  handle:streamInfo():dynamicMetadata():set("${REQUEST_READER}", key, value)
+  handle:streamInfo():dynamicMetadata():set("${INTENTION_LUA_FILTER_NAME}", key, value)
 end
 
 local function decoded(path, wanted)
@@ -102,7 +102,7 @@ local function read_path(handle, target)
   local escaped = path:gsub('["<>^\096{|}]', function(character) return ("%%%02X"):format(character:byte()) end)
   local exact = without_dots(decoded(escaped, "[A-Za-z0-9._~-]"))
   local generous = escaped
-  for _ = 1, ${MAX_DECODINGS} do generous = decoded(generous, "[ -~]") end
+  for _ = 1, ${MAX_PERCENT_DECODE_PASSES} do generous = decoded(generous, "[ -~]") end
   generous = without_dots((generous:gsub("\\", "/"):gsub(";[^/]*", ""):gsub("//+", "/")))
   if exact ~= path or generous ~= path then set(handle, "${REQUEST_METADATA_KEYS.exact}", exact) end
   if generous ~= exact then set(handle, "${REQUEST_METADATA_KEYS.generous}", generous) end

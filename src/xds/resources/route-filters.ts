@@ -4,7 +4,7 @@
  * Each function takes the filters of a rule followed by those of a backend. The backend's filters win.
  */
 import type { GatewayHeaderFilter, GatewayPathChange, GatewayRedirect, GatewayValueMatch } from '#codec'
-import { type RouteTable, type TableFilters, withoutDisclosure, withoutTrailingSlashes } from '#mesh'
+import { disableSecretVariables, type RouteTable, type TableFilters, withoutTrailingSlashes } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { HttpFilter, Route } from './kinds.ts'
 
@@ -39,7 +39,7 @@ function headerChanges(filters: readonly GatewayHeaderFilter[]) {
 }
 
 const addedHeader = (name: string, text: string, action: NonNullable<AddedHeader['append_action']>): AddedHeader => ({
-  header: { key: name.toLowerCase(), value: withoutDisclosure(text.replaceAll('%', '%%')) },
+  header: { key: name.toLowerCase(), value: disableSecretVariables(text.replaceAll('%', '%%')) },
   append_action: action,
 })
 

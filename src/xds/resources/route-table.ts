@@ -12,10 +12,16 @@ import {
 } from '#mesh'
 import type { Message } from '../messages.ts'
 import { backendTlsClusterName } from './backend-tls.ts'
-import { isImport } from './cluster-set.ts'
+import { isServiceImportUpstream } from './cluster-set.ts'
 import type { Route } from './kinds.ts'
 import { corsFields, headerFields, redirectRoutes, rewriteFields } from './route-filters.ts'
-import { DEFAULT_RETRIES, hashPolicies, IMPORT_RETRIES, RETRY_OTHER_HOST, toEnvoyHeaderFields } from './routes.ts'
+import {
+  DEFAULT_RETRIES,
+  hashPolicies,
+  RETRY_OTHER_HOST,
+  SERVICE_IMPORT_RETRIES,
+  toEnvoyHeaderFields,
+} from './routes.ts'
 import { routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
@@ -28,8 +34,8 @@ const FRACTIONS = 10_000
 const MILLION = 1_000_000
 
 /** Returns the Envoy routes of a table, in match order. */
-export const tableRoutes = (table: RouteTable, upstreams: Upstreams): Route[] =>
-  table.Routes.flatMap((route) => envoyRoutes(route, table, upstreams))
+export const renderRouteTable = (table: RouteTable, upstreams: Upstreams): Route[] =>
+  table.Routes.flatMap((route) => renderTableRoute(route, table, upstreams))
 
 /** A fraction of a rule's requests, with the Envoy routes and the cluster that handle it. */
 interface Share {
@@ -48,7 +54,7 @@ interface Share {
  * cluster, so backends with different settings each get their own route. Envoy compares every `runtime_fraction` with
  * the same random number, which makes the fractions cumulative.
  */
-export function envoyRoutes(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): Route[] {
+export function renderTableRoute(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): Route[] {
   const shares = sharesOf(route, table, upstreams)
   const first = shares[0]!
   const settings = JSON.stringify(first.routes)
@@ -174,7 +180,9 @@ function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<
 
 function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstreams: Upstreams): Action {
   if (!Retry)
-    return Backends.some(({ Upstream }) => isImport(upstreams.get(Upstream))) ? IMPORT_RETRIES : DEFAULT_RETRIES
+    return Backends.some(({ Upstream }) => isServiceImportUpstream(upstreams.get(Upstream)))
+      ? SERVICE_IMPORT_RETRIES
+      : DEFAULT_RETRIES
   const { Attempts, Codes, BackoffMs } = Retry
   return {
     retry_policy: {

@@ -11,9 +11,9 @@ import type {
   RouteDestination,
   RouteHttpMatch,
 } from '#codec'
-import { type ResolvedUpstream, withoutDisclosure } from '#mesh'
+import { disableSecretVariables, type ResolvedUpstream } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { IMPORT_CONNECT_ATTEMPTS, isImportNode } from './cluster-set.ts'
+import { isServiceImportNode, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './cluster-set.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
 import { headerMatch, methodMatch } from './matches.ts'
 import { routeTimeout, seconds } from './values.ts'
@@ -31,7 +31,7 @@ export function upstreamRouteConfiguration(
   upstream: ResolvedUpstream,
   name: string,
   host: string,
-  routes = routesOf(upstream),
+  routes = renderDiscoveryChainRoutes(upstream),
 ): RouteConfiguration {
   return {
     name,
@@ -42,7 +42,7 @@ export function upstreamRouteConfiguration(
 }
 
 /** Returns a chain's routes in match order. */
-export function routesOf(upstream: ResolvedUpstream): Route[] {
+export function renderDiscoveryChainRoutes(upstream: ResolvedUpstream): Route[] {
   const nodes = upstream.Chain.Nodes ?? {}
   const start = nodes[upstream.Chain.StartNode]
   if (!start) return []
@@ -157,7 +157,7 @@ function actionOf(destination: RouteDestination | undefined, node: DiscoveryGrap
     ...(destination?.PrefixRewrite ? { prefix_rewrite: destination.PrefixRewrite } : {}),
     ...routeTimeout('timeout', Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS),
     ...routeTimeout('idle_timeout', Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
-    ...(isImportNode(node) ? IMPORT_RETRIES : retryPolicy(destination)),
+    ...(isServiceImportNode(node) ? SERVICE_IMPORT_RETRIES : retryPolicy(destination)),
   }
 }
 
@@ -182,8 +182,8 @@ export const DEFAULT_RETRIES: Action = {
 }
 
 /** The retry policy for a ServiceImport, to which no service-router applies. */
-export const IMPORT_RETRIES: Action = {
-  retry_policy: { ...DEFAULT_RETRIES.retry_policy, num_retries: IMPORT_CONNECT_ATTEMPTS - 1 },
+export const SERVICE_IMPORT_RETRIES: Action = {
+  retry_policy: { ...DEFAULT_RETRIES.retry_policy, num_retries: SERVICE_IMPORT_CONNECT_ATTEMPTS - 1 },
 }
 
 function retryPolicy(destination: RouteDestination | undefined): Action {
@@ -234,7 +234,10 @@ export function toEnvoyHeaderFields(
 function added(headers: HeaderModifiers | null | undefined): Message<'envoy.config.core.v3.HeaderValueOption'>[] {
   const option =
     (append_action: 'APPEND_IF_EXISTS_OR_ADD' | 'OVERWRITE_IF_EXISTS_OR_ADD') =>
-    ([key, value]: readonly [string, string]) => ({ header: { key, value: withoutDisclosure(value) }, append_action })
+    ([key, value]: readonly [string, string]) => ({
+      header: { key, value: disableSecretVariables(value) },
+      append_action,
+    })
   return [
     ...Object.entries(headers?.Add ?? {}).map(option('APPEND_IF_EXISTS_OR_ADD')),
     ...Object.entries(headers?.Set ?? {}).map(option('OVERWRITE_IF_EXISTS_OR_ADD')),

@@ -22,7 +22,7 @@ import { sniListener } from './mesh-gateway.ts'
 import { instanceOutlierDetection } from './outlier-detection.ts'
 import { hashPolicies } from './routes.ts'
 import { originationSecrets, originationTls } from './terminating-gateway-tls.ts'
-import { downstreamTls, secretsOf } from './tls.ts'
+import { downstreamTls, meshTlsSecrets } from './tls.ts'
 import { addressOf, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
@@ -37,7 +37,7 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
   // Several services may use the same JWT provider.
   const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
   return {
-    secrets: [...secretsOf(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(originationSecrets)],
+    secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(originationSecrets)],
     clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
     endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
     listeners: proxyConfig.Binds.map((bind) => ({

@@ -19,7 +19,7 @@ export const leafSecretName = (service: string) => `leaf:${service}`
  * Secrets that are not available yet, for example while the CA initializes, are omitted: Envoy waits for a missing
  * secret, but would reject an empty secret.
  */
-export function secretsOf(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
+export function meshTlsSecrets(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
   const own = known.map(([service, { CertPEM, PrivateKeyPEM }]) => ({
     name: leafSecretName(service),
@@ -62,7 +62,7 @@ export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: MeshTlsP
 }
 
 /** SAN matchers. A certificate must match at least one. */
-export type SubjectNames = NonNullable<
+export type SanMatchers = NonNullable<
   Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>['match_typed_subject_alt_names']
 >
 
@@ -75,7 +75,7 @@ export function downstreamTls(
   service: string,
   protocols: readonly string[],
   params: MeshTlsParams | undefined,
-  callers: SubjectNames,
+  callers: SanMatchers,
 ): TransportSocket {
   return {
     name: 'tls',

@@ -4,15 +4,19 @@
  */
 import { isIP } from 'node:net'
 import {
+  endpointSelectionSni,
   type SidecarConfig,
-  selectionSni,
   serviceSni,
   serviceSpiffeId,
   type TransparentPods,
   type TransparentUpstream,
 } from '#mesh'
-import { type AddressedChain, type ListenerRouting, matcherRouting } from './destination-matcher.ts'
-import { destinationChains, destinationClusters, inspectors } from './destinations.ts'
+import {
+  buildDestinationChainMatcher,
+  type FilterChainWithAddresses,
+  type ListenerRouting,
+} from './destination-matcher.ts'
+import { destinationChains, destinationClusters, inspectorListenerFilters } from './destinations.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
 import { routeConfigName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
@@ -38,7 +42,7 @@ export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
       name: `outbound_listener:${ADDRESS}:${Port}`,
       address: addressOf({ Address: ADDRESS, Port }),
       ...routing,
-      listener_filters: [ORIGINAL_DESTINATION, ...inspectors(Destinations)],
+      listener_filters: [ORIGINAL_DESTINATION, ...inspectorListenerFilters(Destinations)],
       traffic_direction: 'OUTBOUND',
       ...(MeshOnly ? {} : { default_filter_chain: passing }),
     },
@@ -57,8 +61,8 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
 /** Returns named filter chains, and the matcher that selects among them. */
 function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
   const { Upstreams, Pods, ClusterIPs, RefusedPorts } = proxyConfig.Transparent
-  const pods = Pods.map((each): AddressedChain => {
-    const cluster = podsName(proxyConfig, each)
+  const pods = Pods.map((each): FilterChainWithAddresses => {
+    const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
     const filters = [tcpProxyWithRetries(statPrefix, { cluster })]
     return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
@@ -70,7 +74,7 @@ function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
     addressPorts: RefusedPorts,
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
-  return matcherRouting(inMesh, destinationChains(proxyConfig))
+  return buildDestinationChainMatcher(inMesh, destinationChains(proxyConfig))
 }
 
 /**
@@ -97,7 +101,7 @@ const prefixes = (addresses: readonly string[]) =>
 function upstreamChains(
   proxyConfig: SidecarConfig,
   { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentUpstream,
-): AddressedChain[] {
+): FilterChainWithAddresses[] {
   const { TrustDomain, Datacenter } = proxyConfig
   const filter = upstreamFilter(Upstream, routeConfigName(proxyConfig, Upstream))
   const whole = { name: `upstream~${Upstream.ID}`, filters: [filter], addresses: Addresses, addressPorts: AddressPorts }
@@ -143,7 +147,7 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
  * Returns the name of the cluster for dialing a service's pods directly. The name does not depend on individual pods,
  * so the cluster and its filter chain stay unchanged while pods come and go.
  */
-function podsName(
+function podsClusterName(
   { TrustDomain, Datacenter }: SidecarConfig,
   { Service, PortName, SidecarPort }: TransparentPods,
 ): string {
@@ -155,10 +159,10 @@ function podsName(
 function podsCluster(proxyConfig: SidecarConfig, pods: TransparentPods): Cluster {
   const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
   const { Service: service, PortName: port, SidecarPort } = pods
-  const sni = selectionSni(TrustDomain, { service, datacenter, subset: '', host: '', port })
+  const sni = endpointSelectionSni(TrustDomain, { service, datacenter, subset: '', host: '', port })
   const identity = serviceSpiffeId(TrustDomain, datacenter, service)
   return {
-    ...originalDestination(podsName(proxyConfig, pods)),
+    ...originalDestination(podsClusterName(proxyConfig, pods)),
     original_dst_lb_config: { upstream_port_override: SidecarPort },
     transport_socket: upstreamTls(proxyConfig.Service, sni, [identity], TLS.Outgoing),
   }

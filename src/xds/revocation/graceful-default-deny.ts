@@ -26,11 +26,11 @@ const deniedDatacenters = ({ Rules }: CallerPolicy): readonly string[] =>
  * Whether the new policy evicts or denies a datacenter that the old policy did not. This matters even under
  * default-deny, because that datacenter's connections may still be draining after the switch to default-deny.
  */
-export const deniesAnotherDatacenter = (before: CallerPolicy, now: CallerPolicy): boolean =>
+export const hasNewlyDeniedDatacenter = (before: CallerPolicy, now: CallerPolicy): boolean =>
   deniedDatacenters(now).some((name) => !deniedDatacenters(before).includes(name))
 
 /** Returns a copy of `policy` that takes its `DefaultAllow` and its `*` to `*` intentions from `other`. */
-export const withDefaultOf = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
+export const withDefaultPolicyFrom = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
   DefaultAllow: other.DefaultAllow,
   Rules: [...policy.Rules.filter((rule) => !isDefault(rule)), ...other.Rules.filter(isDefault)],
 })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
-import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
+import { servicesChangedToL7, withRetainedL4Clusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))
@@ -33,6 +33,6 @@ test("the interim cluster for requests does not collide with a named port's clus
   const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: `${LOCAL_APP_CLUSTER}_next` }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
   const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP_CLUSTER }], endpoints: [] }
-  const names = withLegacyClusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
+  const names = withRetainedL4Clusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
   assert.equal(new Set(names).size, 3)
 })

@@ -8,10 +8,10 @@
 import { isL7Protocol, type ProxyConfig, type SidecarConfig } from '#mesh'
 import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { enforcesIntentions, healthCheckResources, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
+import { connectionRevocationResources, enforcesIntentions, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
-export interface LegacyConnections {
+export interface RetainedL4Resources {
   /** The destination services of the connections that predate the protocol change. */
   readonly services: ReadonlySet<string>
   readonly clusters: readonly Cluster[]
@@ -49,10 +49,10 @@ function hasL7Successor(cluster: string, before: SidecarConfig, now: SidecarConf
  * Extracts the clusters and endpoints that the L4 connections use. @param resources - the resources from before the
  * protocol change
  */
-export function legacyConnections(
+export function extractRetainedL4Resources(
   services: ReadonlyMap<string, string>,
   resources: ProxyResources,
-): LegacyConnections | undefined {
+): RetainedL4Resources | undefined {
   const clusters = resources.clusters.filter(({ name = '', health_checks }) => services.has(name) && health_checks)
   if (clusters.length === 0) return undefined
   const asked = new Set(clusters.map(assignmentOf))
@@ -64,7 +64,7 @@ export function legacyConnections(
  * Merges two sets of resources that were kept for connections that predate a protocol change. If two clusters have the
  * same name, the older cluster wins, because Envoy already has the older cluster.
  */
-export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyConnections): LegacyConnections {
+export function mergeRetainedL4Resources(older: RetainedL4Resources, newer: RetainedL4Resources): RetainedL4Resources {
   const clusters = new Set(older.clusters.map(({ name }) => name))
   const endpoints = new Set(older.endpoints.map((each) => each.cluster_name))
   return {
@@ -77,10 +77,10 @@ export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyCo
 const assignmentOf = ({ name = '', eds_cluster_config: asked }: Cluster): string => asked?.service_name || name
 
 /** Adds the clusters of the old connections to `resources`, and renames the new clusters that have the same names. */
-export function withLegacyClusters(
+export function withRetainedL4Clusters(
   proxyConfig: ProxyConfig,
   resources: ProxyResources,
-  legacy: LegacyConnections,
+  legacy: RetainedL4Resources,
 ): ProxyResources {
   const kept = new Set(legacy.clusters.map(({ name }) => name))
   const keptEndpoints = new Set(legacy.endpoints.map((each) => each.cluster_name))
@@ -115,7 +115,7 @@ export function withLegacyClusters(
     })),
   })
   const hasCheckListener = resources.listeners.some(({ name }) => name === REVOCATION_LISTENER)
-  const checkResources = hasCheckListener ? { listeners: [], routes: [] } : healthCheckResources(proxyConfig)
+  const checkResources = hasCheckListener ? { listeners: [], routes: [] } : connectionRevocationResources(proxyConfig)
   return {
     ...resources,
     clusters: [...clusters, ...legacy.clusters],

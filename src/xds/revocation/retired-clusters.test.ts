@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SidecarConfig } from '#mesh'
 import { renderResources } from '../resources/render.ts'
-import { RETIREMENT_MS } from './retired-clusters.ts'
+import { REMOVED_CLUSTER_GRACE_MS } from './retired-clusters.ts'
 import { Revocation } from './revocation.ts'
 
 const sidecar = (Service: string) => {
@@ -18,8 +18,8 @@ test('the cluster of a removed HTTP service is kept for a limited time', () => {
   const revocation = new Revocation()
   const clusters = () => revocation.apply(green, renderResources(green)).clusters.map(({ name }) => name)
   revocation.configChanged(blue, green, () => renderResources(blue))
-  assert.deepEqual(revocation.step(0, true), { changed: 'nothing', nextMs: RETIREMENT_MS })
+  assert.deepEqual(revocation.step(0, true), { changed: 'nothing', nextMs: REMOVED_CLUSTER_GRACE_MS })
   assert.deepEqual(clusters(), ['local_app_blue_80_http', 'local_app_green_80_http'])
-  assert.deepEqual(revocation.step(RETIREMENT_MS, true), { changed: 'all', nextMs: undefined })
+  assert.deepEqual(revocation.step(REMOVED_CLUSTER_GRACE_MS, true), { changed: 'all', nextMs: undefined })
   assert.deepEqual(clusters(), ['local_app_green_80_http'])
 })

@@ -12,7 +12,7 @@ import type { Cluster, ProxyResources } from '../resources/kinds.ts'
  * How long the cluster of a removed port is kept. The time is short, because the connections of a removed port get no
  * further intention updates.
  */
-export const RETIREMENT_MS = 10_000
+export const REMOVED_CLUSTER_GRACE_MS = 10_000
 /** The prefix of the clusters for the application and for the local services of extensions. */
 const LOCAL_PREFIX = 'local_'
 
@@ -42,7 +42,7 @@ export class RetiredClusters {
   /** Drops expired clusters. Returns whether any were dropped, and the time of the next expiry. */
   step(nowMs: number): { readonly hasExpired: boolean; readonly nextMs: number | undefined } {
     const before = this.#batches.length
-    for (const batch of this.#batches) batch.untilMs ??= nowMs + RETIREMENT_MS
+    for (const batch of this.#batches) batch.untilMs ??= nowMs + REMOVED_CLUSTER_GRACE_MS
     this.#batches = this.#batches.filter(({ untilMs = 0 }) => untilMs > nowMs)
     return { hasExpired: this.#batches.length < before, nextMs: this.#batches[0]?.untilMs }
   }

@@ -10,32 +10,32 @@
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
-import { checksIssuers, deniedCallers } from '../resources/issuer-rbac.ts'
+import { checksIssuers, rejectedIssuerPrincipal } from '../resources/issuer-rbac.ts'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
-  type LegacyConnections,
-  legacyConnections,
-  mergeLegacyConnections,
+  extractRetainedL4Resources,
+  mergeRetainedL4Resources,
+  type RetainedL4Resources,
   servicesChangedToL7,
-  withLegacyClusters,
+  withRetainedL4Clusters,
 } from './protocol-change.ts'
 import { RetiredClusters } from './retired-clusters.ts'
 import { withRouteRbac } from './route-rbac.ts'
-import { CloseSchedule } from './schedule.ts'
+import { ConnectionCloseSchedule } from './schedule.ts'
 import {
+  connectionRevocationRoutes,
   enforcesIntentions,
-  healthCheckRoutes,
   revocableServices,
-  servicesLosingCallers,
-  withTcpClose,
+  servicesWithNewlyDeniedCallers,
+  withTcpConnectionRevocation,
 } from './tcp-close.ts'
 import { withUpstreamDrain } from './upstream-drain.ts'
 
 /** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
 export function withRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
-  const denied = policy && checksIssuers(policy) ? deniedCallers(config.TrustDomain, policy) : undefined
-  return withTcpClose(config, withRouteRbac(withUpstreamDrain(config, resources), denied))
+  const denied = policy && checksIssuers(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
+  return withTcpConnectionRevocation(config, withRouteRbac(withUpstreamDrain(config, resources), denied))
 }
 
 /** The result of advancing the schedule. */
@@ -48,9 +48,9 @@ export interface RevocationStep {
 
 /** Tracks, for one xDS stream, which open connections must be closed because intentions now deny them. */
 export class Revocation {
-  readonly #schedule = new CloseSchedule()
+  readonly #schedule = new ConnectionCloseSchedule()
   readonly #retired = new RetiredClusters()
-  #legacy: LegacyConnections | undefined
+  #legacy: RetainedL4Resources | undefined
   #resumedVersion: string | undefined
 
   /** Memory used by the data that this object retains from Envoy's requests. */
@@ -65,22 +65,22 @@ export class Revocation {
    *   port was removed
    */
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
-    this.#schedule.add(servicesLosingCallers(previous, current))
+    this.#schedule.add(servicesWithNewlyDeniedCallers(previous, current))
     this.#retired.configChanged(previous, current, renderPrevious)
     const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
-    const legacy = legacyConnections(services, withRevocation(previous, renderPrevious()))
+    const legacy = extractRetainedL4Resources(services, withRevocation(previous, renderPrevious()))
     if (!legacy) return
     // Merge the kept resources instead of replacing them. Connections from an earlier protocol change of another
     // service may still be open, and cannot be closed once their clusters are gone.
-    this.#legacy = this.#legacy ? mergeLegacyConnections(this.#legacy, legacy) : legacy
+    this.#legacy = this.#legacy ? mergeRetainedL4Resources(this.#legacy, legacy) : legacy
     this.#schedule.add(legacy.services)
   }
 
   /** Like withRevocation(), and also keeps the clusters of connections that predate a protocol change. */
   apply(config: ProxyConfig, resources: ProxyResources): ProxyResources {
     const revocable = withRevocation(config, resources)
-    return this.#retired.apply(this.#legacy ? withLegacyClusters(config, revocable, this.#legacy) : revocable)
+    return this.#retired.apply(this.#legacy ? withRetainedL4Clusters(config, revocable, this.#legacy) : revocable)
   }
 
   /** Records which version of the health check listener's route table Envoy had when it connected. */
@@ -107,7 +107,7 @@ export class Revocation {
 
   /** Returns the route table for the health check listener while a revocation is in progress; otherwise undefined. */
   activeRoutes(config: ProxyConfig): RouteConfiguration | undefined {
-    return this.#schedule.isIdle ? undefined : healthCheckRoutes(config, this.#schedule.current, true)
+    return this.#schedule.isIdle ? undefined : connectionRevocationRoutes(config, this.#schedule.current, true)
   }
 
   /**

@@ -8,8 +8,8 @@
  */
 import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
 import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { connectionManagerOf, type Manager, withChains } from '../resources/listener-settings.ts'
-import { REQUEST_READER } from '../resources/request-reader.ts'
+import { connectionManagerOf, type Manager, mapFilterChains } from '../resources/listener-settings.ts'
+import { INTENTION_LUA_FILTER_NAME } from '../resources/request-reader.ts'
 import { ADS } from '../resources/values.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
@@ -40,7 +40,7 @@ export function withRouteRbac(resources: ProxyResources, denied?: Principal): Pr
       routes.push(withOverrides({ ...inside, name }, rules))
       return { ...filter, typed_config: { ...rest, rds: { config_source: ADS, route_config_name: name } } }
     }
-    return withChains(listener, (chain) =>
+    return mapFilterChains(listener, (chain) =>
       chain.filters ? { ...chain, filters: chain.filters.map((each) => toRds(each, chain)) } : chain,
     )
   })
@@ -63,7 +63,7 @@ function rbacOverridesOf(
   denied: Principal | undefined,
 ): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
-    if (name === REQUEST_READER) {
+    if (name === INTENTION_LUA_FILTER_NAME) {
       const { default_source_code: source_code } = config as Message<'envoy.extensions.filters.http.lua.v3.Lua'>
       return source_code ? [[name, typed('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
     }

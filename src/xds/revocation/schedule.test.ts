@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CloseSchedule } from './schedule.ts'
+import { ConnectionCloseSchedule } from './schedule.ts'
 
 test('closing starts once Envoy has ACKed the new rules, and lasts a limited time', () => {
-  const ended = new CloseSchedule()
+  const ended = new ConnectionCloseSchedule()
   assert.equal(ended.step(0, true), undefined)
   ended.add(['api'])
   assert.equal(ended.step(5_000, false), undefined, 'callers would reconnect under the old rules')
@@ -18,7 +18,7 @@ test('closing starts once Envoy has ACKed the new rules, and lasts a limited tim
 })
 
 test('a revocation during another one starts after a pause, so that Envoy sees the first one finish', () => {
-  const ended = new CloseSchedule()
+  const ended = new ConnectionCloseSchedule()
   ended.step(0, true)
   ended.add(['api'])
   ended.step(1_000, true)
@@ -31,7 +31,7 @@ test('a revocation during another one starts after a pause, so that Envoy sees t
 })
 
 test('closing is delayed for an Envoy that has just started', () => {
-  const ended = new CloseSchedule()
+  const ended = new ConnectionCloseSchedule()
   ended.add(['api'])
   assert.equal(ended.step(5_000, false), undefined)
   assert.equal(ended.step(6_000, true), 7_000)

@@ -17,7 +17,7 @@ const SHORT_ROUND_MS = 1_000
 const PAUSE_MS = 1_000
 
 /** The services whose connections are being closed, and those that wait for the next round. */
-export class CloseSchedule {
+export class ConnectionCloseSchedule {
   readonly #waiting = new Set<string>()
   #current: ReadonlySet<string> = new Set()
   /** When the current round or pause began; undefined until Envoy has ACKed its first intentions. */

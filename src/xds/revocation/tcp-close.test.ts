@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Intention } from '#codec'
 import { ALIAS_SOURCE_DESCRIPTION, intentionPrecedence, intentionRules, type ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
-import { healthCheckRoutes, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
+import { connectionRevocationRoutes, servicesWithNewlyDeniedCallers, withTcpConnectionRevocation } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
 const proxyConfig = {
@@ -17,7 +17,7 @@ const proxyConfig = {
 test('an ORIGINAL_DST application cluster gets no health check', () => {
   const isChecked = (cluster: Cluster) => {
     const resources = { secrets: [], clusters: [cluster], endpoints: [], listeners: [], routes: [] }
-    return withTcpClose(proxyConfig, resources).clusters[0]?.health_checks !== undefined
+    return withTcpConnectionRevocation(proxyConfig, resources).clusters[0]?.health_checks !== undefined
   }
   const address = { socket_address: { address: '127.0.0.1', port_value: 5432 } }
   const load_assignment = { cluster_name: 'local_app', endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] }
@@ -29,7 +29,7 @@ test('an ORIGINAL_DST application cluster gets no health check', () => {
 test("the port of Envoy's self-check listener avoids the application's ports", () => {
   const portWith = (Ports: readonly object[]) => {
     const of = { ...proxyConfig, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyConfig
-    const { listeners } = withTcpClose(of, {
+    const { listeners } = withTcpConnectionRevocation(of, {
       secrets: [],
       clusters: [],
       endpoints: [],
@@ -55,11 +55,11 @@ test('adding or removing the alias of a caller closes no connections, but denyin
   }
   const prepared = withSources('web allow', 'shop_web allow alias')
   const switched = withSources('web allow alias', 'shop_web allow')
-  assert.deepEqual(servicesLosingCallers(withSources('web allow'), prepared), [])
-  assert.deepEqual(servicesLosingCallers(prepared, switched), [])
-  assert.deepEqual(servicesLosingCallers(switched, withSources('shop_web allow')), [])
-  assert.deepEqual(servicesLosingCallers(switched, withSources()), ['db'])
-  assert.deepEqual(servicesLosingCallers(switched, withSources('web deny alias', 'shop_web deny')), ['db'])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(withSources('web allow'), prepared), [])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(prepared, switched), [])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources('shop_web allow')), [])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources()), ['db'])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources('web deny alias', 'shop_web deny')), ['db'])
 })
 
 test('with graceful_default_deny, a new default closes no connections, but every other denial does', () => {
@@ -80,14 +80,18 @@ test('with graceful_default_deny, a new default closes no connections, but every
     graceful(false, web, '* * allow'),
     graceful(false, web, '* * allow dc2'),
   ]) {
-    assert.deepEqual(servicesLosingCallers(before, after), [])
-    assert.deepEqual(healthCheckRoutes(before), healthCheckRoutes(after))
-    assert.deepEqual(servicesLosingCallers(before, { ...after, Config: {} } as ProxyConfig), ['db'])
+    assert.deepEqual(servicesWithNewlyDeniedCallers(before, after), [])
+    assert.deepEqual(connectionRevocationRoutes(before), connectionRevocationRoutes(after))
+    assert.deepEqual(servicesWithNewlyDeniedCallers(before, { ...after, Config: {} } as ProxyConfig), ['db'])
     for (const denial of ['job db deny', 'job * deny', '* db deny', '* * deny dc2']) {
-      assert.deepEqual(servicesLosingCallers(before, graceful(false, web, denial)), ['db'], denial)
-      assert.notDeepEqual(healthCheckRoutes(before), healthCheckRoutes(graceful(false, web, denial)), denial)
+      assert.deepEqual(servicesWithNewlyDeniedCallers(before, graceful(false, web, denial)), ['db'], denial)
+      assert.notDeepEqual(
+        connectionRevocationRoutes(before),
+        connectionRevocationRoutes(graceful(false, web, denial)),
+        denial,
+      )
     }
   }
-  assert.deepEqual(servicesLosingCallers(after, graceful(false)), ['db'])
-  assert.deepEqual(servicesLosingCallers(after, graceful(false, web, '* * deny dc2')), ['db'])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(after, graceful(false)), ['db'])
+  assert.deepEqual(servicesWithNewlyDeniedCallers(after, graceful(false, web, '* * deny dc2')), ['db'])
 })

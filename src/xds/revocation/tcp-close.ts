@@ -22,7 +22,7 @@ import { httpConnectionManager } from '../resources/http-manager.ts'
 import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
-import { deniesAnotherDatacenter, hasGracefulDefaultDeny, withDefaultOf } from './graceful-default-deny.ts'
+import { hasGracefulDefaultDeny, hasNewlyDeniedDatacenter, withDefaultPolicyFrom } from './graceful-default-deny.ts'
 
 /**
  * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
@@ -93,14 +93,14 @@ export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string
   )
 
 /** Returns the L4 services whose intentions now deny at least one previously allowed downstream service. */
-export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
+export function servicesWithNewlyDeniedCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
   if (!enforcesIntentions(before) || !enforcesIntentions(now)) return []
   const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
   return l4Services(now).flatMap(({ service, said, isGraceful }) => {
     const old = earlier.get(service)
     if (!old) return []
-    if (isGraceful && deniesAnotherDatacenter(old, said)) return [service]
-    const next = isGraceful ? withDefaultOf(said, old) : said
+    if (isGraceful && hasNewlyDeniedDatacenter(old, said)) return [service]
+    const next = isGraceful ? withDefaultPolicyFrom(said, old) : said
     return revokesCallers(withoutOwnAliases(old, next), withoutOwnAliases(next, old)) ? [service] : []
   })
 }
@@ -117,7 +117,7 @@ function withoutOwnAliases(policy: CallerPolicy, other: CallerPolicy): CallerPol
 }
 
 /** Adds the health checks, listener and route table that let the xDS server make Envoy close open TCP connections. */
-export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources: ProxyResources): ProxyResources {
   const services = enforcesIntentions(proxyConfig) && proxyConfig.TrustDomain !== '' ? l4Services(proxyConfig) : []
   if (!enforcesIntentions(proxyConfig) || services.length === 0) return resources
   const socket = socketOf(proxyConfig)
@@ -149,7 +149,7 @@ export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources
       ...(cluster.load_assignment ? { load_assignment: withCheckAddress(cluster.load_assignment) } : {}),
     }
   })
-  const { listeners, routes } = healthCheckResources(proxyConfig)
+  const { listeners, routes } = connectionRevocationResources(proxyConfig)
   return {
     ...resources,
     clusters,
@@ -162,9 +162,11 @@ export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources
 }
 
 /** The loopback listener that responds to the health checks, and its route table. */
-export const healthCheckResources = (proxyConfig: ProxyConfig): Pick<ProxyResources, 'listeners' | 'routes'> =>
+export const connectionRevocationResources = (
+  proxyConfig: ProxyConfig,
+): Pick<ProxyResources, 'listeners' | 'routes'> =>
   enforcesIntentions(proxyConfig)
-    ? { listeners: [listenerAt(socketOf(proxyConfig))], routes: [healthCheckRoutes(proxyConfig)] }
+    ? { listeners: [listenerAt(socketOf(proxyConfig))], routes: [connectionRevocationRoutes(proxyConfig)] }
     : { listeners: [], routes: [] }
 
 const socketOf = (proxyConfig: EnforcingConfig) =>
@@ -248,7 +250,7 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
  * @param isUnfinished - whether denied connections remain to be closed. If so, the table gets a different version, so
  *   that another server closes them if this server stops.
  */
-export function healthCheckRoutes(
+export function connectionRevocationRoutes(
   proxyConfig: ProxyConfig,
   closing: Iterable<string> = [],
   isUnfinished = false,
@@ -258,7 +260,7 @@ export function healthCheckRoutes(
       // With `graceful_default_deny`, leave the default policy out of the version. Changing the default requires a
       // server restart, so every reconnecting Envoy would appear to have missed a change and have its connections
       // closed.
-      const { DefaultAllow, Rules } = isGraceful ? withDefaultOf(said, DENY_ALL) : said
+      const { DefaultAllow, Rules } = isGraceful ? withDefaultPolicyFrom(said, DENY_ALL) : said
       return [
         ...[service, DefaultAllow],
         Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),

@@ -9,7 +9,7 @@
 import type { ProxyConfig } from '#mesh'
 import { referencesOf } from '../delta/references.ts'
 import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
-import { withChains } from '../resources/listener-settings.ts'
+import { mapFilterChains } from '../resources/listener-settings.ts'
 
 export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   if (!('Clusters' in config) || !config.IssuerPolicy?.RevokedDatacenters.length) return resources
@@ -38,5 +38,5 @@ export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources
     const filter_metadata = { ...chain.metadata?.filter_metadata, hanse: { revoked_datacenters } }
     return { ...chain, metadata: { ...chain.metadata, filter_metadata } }
   }
-  return { ...resources, listeners: resources.listeners.map((listener) => withChains(listener, marked)) }
+  return { ...resources, listeners: resources.listeners.map((listener) => mapFilterChains(listener, marked)) }
 }

@@ -12,10 +12,10 @@ import {
   HealthCheck,
   HealthCheckDefinition,
   NodeService,
+  normalizeDefinitionKeys,
   PreparedQuery,
   PreparedQueryRequest,
   RegisterRequest,
-  snakeToDefinition,
 } from '#codec'
 import { catalog, configEntry, preparedQuery } from '#endpoints'
 import { decodeEntryJson, type ProxyConfig } from '#mesh'
@@ -98,7 +98,7 @@ async function write({ name, endpoints }: Datacenter, api: string, body: Json): 
     const request = { ...ConfigEntryRequest.zero(), ...target, Kind: Entry.Kind, Op: 'upsert', Entry }
     await endpoints.call(configEntry.apply, request)
   } else if (api === 'PUT /v1/agent/service/register') {
-    const definition = AgentServiceDefinition.fromJson(snakeToDefinition(body), '', { unknownKeys: 'refuse' })
+    const definition = AgentServiceDefinition.fromJson(normalizeDefinitionKeys(body), '', { unknownKeys: 'refuse' })
     const Service = nodeServiceOf(definition)
     const Checks = [...(definition.Checks ?? [])].map((check, index) =>
       HealthCheck.of({

@@ -39,7 +39,7 @@ const EXPORTER = 'exporter_'
 const CLUSTER_SET = 'clusterset_'
 
 /** Returns the mesh service that an Envoy cluster connects to; undefined for any other cluster. */
-export function calleeOf(cluster: string, sources: CalleeSources): Callee | undefined {
+export function calleeOfCluster(cluster: string, sources: CalleeSources): Callee | undefined {
   const [, index, name, prefix = '', target = '', datacenter = '', kind] = CLUSTER.exec(cluster) ?? []
   if (name === undefined) return undefined
   if (kind === 'query') {

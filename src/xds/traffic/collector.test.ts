@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { ServiceResolver } from '#codec'
 import { service, withState } from '../../state/testing/test-state.ts'
-import { EnvoyCollector } from './collector.ts'
+import { EnvoyTrafficCollector } from './collector.ts'
 import type { ReportingProxy } from './report-streams.ts'
 import { clusterOf, metricsReport } from './testing/report-fixture.ts'
 
@@ -14,7 +14,7 @@ test('a callee that depends on a config entry follows it, although reports keep 
   withState(async (state) => {
     const clock = new ManualClock()
     let peers: string[] = []
-    const collector = new EnvoyCollector({
+    const collector = new EnvoyTrafficCollector({
       state,
       clock,
       sink: {

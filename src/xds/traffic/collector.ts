@@ -6,10 +6,10 @@ import { entrySource, findQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { proxyKey, type TrafficSink } from '#traffic'
-import { type Callee, calleeOf } from './callees.ts'
+import { type Callee, calleeOfCluster } from './callees.ts'
 import { type ClusterStats, readMetricsReport } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
-import { samplesOf } from './samples.ts'
+import { clusterStatsToSamples } from './samples.ts'
 
 /** TTL and maximum size of the cache that maps cluster names to called services. */
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
@@ -24,7 +24,7 @@ interface KnownCallee {
   isKept: boolean
 }
 
-/** The dependencies of `EnvoyCollector`. */
+/** The dependencies of `EnvoyTrafficCollector`. */
 export interface CollectorDependencies {
   readonly sink: TrafficSink
   readonly state: State
@@ -34,7 +34,7 @@ export interface CollectorDependencies {
 }
 
 /** Delivers the reports of one server's Envoys to its traffic store. */
-export class EnvoyCollector {
+export class EnvoyTrafficCollector {
   readonly #dependencies: CollectorDependencies
   readonly #callees = new Map<string, KnownCallee>()
   /**
@@ -58,7 +58,8 @@ export class EnvoyCollector {
     if (this.#callees.size >= CALLEES.max) this.#callees.clear()
     this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
     // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
-    const samples = service.Kind === 'terminating-gateway' ? [] : samplesOf(clusters, (name) => this.#calleeOf(name))
+    const samples =
+      service.Kind === 'terminating-gateway' ? [] : clusterStatsToSamples(clusters, (name) => this.#calleeOf(name))
     sink.report({ service: serviceOfProxy(service), proxy: proxyKey(node, service.ID) }, samples)
     this.#reportAdditional(proxy)
   }
@@ -97,7 +98,7 @@ export class EnvoyCollector {
       isFixed = false
       return this.#dependencies.state.read(query).value
     }
-    const callee = calleeOf(cluster, {
+    const callee = calleeOfCluster(cluster, {
       entries: {
         get: (kind, name) => read((tx) => entrySource(tx).get(kind, name)),
         all: (kind) => read((tx) => entrySource(tx).all(kind)),

@@ -3,14 +3,14 @@
  * both, the first message identifies the proxy, and the server sends nothing until the stream ends.
  */
 import { aclError } from '#acl'
-import { type Clock, HanseError, type Metrics, messageOf, minorGcTrigger, networkOf } from '#base'
+import { type Clock, clientNetworkKey, HanseError, type Metrics, messageOf, minorGcTrigger } from '#base'
 import type { NodeService } from '#codec'
 import { type AclPermissions, type Endpoints, requireServiceWrite } from '#endpoints'
 import { GATEWAY_TRAFFIC_EVENT } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { State } from '#state'
 import { type BudgetLimits, MemoryBudget } from '../delta/memory-budget.ts'
-import { type EnvoyNode, fieldOf, readNode } from '../delta/wire.ts'
+import { type EnvoyNode, readBytesField, readNode } from '../delta/wire.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { LoginRenewal } from '../login-renewal.ts'
 import { MAX_REPORT_BYTES } from './protocol.ts'
@@ -81,7 +81,7 @@ export class ReportStreams {
     rights.need(rights.allows.serviceWriteAny() || reportsAsGateway(rights), 'service:write', 'any service')
     const ended = Promise.withResolvers<never>()
     const account = this.#budget.open(
-      rights.authenticated ? rights.accessor : networkOf(call.remote.address),
+      rights.authenticated ? rights.accessor : clientNetworkKey(call.remote.address),
       ended.reject,
     )
     const onAbort = () => ended.reject(call.signal.reason)
@@ -124,7 +124,7 @@ export class ReportStreams {
   #deliver(stream: Stream, message: Buffer, rights: AclPermissions): true {
     const { call } = stream
     stream.release()
-    stream.envoy ??= decoded(() => readNode(fieldOf(fieldOf(message, 1), 1)))
+    stream.envoy ??= decoded(() => readNode(readBytesField(readBytesField(message, 1), 1)))
     const { id, nodeName } = stream.envoy
     if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || this.#dependencies.nodeName

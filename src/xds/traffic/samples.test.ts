@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ServiceResolver } from '#codec'
 import type { EntrySource } from '#mesh'
-import { calleeOf } from './callees.ts'
+import { calleeOfCluster } from './callees.ts'
 import { latencyPoints } from './latency.ts'
 import { MAX_REPORT_CLUSTERS, readMetricsReport } from './metrics-report.ts'
-import { samplesOf } from './samples.ts'
+import { clusterStatsToSamples } from './samples.ts'
 import { clusterOf, metricsReport, QUANTILES, TRUST_DOMAIN } from './testing/report-fixture.ts'
 
 const RESOLVERS = [
@@ -23,9 +23,9 @@ const entries: EntrySource = {
   all: () => [],
 }
 const callee = (cluster: string) =>
-  calleeOf(cluster, { entries, serviceOfQuery: (name) => (name === 'nearest' ? 'db' : undefined) })
+  calleeOfCluster(cluster, { entries, serviceOfQuery: (name) => (name === 'nearest' ? 'db' : undefined) })
 const samples = (clusters: Parameters<typeof metricsReport>[0]) =>
-  samplesOf(readMetricsReport(metricsReport(clusters)), callee)
+  clusterStatsToSamples(readMetricsReport(metricsReport(clusters)), callee)
 
 test('the name of a cluster leads to the service that it calls', () => {
   const expected = {

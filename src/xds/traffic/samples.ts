@@ -18,7 +18,7 @@ interface Member {
 }
 
 /** Returns one sample for each cluster that calls a service. Several samples may have the same peer. */
-export function samplesOf(
+export function clusterStatsToSamples(
   clusters: ReadonlyMap<string, ClusterStats>,
   calleeOf: (cluster: string) => Callee | undefined,
 ): TrafficSample[] {

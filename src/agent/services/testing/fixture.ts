@@ -17,7 +17,7 @@ import {
 } from '#codec'
 import { type AclPort, catalog, Endpoints, NO_ACLS } from '#endpoints'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import { RegisteredServices, type RegisteredServicesOptions } from '../registered-services.ts'
 
 export const NODE = 'a1'
@@ -40,7 +40,7 @@ export async function fixture(
   agentDependencies: { clock?: Clock; log?: Logger } = {},
   acl: Partial<AclPort> = {},
 ): Promise<Fixture> {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const metrics = new Metrics()
   const shared = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics }
   const state = await State.open({ engine, ...shared, datacenter: 'dc1' })

@@ -10,7 +10,7 @@ import { ADMISSION_THRESHOLD } from '#cache'
 import { DnsServer } from '../../dns/server.ts'
 import type { HttpsOptions } from '../../http/port-tls.ts'
 import { open } from '../../http/testing/raw-client-fixture.ts'
-import { type HttpApiOptions, httpApi } from '../../http-api.ts'
+import { createHttpApi, type HttpApiOptions } from '../../http-api.ts'
 import { emptyAgent, type TwoDatacenters, twoDatacenters } from '../../testing/fixture.ts'
 import { WorkerPool } from '../worker-pool.ts'
 
@@ -31,7 +31,7 @@ async function serveWithWorkers(
   const { directory = mkdtempSync(join(tmpdir(), 'hanse-test-')), ...api } = more
   const { handshakeTimeoutMs = 5_000 } = api
   const base = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), isShared: true }
-  const http = httpApi({ ...base, endpoints, agent: emptyAgent(), ...api })
+  const http = createHttpApi({ ...base, endpoints, agent: emptyAgent(), ...api })
   const dns = new DnsServer({ ...base, endpoints })
   const { port } = await http.listen({ host: '127.0.0.1', port: 0, ...(tls && { tls }) })
   if (secondHost !== undefined) await http.listen({ host: secondHost, port })

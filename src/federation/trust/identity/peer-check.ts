@@ -8,9 +8,9 @@
 import type { X509Certificate } from 'node:crypto'
 import { activeMember } from '#ca'
 import { type FederationTrust, summarizeCertificate } from '#codec'
-import { memberIdIn } from './server-certificates.ts'
+import { memberIdFromUriSans } from './server-certificates.ts'
 
-export interface PeerFacts {
+export interface PeerCertificateInfo {
   /** The datacenters in the certificate's DNS SANs, plus the dialed datacenter for an outbound connection. */
   readonly datacenters: readonly string[]
   /** The member ID from the certificate's URI SAN. Only certificates issued by the primary have one. */
@@ -19,17 +19,17 @@ export interface PeerFacts {
 }
 
 /** Extracts the datacenter from a server's DNS SAN, such as `server.dc1.consul` or `*.server.dc1.consul`. */
-export function datacenterInName(name: string, domain: string): string | undefined {
+export function datacenterFromDnsSan(name: string, domain: string): string | undefined {
   const end = `.${domain.toLowerCase()}`
   const lower = name.toLowerCase()
   return lower.endsWith(end) ? /^(?:[^.]+\.)?server\.([^.]+)$/.exec(lower.slice(0, -end.length))?.[1] : undefined
 }
 
-export function peerFactsOf(leaf: X509Certificate, domain: string, dialed?: string): PeerFacts {
+export function parsePeerCertificate(leaf: X509Certificate, domain: string, dialed?: string): PeerCertificateInfo {
   const { dnsNames, uris, notAfterMs } = summarizeCertificate(leaf)
-  const named = dnsNames.flatMap((name) => datacenterInName(name, domain) ?? [])
+  const named = dnsNames.flatMap((name) => datacenterFromDnsSan(name, domain) ?? [])
   const datacenters = [...new Set([...named, ...(dialed === undefined ? [] : [dialed.toLowerCase()])])]
-  return { datacenters, memberId: memberIdIn(uris), notAfterMs }
+  return { datacenters, memberId: memberIdFromUriSans(uris), notAfterMs }
 }
 
 /**
@@ -38,9 +38,9 @@ export function peerFactsOf(leaf: X509Certificate, domain: string, dialed?: stri
  * certificate chains to; undefined if there is none
  * @returns the reason to refuse the peer, or undefined
  */
-export function peerRefusal(
+export function peerRejectionReason(
   trust: FederationTrust,
-  { datacenters, memberId, notAfterMs }: PeerFacts,
+  { datacenters, memberId, notAfterMs }: PeerCertificateInfo,
   caSource: string | undefined,
   wallMs: number,
 ): string | undefined {

@@ -9,11 +9,11 @@
  */
 import { createPublicKey } from 'node:crypto'
 import { credentialHash } from '#base'
-import { activeMember, withMember } from '#ca'
-import { type FederationMember, type FederationTrust, RenewReply, RenewRequest } from '#codec'
-import { MEMBER_CREDENTIAL } from '#endpoints'
+import { activeMember, withUpdatedMember } from '#ca'
+import { type FederationMember, type FederationTrust, RenewServerCertReply, RenewServerCertRequest } from '#codec'
+import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import type { WriteTx } from '#state'
-import { type JoinContext, read, recordProblem } from '../join/context.ts'
+import { type JoinContext, readState, recordProblem } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
 import { memberOperation } from '../member-authorization.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
@@ -23,15 +23,15 @@ import {
   isSignedBy,
   issueServerCertificate,
   newServerKey,
-  requestedKey,
+  publicKeyFromCsr,
   serverCsr,
 } from './server-certificates.ts'
 import {
   activeServerCa,
   type IssuedIdentity,
-  issuedIdentity,
-  jsonSecret,
   putJsonSecret,
+  readIssuedIdentity,
+  readJsonSecret,
   serverSigner,
   type TrustReader,
   WAN_IDENTITY,
@@ -69,7 +69,7 @@ export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number
   const member = activeMember(trust, datacenter)
   const active = activeServerCa(tx)
   if (!member || !active) return false
-  const issued = issuedIdentity(tx)
+  const issued = readIssuedIdentity(tx)
   if (!issued) return active.Exclusive
   if (tx.trustSecrets.get(PENDING_RENEWAL) !== undefined || wallMs >= renewalTimeMs(issued)) return true
   const cas = trust?.ServerCAs ?? []
@@ -77,20 +77,20 @@ export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number
   // Renew if a CA older than the active CA signed the certificate. A newer CA only means that the local trust record is
   // lagging.
   if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, firstCertificate(CertPEM)))) return true
-  const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL) ?? '')
+  const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) ?? '')
   return member.RenewalWanted !== member.Renewed && member.CredentialHashes?.[0] === ownHash
 }
 
 /** Returns the credential that a datacenter uses after its next renewal. @param fresh - a new random credential */
 export function nextCredential(tx: TrustReader, datacenter: string, fresh: string): string {
-  const current = tx.trustSecrets.get(MEMBER_CREDENTIAL)
+  const current = tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)
   const member = activeMember(tx.federationTrust(), datacenter)
   if (current === undefined) return ''
   return member?.RenewalWanted === member?.Renewed ? current : fresh
 }
 
 /** Creates the Federation.RenewCertificate RPC, which a secondary calls to renew its server certificate. */
-export function renewOperation({ domain, acls }: JoinContext) {
+export function renewCertificateOperation({ domain, acls }: JoinContext) {
   let recent = { sinceMs: Number.NEGATIVE_INFINITY, counts: new Map<string, number>() }
   const countsAt = (nowMs: number) => {
     if (nowMs - recent.sinceMs >= HOUR_MS) recent = { sinceMs: nowMs, counts: new Map() }
@@ -99,14 +99,14 @@ export function renewOperation({ domain, acls }: JoinContext) {
   return memberOperation({
     name: 'Federation.RenewCertificate',
     access: 'write',
-    args: RenewRequest,
-    reply: RenewReply,
+    args: RenewServerCertRequest,
+    reply: RenewServerCertReply,
     async run({ state, clock, random }, args, { ID, Datacenter }) {
       const refused = (reason: string) => joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: Datacenter, reason })
       const counts = countsAt(clock.nowMs())
       const count = (by: number) => counts.set(ID, (counts.get(ID) ?? 0) + by)
       if ((counts.get(ID) ?? 0) >= MAX_RENEWALS_PER_HOUR) throw refused('it has renewed too often within an hour')
-      const publicKey = requestedKey(args.CSR, Datacenter)
+      const publicKey = publicKeyFromCsr(args.CSR, Datacenter)
       // Count the request before the write, so that concurrent requests cannot exceed the limit. Undo this on failure.
       count(1)
       const written = state.write((tx) => {
@@ -121,7 +121,9 @@ export function renewOperation({ domain, acls }: JoinContext) {
         if (reason !== undefined) throw refused(reason)
         if (member.CredentialHashes?.length && args.CredentialHash !== credentialHash(args.Token)) {
           const CredentialHashes = [...new Set([credentialHash(args.Token), args.CredentialHash])]
-          tx.updateFederationTrust((each) => withMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })))
+          tx.updateFederationTrust((each) =>
+            withUpdatedMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })),
+          )
           tx.putTrustSecret(RENEWAL_PREFIX + Datacenter, args.RenewalID.slice(0, 128))
         }
         return signer
@@ -129,12 +131,12 @@ export function renewOperation({ domain, acls }: JoinContext) {
       written.catch(() => count(-1))
       const { value: signer } = await written
       const order = { member: { ID, Datacenter }, domain, publicKey, wallMs: clock.wallMs(), random }
-      return RenewReply.of({ CertPEM: issueServerCertificate(signer, order) })
+      return RenewServerCertReply.of({ CertPEM: issueServerCertificate(signer, order) })
     },
   })
 }
 
-function credentialRefusal({ CredentialHashes }: FederationMember, args: RenewRequest): string | undefined {
+function credentialRefusal({ CredentialHashes }: FederationMember, args: RenewServerCertRequest): string | undefined {
   // A member that is converting from the federation secret to an invitation can still authenticate with its replication
   // token. That token must not be enough to obtain a new credential.
   if (!CredentialHashes?.includes(credentialHash(args.Token))) return 'it did not present its member credential'
@@ -149,7 +151,10 @@ function secretMemberRefusal(trust: FederationTrust, isExclusive: boolean, acls:
 }
 
 /** Returns the leader task that renews this datacenter's server certificate and credential when they are due. */
-export function renewalReconciler(context: JoinContext, operation: ReturnType<typeof renewOperation>) {
+export function serverCertificateRenewalTask(
+  context: JoinContext,
+  operation: ReturnType<typeof renewCertificateOperation>,
+) {
   const { core, domain } = context
   const { state, clock, random, log } = core.dependencies
   const { datacenter } = core
@@ -157,7 +162,7 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
   const prepare = async (): Promise<PendingRenewal> => {
     const [keyPem, credential] = [newServerKey(), random.bytes(32).toString('base64url')]
     const { value } = await state.write((tx) => {
-      const pending = jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL) ?? {
+      const pending = readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL) ?? {
         keyPem,
         credential: nextCredential(tx, datacenter, credential),
         renewalId: activeMember(tx.federationTrust(), datacenter)?.RenewalWanted ?? '',
@@ -170,9 +175,9 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
 
   const store = (tx: WriteTx, { keyPem, credential }: PendingRenewal, certPem: string) => {
     // Discard the result if the datacenter has rejoined in the meantime, which replaced its key and credential.
-    if (jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)?.keyPem !== keyPem) return
+    if (readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)?.keyPem !== keyPem) return
     putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: clock.wallMs() })
-    if (credential !== '') tx.putTrustSecret(MEMBER_CREDENTIAL, credential)
+    if (credential !== '') tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, credential)
     tx.deleteTrustSecret(PENDING_RENEWAL)
   }
 
@@ -185,11 +190,11 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
       store(tx, pending, issueServerCertificate(signer, order))
       if (pending.credential === '') return
       const renewed = { CredentialHashes: [credentialHash(pending.credential)], Renewed: pending.renewalId }
-      tx.updateFederationTrust((trust) => withMember(trust, datacenter, (each) => ({ ...each, ...renewed })))
+      tx.updateFederationTrust((trust) => withUpdatedMember(trust, datacenter, (each) => ({ ...each, ...renewed })))
     })
 
   const renewInSecondary = async (pending: PendingRenewal, signal: AbortSignal) => {
-    const args = RenewRequest.of({
+    const args = RenewServerCertRequest.of({
       CSR: serverCsr(pending.keyPem, datacenter, domain),
       CredentialHash: pending.credential === '' ? '' : credentialHash(pending.credential),
       RenewalID: pending.renewalId,
@@ -202,9 +207,10 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
   }
 
   return async (signal: AbortSignal): Promise<void> => {
-    if (read(context, (tx) => isRenewalDue(tx, datacenter, clock.wallMs()))) {
+    if (readState(context, (tx) => isRenewalDue(tx, datacenter, clock.wallMs()))) {
       try {
-        const pending = read(context, (tx) => jsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)) ?? (await prepare())
+        const pending =
+          readState(context, (tx) => readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)) ?? (await prepare())
         await (core.isPrimary ? renewInPrimary(pending) : renewInSecondary(pending, signal))
         log.info('renewed the certificate that the servers present to other datacenters')
       } catch (error) {
@@ -221,7 +227,7 @@ export function renewalReconciler(context: JoinContext, operation: ReturnType<ty
  * short outages of the primary.
  */
 function overdueProblem(context: JoinContext): Error | undefined {
-  const issued = read(context, issuedIdentity)
+  const issued = readState(context, readIssuedIdentity)
   if (!issued) return undefined
   const { validToDate } = firstCertificate(issued.certPem)
   const wallMs = context.core.dependencies.clock.wallMs()

@@ -7,7 +7,7 @@ import { duplexPair } from 'node:stream'
 import { connect, createServer } from 'node:tls'
 import { type Clock, messageOf, type Random } from '#base'
 import { signerFromPem, splitPem } from '#codec'
-import { secureContextOf, type TlsIdentity } from '#net'
+import { type TlsIdentity, toSecureContextOptions } from '#net'
 import { joinError } from '../join/errors.ts'
 import { readSmallFile } from '../join/small-file.ts'
 import type { SigningCa } from './server-cas.ts'
@@ -73,7 +73,7 @@ export class ServerCaFiles {
     const order = { member, domain, publicKey: createPublicKey(keyPem), wallMs: clock.wallMs(), random }
     const caPem = trustAnchorsPem([{ CertPEM: ca.certPem, Source: ca.source }])
     const identity: TlsIdentity = { caPem, certPem: issueServerCertificate(ca, order), keyPem }
-    const options = { ...secureContextOf(identity), rejectUnauthorized: false }
+    const options = { ...toSecureContextOptions(identity), rejectUnauthorized: false }
     const [near, far] = duplexPair()
     const server = createServer({ ...options, requestCert: true })
     const client = connect({ ...options, socket: near, servername: `server.${datacenter}.${domain}` })

@@ -6,13 +6,13 @@
  * to the CA in those files.
  */
 import { activeMembers } from '#ca'
-import type { RotationWait } from '#codec'
-import { type JoinContext, read } from '../join/context.ts'
+import type { BlockingDatacenter } from '#codec'
+import { type JoinContext, readState } from '../join/context.ts'
 import { deleteInvitations } from '../join/invitations.ts'
-import type { RotationOutlook, RotationRun, StagedRotation } from '../staged-rotation.ts'
-import { waitingToPresent, waitingToTrust } from './server-ca-keeper.ts'
+import type { RotationImpact, RotationStepContext, StagedRotation } from '../staged-rotation.ts'
+import { membersNotTrustingCa, membersNotUsingCa } from './server-ca-reconciler.ts'
 import { activateServerCa, generateServerCa, stageServerCa, updateServerCas } from './server-cas.ts'
-import { CA_KEY_PREFIX, jsonSecret, putJsonSecret, type TrustReader } from './stored-identity.ts'
+import { CA_KEY_PREFIX, putJsonSecret, readJsonSecret, type TrustReader } from './stored-identity.ts'
 
 const PROGRESS = 'server-ca-rotation'
 
@@ -26,16 +26,16 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
   const { state } = core.dependencies
 
   /** Returns the CA that this rotation introduces, if it is staged and this primary has its key. */
-  const newCaIn = (tx: TrustReader, { id }: RotationRun) => {
+  const newCaIn = (tx: TrustReader, { id }: RotationStepContext) => {
     const last = tx.federationTrust()?.ServerCAs?.at(-1)
     if (!last || tx.trustSecrets.get(CA_KEY_PREFIX + last.ID) === undefined) return undefined
-    const progress = jsonSecret<Progress>(tx, PROGRESS)
+    const progress = readJsonSecret<Progress>(tx, PROGRESS)
     const isOwn = caFiles ? last.Source === 'files' : progress?.rotationId === id && progress.caId === last.ID
     return isOwn ? last : undefined
   }
 
-  const distribute = async (run: RotationRun): Promise<readonly RotationWait[]> => {
-    if (!caFiles && !read(context, (tx) => newCaIn(tx, run))) {
+  const distribute = async (run: RotationStepContext): Promise<readonly BlockingDatacenter[]> => {
+    if (!caFiles && !readState(context, (tx) => newCaIn(tx, run))) {
       const ca = generateServerCa(core.dependencies)
       await state.write((tx) => {
         run.signal.throwIfAborted()
@@ -44,26 +44,26 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
         putJsonSecret<Progress>(tx, PROGRESS, { rotationId: run.id, caId: ca.id })
       })
     }
-    const ca = read(context, (tx) => newCaIn(tx, run))
+    const ca = readState(context, (tx) => newCaIn(tx, run))
     if (!ca) return [{ Datacenter: core.datacenter, Reason: 'it cannot use the files of federation.server_ca' }]
-    return waitingToTrust(context, ca.ID, !run.compromised)
+    return membersNotTrustingCa(context, ca.ID, !run.compromised)
   }
 
   // The new CA can change between steps, through a promotion or new files, so each step repeats the earlier ones.
-  const activate = async (run: RotationRun): Promise<readonly RotationWait[]> => {
-    const isActive = read(context, (tx) => newCaIn(tx, run))?.Exclusive
+  const activate = async (run: RotationStepContext): Promise<readonly BlockingDatacenter[]> => {
+    const isActive = readState(context, (tx) => newCaIn(tx, run))?.Exclusive
     const waits = isActive ? [] : await distribute(run)
-    const ca = read(context, (tx) => newCaIn(tx, run))
+    const ca = readState(context, (tx) => newCaIn(tx, run))
     if (waits.length > 0 || !ca) return waits
     if (!ca.Exclusive) await state.write((tx) => activateServerCa(tx, ca.ID, true))
-    return waitingToPresent(context, ca.ID)
+    return membersNotUsingCa(context, ca.ID)
   }
 
-  const retire = async (run: RotationRun): Promise<readonly RotationWait[]> => {
+  const retire = async (run: RotationStepContext): Promise<readonly BlockingDatacenter[]> => {
     const waits = await activate(run)
-    const ca = read(context, (tx) => newCaIn(tx, run))
+    const ca = readState(context, (tx) => newCaIn(tx, run))
     if (waits.length > 0 || !ca) return waits
-    const lost = run.compromised ? [] : waitingToPresent(context, ca.ID, { includeLost: true })
+    const lost = run.compromised ? [] : membersNotUsingCa(context, ca.ID, { includeLost: true })
     if (lost.length > 0) return lost
     if ((core.record()?.ServerCAs?.length ?? 0) > 1) {
       await state.write((tx) => {
@@ -76,7 +76,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
   }
 
   return {
-    outlook: ({ compromised }) => outlookOf(context, compromised),
+    outlook: ({ compromised }) => describeImpact(context, compromised),
     // After a compromise, delete all invitations, because the attacker may have created some.
     begin: (tx, { compromised }) => compromised && deleteInvitations(tx, () => true),
     distribute,
@@ -86,7 +86,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
   }
 }
 
-function outlookOf({ core, acls, caFiles }: JoinContext, compromised: boolean): RotationOutlook {
+function describeImpact({ core, acls, caFiles }: JoinContext, compromised: boolean): RotationImpact {
   const bySecret = activeMembers(core.record()).filter(
     ({ Datacenter, CredentialHashes }) => Datacenter !== core.datacenter && !CredentialHashes?.length,
   )

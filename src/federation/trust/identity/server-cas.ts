@@ -9,7 +9,7 @@ import type { Clock, Random } from '#base'
 import { createCertificateAuthority, type FederationTrust, type PemPair, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
 import { joinError } from '../join/errors.ts'
-import { anchorOf, caIdOf, certificatesIn, firstCertificate } from './server-certificates.ts'
+import { caIdOf, findTrustAnchor, firstCertificate, parsePemBundle } from './server-certificates.ts'
 import { CA_KEY_PREFIX } from './stored-identity.ts'
 
 /** Maximum number of CAs taken from the `tls` settings. Bounds the trust record's size and the cost of a handshake. */
@@ -29,7 +29,7 @@ export function generateServerCa(sources: { readonly clock: Clock; readonly rand
 
 /** Returns the entries for the CAs of the primary's `tls` settings. @throws SERVER_CA_UNUSABLE */
 export function tlsServerCas(caPem: string): readonly ServerCA[] {
-  const byExpiry = certificatesIn(caPem).toSorted((a, b) => a.validToDate.getTime() - b.validToDate.getTime())
+  const byExpiry = parsePemBundle(caPem).toSorted((a, b) => a.validToDate.getTime() - b.validToDate.getTime())
   const latest = new Map<string, X509Certificate>(byExpiry.map((each) => [caIdOf(each), each]))
   if (latest.size > MAX_TLS_CAS) {
     const reason = `it has ${latest.size} CAs, and the federation trusts at most ${MAX_TLS_CAS}`
@@ -42,11 +42,11 @@ export function tlsServerCas(caPem: string): readonly ServerCA[] {
  * Whether a server that trusts only its `tls` CA, such as a Consul server, accepts certificates issued by the CA in
  * `certPem`.
  */
-export function isUnderTlsCa(certPem: string, tlsCaPem: string): boolean {
-  const chain = certificatesIn(certPem)
-  const anchors = certificatesIn(tlsCaPem).map((certificate) => ({ certificate }))
+export function chainsToTlsCa(certPem: string, tlsCaPem: string): boolean {
+  const chain = parsePemBundle(certPem)
+  const anchors = parsePemBundle(tlsCaPem).map((certificate) => ({ certificate }))
   const isListed = anchors.some(({ certificate }) => chain[0] && caIdOf(certificate) === caIdOf(chain[0]))
-  return isListed || anchorOf(chain, anchors) !== undefined
+  return isListed || findTrustAnchor(chain, anchors) !== undefined
 }
 
 /** Returns the CA that waits to become active, if any. */

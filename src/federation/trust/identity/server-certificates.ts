@@ -6,9 +6,9 @@ import type { Random } from '#base'
 import {
   certificatesFromPem,
   createCertificateRequest,
+  encodeMeshSubject,
   type FederationMember,
   issueMeshCertificate,
-  meshName,
   type PemPair,
   parseCertificateRequest,
   type ServerCA,
@@ -51,7 +51,7 @@ export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate
  * Walks up a certificate chain, and returns the first trust anchor that signed one of its certificates.
  * @param chain - the leaf first
  */
-export function anchorOf<A extends { readonly certificate: X509Certificate }>(
+export function findTrustAnchor<A extends { readonly certificate: X509Certificate }>(
   chain: readonly X509Certificate[],
   anchors: readonly A[],
 ): A | undefined {
@@ -64,7 +64,7 @@ export function anchorOf<A extends { readonly certificate: X509Certificate }>(
 }
 
 /** Parses a chain or a bundle that may be empty. */
-export function certificatesIn(pem: string): readonly X509Certificate[] {
+export function parsePemBundle(pem: string): readonly X509Certificate[] {
   return splitPem(pem).length === 0 ? [] : certificatesFromPem(pem, 'certificate')
 }
 
@@ -79,7 +79,7 @@ export function trustAnchorsPem(cas: readonly Pick<ServerCA, 'CertPEM' | 'Source
 }
 
 /** Returns the member ID in the URI SANs of a certificate that the primary has issued. */
-export function memberIdIn(uris: readonly string[]): string | undefined {
+export function memberIdFromUriSans(uris: readonly string[]): string | undefined {
   return uris.find((uri) => uri.startsWith(MEMBER_URI))?.slice(MEMBER_URI.length)
 }
 
@@ -93,13 +93,13 @@ export function serverCsr(keyPem: string, datacenter: string, domain: string): s
 }
 
 /** Returns the key of a CSR. The names in the CSR are ignored. @throws SERVER_CERTIFICATE_REFUSED, X509_ codes */
-export function requestedKey(csr: string, datacenter: string): KeyObject {
+export function publicKeyFromCsr(csr: string, datacenter: string): KeyObject {
   const { publicKey } = parseCertificateRequest(csr)
   if (publicKey.asymmetricKeyDetails?.namedCurve === 'prime256v1') return publicKey
   throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the key in the CSR is not a P-256 key' })
 }
 
-export interface CertificateOrder {
+export interface ServerCertificateParams {
   readonly member: Pick<FederationMember, 'Datacenter' | 'ID'>
   readonly domain: string
   readonly publicKey: KeyObject
@@ -108,7 +108,7 @@ export interface CertificateOrder {
 }
 
 /** Issues the certificate that all servers of a member share. @returns the certificate, then the CA's chain */
-export function issueServerCertificate(ca: PemPair, order: CertificateOrder): string {
+export function issueServerCertificate(ca: PemPair, order: ServerCertificateParams): string {
   const { member, domain, publicKey, wallMs, random } = order
   const signer = signerFromPem(ca.certPem, ca.keyPem, 'the CA of the servers')
   if (signer.notAfterMs <= wallMs) {
@@ -118,7 +118,7 @@ export function issueServerCertificate(ca: PemPair, order: CertificateOrder): st
   const leaf = issueMeshCertificate(
     {
       serial: BigInt(`0x4${random.bytes(16).toString('hex').slice(1)}`),
-      subject: meshName(`server.${member.Datacenter.replaceAll('_', '-')}`.slice(0, 64)),
+      subject: encodeMeshSubject(`server.${member.Datacenter.replaceAll('_', '-')}`.slice(0, 64)),
       publicKey,
       notBeforeMs: wallMs - BACKDATE_MS,
       notAfterMs: Math.min(wallMs + CERTIFICATE_LIFETIME_MS, signer.notAfterMs),

@@ -6,26 +6,26 @@
  * invitation, the member's replication token and the certificate from its `tls` settings are no longer accepted.
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
-import { activeMember, activeMembers, withMember } from '#ca'
+import { activeMember, activeMembers, withUpdatedMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
 import type { ReadTx } from '#state'
-import { type JoinContext, read } from '../join/context.ts'
-import { reasonToWait } from '../waits.ts'
+import { type JoinContext, readState } from '../join/context.ts'
+import { memberNotReadyReason } from '../waits.ts'
 import { RENEWAL_PREFIX } from './renewal.ts'
 
-export async function settleMembers(context: JoinContext): Promise<void> {
+export async function revokeSupersededCredentials(context: JoinContext): Promise<void> {
   const { core } = context
   if (core.record()?.Primary !== core.datacenter) return
   for (const member of activeMembers(core.record())) {
     if (hasSwitched(context, member)) await settle(context, member)
   }
-  if (read(context, (tx) => unusedTokens(context, tx)).length > 0) await revokeUnusedTokens(context)
+  if (readState(context, (tx) => unusedTokens(context, tx)).length > 0) await revokeUnusedTokens(context)
 }
 
 function hasSwitched({ core }: JoinContext, member: FederationMember): boolean {
   const hashes = member.CredentialHashes ?? []
   if (hashes.length < 2 && !member.Converting) return false
-  const reason = reasonToWait(core.view, member, ({ CredentialHash, CertificateMemberID }) =>
+  const reason = memberNotReadyReason(core.view, member, ({ CredentialHash, CertificateMemberID }) =>
     CredentialHash === hashes.at(-1) && CertificateMemberID === member.ID ? undefined : 'has not switched',
   )
   return reason === undefined
@@ -37,7 +37,7 @@ async function settle({ core }: JoinContext, { Datacenter, CredentialHashes }: F
     if (activeMember(tx.federationTrust(), Datacenter)?.CredentialHashes?.at(-1) !== current) return
     const renewalId = tx.trustSecrets.get(RENEWAL_PREFIX + Datacenter)
     tx.updateFederationTrust((trust) =>
-      withMember(trust, Datacenter, (member) => ({
+      withUpdatedMember(trust, Datacenter, (member) => ({
         ...member,
         JoinedBy: member.Converting ? 'invitation' : member.JoinedBy,
         Converting: false,

@@ -20,7 +20,7 @@ export interface IssuedIdentity extends PemPair {
 }
 
 /** Reads a trust secret that putJsonSecret() has written. */
-export function jsonSecret<T>(tx: Pick<ReadTx, 'trustSecrets'>, name: string): T | undefined {
+export function readJsonSecret<T>(tx: Pick<ReadTx, 'trustSecrets'>, name: string): T | undefined {
   const text = tx.trustSecrets.get(name)
   return text === undefined ? undefined : (JSON.parse(text) as T)
 }
@@ -29,8 +29,8 @@ export function putJsonSecret<T>(tx: WriteTx, name: string, value: T): void {
   tx.putTrustSecret(name, JSON.stringify(value))
 }
 
-export function issuedIdentity(tx: TrustReader): IssuedIdentity | undefined {
-  return jsonSecret<IssuedIdentity>(tx, WAN_IDENTITY)
+export function readIssuedIdentity(tx: TrustReader): IssuedIdentity | undefined {
+  return readJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY)
 }
 
 export function activeServerCa(tx: Pick<ReadTx, 'federationTrust'>): ServerCA | undefined {
@@ -46,6 +46,6 @@ export function serverSigner(tx: TrustReader): (PemPair & { readonly ca: ServerC
 
 /** Returns this datacenter's WAN certificate and the active server CA, for expiry monitoring. */
 export function serverCertificatesOf(tx: TrustReader): { readonly wan?: string; readonly serverCa?: string } {
-  const [issued, ca] = [issuedIdentity(tx), activeServerCa(tx)]
+  const [issued, ca] = [readIssuedIdentity(tx), activeServerCa(tx)]
   return { ...(issued && { wan: issued.certPem }), ...(ca && { serverCa: ca.CertPEM }) }
 }

@@ -12,9 +12,14 @@ import { type FederationTrust, type ServerTrustReport, summarizeCertificate } fr
 import { retireConnection, sameIdentity, type TlsIdentity } from '#net'
 import type { State } from '#state'
 import { watchState } from '../reconcile.ts'
-import { datacenterInName, type PeerFacts, peerFactsOf, peerRefusal } from './peer-check.ts'
-import { anchorOf, caIdOf, certificatesIn, memberIdIn, trustAnchorsPem } from './server-certificates.ts'
-import { type IssuedIdentity, issuedIdentity, WAN_KEYS } from './stored-identity.ts'
+import {
+  datacenterFromDnsSan,
+  type PeerCertificateInfo,
+  parsePeerCertificate,
+  peerRejectionReason,
+} from './peer-check.ts'
+import { caIdOf, findTrustAnchor, memberIdFromUriSans, parsePemBundle, trustAnchorsPem } from './server-certificates.ts'
+import { type IssuedIdentity, readIssuedIdentity, WAN_KEYS } from './stored-identity.ts'
 
 /**
  * How long to drain connections that use the old certificate before reporting the new one. The report allows the
@@ -54,7 +59,7 @@ interface Anchor {
 interface Connection {
   readonly ownCertPem: string
   readonly chain: readonly X509Certificate[]
-  readonly peer: PeerFacts
+  readonly peer: PeerCertificateInfo
   /** The cached result of chain verification, and the trust anchors that it was computed for. */
   verified?: { readonly anchors: readonly Anchor[]; readonly source: string | undefined }
 }
@@ -78,14 +83,14 @@ export class WanIdentity {
   }
 
   /** Watches the store and updates the WAN identity, until the returned function is called. */
-  follow(state: State, onReportChanged: () => void): () => void {
+  watchStore(state: State, onReportChanged: () => void): () => void {
     this.#onReportChanged = onReportChanged
     const { datacenter, clock } = this.#options
     const stopWatching = watchState(
       state,
       (tx): Stored => ({
         trust: tx.federationTrust(),
-        issued: issuedIdentity(tx),
+        issued: readIssuedIdentity(tx),
         hasGossipKeys: tx.trustSecrets.get(WAN_KEYS) !== undefined,
         isFederated: tx.federationStates.all().some(({ Datacenter }) => Datacenter !== datacenter),
       }),
@@ -132,7 +137,7 @@ export class WanIdentity {
   /** Whether a certificate from the local CA may have this DNS SAN. False for server names of other datacenters. */
   isLocalName(name: string): boolean {
     const { datacenter, domain } = this.#options
-    return (datacenterInName(name, domain) ?? datacenter) === datacenter
+    return (datacenterFromDnsSan(name, domain) ?? datacenter) === datacenter
   }
 
   /**
@@ -146,7 +151,11 @@ export class WanIdentity {
     const identity = this.current()
     const chain = peerChainOf(socket)
     if (!chain[0]) return 'it has no certificate'
-    const connection = { ownCertPem: own.certPem, chain, peer: peerFactsOf(chain[0], this.#options.domain, dialed) }
+    const connection = {
+      ownCertPem: own.certPem,
+      chain,
+      peer: parsePeerCertificate(chain[0], this.#options.domain, dialed),
+    }
     const reason = this.#refusal(connection)
     if (reason !== undefined) return reason
     this.#connections.set(socket, connection)
@@ -177,9 +186,9 @@ export class WanIdentity {
     if (!trust?.ServerCAs?.length) return undefined
     const anchors = this.#anchors
     if (connection.verified?.anchors !== anchors) {
-      connection.verified = { anchors, source: anchorOf(connection.chain, anchors)?.source }
+      connection.verified = { anchors, source: findTrustAnchor(connection.chain, anchors)?.source }
     }
-    return peerRefusal(trust, connection.peer, connection.verified.source, this.#options.clock.wallMs())
+    return peerRejectionReason(trust, connection.peer, connection.verified.source, this.#options.clock.wallMs())
   }
 
   #recheck(): void {
@@ -210,13 +219,13 @@ export class WanIdentity {
   }
 
   #describe(): Partial<ServerTrustReport> {
-    const chain = certificatesIn(this.#identity?.certPem ?? '')
+    const chain = parsePemBundle(this.#identity?.certPem ?? '')
     if (!chain[0]) return {}
     const { uris, notAfterMs } = summarizeCertificate(chain[0])
     return {
-      ServerCAID: anchorOf(chain, this.#anchors)?.id ?? '',
+      ServerCAID: findTrustAnchor(chain, this.#anchors)?.id ?? '',
       CertificateNotAfter: new Date(notAfterMs).toISOString(),
-      CertificateMemberID: memberIdIn(uris) ?? '',
+      CertificateMemberID: memberIdFromUriSans(uris) ?? '',
     }
   }
 }
@@ -229,7 +238,7 @@ function anchorsOf(trust: FederationTrust | undefined, identity: TlsIdentity | u
     certificate: new X509Certificate(CertPEM),
   }))
   if (listed.length > 0) return listed
-  return certificatesIn(identity.caPem).map((certificate) => ({ id: caIdOf(certificate), source: 'tls', certificate }))
+  return parsePemBundle(identity.caPem).map((certificate) => ({ id: caIdOf(certificate), source: 'tls', certificate }))
 }
 
 /** Returns the peer's certificate, followed by its issuers. */

@@ -24,11 +24,11 @@ export interface JoinContext {
   readonly caFiles: ServerCaFiles | undefined
 }
 
-export function read<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx) => T): T {
+export function readState<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx) => T): T {
   return core.dependencies.state.read(query).value
 }
 
-export function problemOf(error: unknown): FederationProblem {
+export function errorToProblem(error: unknown): FederationProblem {
   const { code = 'INTERNAL', hint = 'see the log of the leader' } = error instanceof HanseError ? error : {}
   return { Code: code, Message: messageOf(error).slice(0, MAX_MESSAGE_CHARACTERS), Hint: hint }
 }
@@ -40,9 +40,9 @@ export function problemOf(error: unknown): FederationProblem {
 export async function recordProblem(context: JoinContext, task: string, error: unknown): Promise<void> {
   const { state, log } = context.core.dependencies
   const name = PROBLEM_PREFIX + task
-  const problem = problemOf(error)
+  const problem = errorToProblem(error)
   const text = error === undefined ? undefined : JSON.stringify(problem)
-  if (read(context, (tx) => tx.trustSecrets.get(name)) === text) return
+  if (readState(context, (tx) => tx.trustSecrets.get(name)) === text) return
   if (text !== undefined) log.warn(`${task} failed`, { error: problem.Message, hint: problem.Hint })
   await state.write((tx) => (text === undefined ? tx.deleteTrustSecret(name) : tx.putTrustSecret(name, text)))
 }

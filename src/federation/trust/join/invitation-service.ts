@@ -3,21 +3,21 @@
  */
 import type { TlsIdentity } from '#net'
 import type { FederationProblem } from '../../status/status.ts'
-import { renewalReconciler, renewOperation } from '../identity/renewal.ts'
+import { renewCertificateOperation, serverCertificateRenewalTask } from '../identity/renewal.ts'
 import { ServerCaFiles } from '../identity/server-ca-files.ts'
-import { pendingCaProblems, ServerCaKeeper } from '../identity/server-ca-keeper.ts'
+import { pendingCaProblems, ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
 import { serverCaRotation } from '../identity/server-ca-rotation.ts'
-import { settleMembers } from '../identity/settlement.ts'
+import { revokeSupersededCredentials } from '../identity/settlement.ts'
 import { WAN_IDENTITY } from '../identity/stored-identity.ts'
 import type { WanIdentity } from '../identity/wan-identity.ts'
 import { watchState } from '../reconcile.ts'
-import type { TaskPlace, TrustCore } from '../trust-core.ts'
-import { type JoinContext, read, recordedProblems } from './context.ts'
+import type { TrustCore, TrustTaskRole } from '../trust-core.ts'
+import { type JoinContext, readState, recordedProblems } from './context.ts'
 import { grantOperation, inviteOperation, serverCaOperation } from './invite-operations.ts'
 import { Joiner } from './joiner.ts'
 import { joinIdentitySource, redeemOperation } from './redeem-operation.ts'
 import { FILE_POLL_MS } from './small-file.ts'
-import { followWanKeys } from './wan-keyring.ts'
+import { syncWanKeyring } from './wan-keyring.ts'
 
 export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
   readonly wanIdentity: WanIdentity
@@ -47,9 +47,9 @@ export class InvitationService {
       caFiles: serverCa.certFile ? new ServerCaFiles(files) : undefined,
     }
     this.#context = context
-    const keeper = new ServerCaKeeper(context)
+    const keeper = new ServerCaReconciler(context)
     const joiner = new Joiner(context, retryPrimary)
-    const renew = renewOperation(context)
+    const renew = renewCertificateOperation(context)
     core.rotations.register('server-ca', serverCaRotation(context))
     this.joinIdentity = joinIdentitySource(context)
     core.addOperations(inviteOperation(context, keeper), grantOperation(context), serverCaOperation(context))
@@ -59,7 +59,7 @@ export class InvitationService {
     core.addTask('server', (signal) => {
       let hasCertificate = true
       const stops = [
-        wanIdentity.follow(state, () => core.reportChanged()),
+        wanIdentity.watchStore(state, () => core.reportChanged()),
         watchState(
           state,
           (tx) => tx.trustSecrets.get(WAN_IDENTITY) !== undefined,
@@ -71,20 +71,20 @@ export class InvitationService {
       ]
       signal.addEventListener('abort', () => stops.map((stop) => stop()), { once: true })
     })
-    followWanKeys(context, () => {
+    syncWanKeyring(context, () => {
       wanIdentity.gossipKeysAdopted()
       retryPrimary()
     })
 
-    const poll = (place: TaskPlace, trigger: () => void) =>
+    const poll = (place: TrustTaskRole, trigger: () => void) =>
       core.addTask(place, (signal) => {
         const timer = clock.every(FILE_POLL_MS, trigger)
         signal.addEventListener('abort', () => timer.cancel(), { once: true })
       })
-    core.addReconciler('leader', 'renew the server certificate', renewalReconciler(context, renew))
-    core.addReconciler('primary', 'withdraw the old credentials of members', () => settleMembers(context))
+    core.addReconciler('leader', 'renew the server certificate', serverCertificateRenewalTask(context, renew))
+    core.addReconciler('primary', 'withdraw the old credentials of members', () => revokeSupersededCredentials(context))
     const keep = core.addReconciler('primary', 'update the CAs of the servers', () => keeper.reconcile())
-    core.addReconciler('secondary', 'update the federation status', () => keeper.forgetFiles())
+    core.addReconciler('secondary', 'update the federation status', () => keeper.clearFileProblem())
     if (context.caFiles) poll('primary', keep)
     const join = core.addReconciler('leader', 'join the federation', (signal) =>
       joiner.joinWithFile(invitationFile, signal),
@@ -94,6 +94,6 @@ export class InvitationService {
 
   /** Returns the problems for the federation status. */
   problems(): readonly FederationProblem[] {
-    return [...read(this.#context, recordedProblems), ...pendingCaProblems(this.#context)]
+    return [...readState(this.#context, recordedProblems), ...pendingCaProblems(this.#context)]
   }
 }

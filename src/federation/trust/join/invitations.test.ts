@@ -5,24 +5,24 @@ import assert from 'node:assert/strict'
 import { createPublicKey } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { credentialHash, Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import { activeMember, withMember } from '#ca'
-import { FederationTrust, RedeemRequest, ServerCA } from '#codec'
-import { MEMBER_CREDENTIAL } from '#endpoints'
+import { activeMember, withUpdatedMember } from '#ca'
+import { FederationTrust, RedeemInvitationRequest, ServerCA } from '#codec'
+import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import { State } from '#state'
-import { openMemory } from '#store'
-import { peerRefusal } from '../identity/peer-check.ts'
+import { openMemoryStore } from '#store'
+import { peerRejectionReason } from '../identity/peer-check.ts'
 import { isRenewalDue, nextCredential } from '../identity/renewal.ts'
 import { activateServerCa, generateServerCa, stageServerCa } from '../identity/server-cas.ts'
 import { DAY_MS, issueServerCertificate, newServerKey } from '../identity/server-certificates.ts'
 import { putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
 import { redeemInvitation, storeInvitation } from './invitations.ts'
-import { isNewToUnsupported } from './invite-operations.ts'
+import { wouldLegacyMembersRejectInvitee } from './invite-operations.ts'
 
 const NOW_MS = Date.now()
 const MINUTE_MS = 60_000
 
 async function primary(t: TestContext) {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const dependencies = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ engine, ...dependencies, datacenter: 'dc1', indexFloor: 0 })
   t.after(() => state.close().then(() => engine.close()))
@@ -36,12 +36,12 @@ async function primary(t: TestContext) {
   const redeem = async (InvitationID: string, keyPem: string, { credential = 'c', wallMs = NOW_MS } = {}) => {
     const fields = { Member: 'dc2', InvitationID, Secret: 'secret', CredentialHash: credentialHash(credential) }
     const sources = { publicKey: createPublicKey(keyPem), wallMs, random: systemRandom }
-    return (await state.write((tx) => redeemInvitation(tx, RedeemRequest.of(fields), sources))).value
+    return (await state.write((tx) => redeemInvitation(tx, RedeemInvitationRequest.of(fields), sources))).value
   }
   const evict = () => {
     const ended = { Status: 'evicted', EndedAt: new Date(NOW_MS + 1).toISOString() }
     return state.write((tx) =>
-      tx.updateFederationTrust((all) => withMember(all, 'dc2', (one) => ({ ...one, ...ended }))),
+      tx.updateFederationTrust((all) => withUpdatedMember(all, 'dc2', (one) => ({ ...one, ...ended }))),
     )
   }
   return { state, record, invite, redeem, evict }
@@ -76,7 +76,7 @@ test('an eviction voids used and unused invitations, and a later invitation revi
   await invite('later', NOW_MS + 2)
   const current = await redeem('later', newServerKey(), { credential: 'new' })
   const refusal = (memberId: string, datacenters = ['dc2'], notAfterMs = NOW_MS + 1) =>
-    peerRefusal(record(), { datacenters, memberId, notAfterMs }, 'generated', NOW_MS)
+    peerRejectionReason(record(), { datacenters, memberId, notAfterMs }, 'generated', NOW_MS)
   assert.equal(refusal(current.ID), undefined)
   assert.match(refusal(ID) ?? '', /does not belong to the current member "dc2"/)
   assert.match(refusal(current.ID, ['dc2', 'dc1']) ?? '', /more than one datacenter/)
@@ -110,10 +110,10 @@ test('a renewal keeps the credential, unless a rotation asks for a new one', asy
   await redeem('one', newServerKey())
   const next = () => state.read((tx) => nextCredential(tx, 'dc2', 'fresh')).value
   assert.equal(next(), '')
-  await state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL, 'c'))
+  await state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, 'c'))
   assert.equal(next(), 'c')
   await state.write((tx) =>
-    tx.updateFederationTrust((all) => withMember(all, 'dc2', (one) => ({ ...one, RenewalWanted: 'rotation' }))),
+    tx.updateFederationTrust((all) => withUpdatedMember(all, 'dc2', (one) => ({ ...one, RenewalWanted: 'rotation' }))),
   )
   assert.equal(next(), 'fresh')
 })
@@ -125,9 +125,9 @@ test('a Consul member prevents only invitations that add a datacenter which it c
   const sources = { clock: systemClock, random: systemRandom }
   const signer = ServerCA.of({ CertPEM: generateServerCa(sources).certPem })
   const tlsCaPem = generateServerCa(sources).certPem
-  assert.equal(isNewToUnsupported(record(), 'dc3', undefined, tlsCaPem), true)
-  assert.equal(isNewToUnsupported(record(), 'dc3', signer, tlsCaPem), true)
-  assert.equal(isNewToUnsupported(record(), 'dc3', signer, signer.CertPEM), false)
-  assert.equal(isNewToUnsupported(record(), 'dc3', { ...signer, Exclusive: true }, tlsCaPem), false)
-  assert.equal(isNewToUnsupported(record(), 'dc2', signer, tlsCaPem), false)
+  assert.equal(wouldLegacyMembersRejectInvitee(record(), 'dc3', undefined, tlsCaPem), true)
+  assert.equal(wouldLegacyMembersRejectInvitee(record(), 'dc3', signer, tlsCaPem), true)
+  assert.equal(wouldLegacyMembersRejectInvitee(record(), 'dc3', signer, signer.CertPEM), false)
+  assert.equal(wouldLegacyMembersRejectInvitee(record(), 'dc3', { ...signer, Exclusive: true }, tlsCaPem), false)
+  assert.equal(wouldLegacyMembersRejectInvitee(record(), 'dc2', signer, tlsCaPem), false)
 })

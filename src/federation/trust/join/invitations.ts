@@ -6,12 +6,12 @@
  */
 import { hash, type KeyObject } from 'node:crypto'
 import { credentialHash, type Random, uuid } from '#base'
-import { activeMember, activeMembers, withMember } from '#ca'
-import { FederationMember, type FederationTrust, type RedeemRequest } from '#codec'
+import { activeMember, activeMembers, withUpdatedMember } from '#ca'
+import { FederationMember, type FederationTrust, type RedeemInvitationRequest } from '#codec'
 import type { WriteTx } from '#state'
 import { RENEWAL_PREFIX } from '../identity/renewal.ts'
 import { DAY_MS } from '../identity/server-certificates.ts'
-import { jsonSecret, putJsonSecret, type TrustReader } from '../identity/stored-identity.ts'
+import { putJsonSecret, readJsonSecret, type TrustReader } from '../identity/stored-identity.ts'
 import { MAX_ACTIVE_MEMBERS } from '../registration.ts'
 import { joinError } from './errors.ts'
 
@@ -52,13 +52,13 @@ export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvit
 }
 
 /** Returns the invitation whose secret a request presents. @throws INVITATION_REFUSED */
-export function presentedInvitation(
+export function authenticateInvitation(
   tx: TrustReader,
-  { Member, InvitationID, Secret }: RedeemRequest,
+  { Member, InvitationID, Secret }: RedeemInvitationRequest,
 ): StoredInvitation {
   const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter: Member.slice(0, 64), reason })
   const invitation = /^[\w-]{1,64}$/.test(InvitationID)
-    ? jsonSecret<StoredInvitation>(tx, PREFIX + InvitationID)
+    ? readJsonSecret<StoredInvitation>(tx, PREFIX + InvitationID)
     : undefined
   if (invitation?.secretHash !== credentialHash(Secret)) {
     throw refused('it is unknown: it is too old, or a newer invitation has replaced it')
@@ -70,10 +70,10 @@ export function presentedInvitation(
 /** Redeems an invitation. @returns the member @throws INVITATION_REFUSED */
 export function redeemInvitation(
   tx: WriteTx,
-  request: RedeemRequest,
+  request: RedeemInvitationRequest,
   { publicKey, wallMs, random }: { readonly publicKey: KeyObject; readonly wallMs: number; readonly random: Random },
 ): FederationMember {
-  const invitation = presentedInvitation(tx, request)
+  const invitation = authenticateInvitation(tx, request)
   const { datacenter } = invitation
   const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
   const trust = tx.federationTrust()
@@ -93,7 +93,7 @@ export function redeemInvitation(
   if (!before && activeMembers(trust).length >= MAX_ACTIVE_MEMBERS) throw refused('the federation is full')
   const member = admittedMember(before, invitation, { ID: uuid(random), hash: request.CredentialHash, wallMs })
   tx.updateFederationTrust((each): FederationTrust => {
-    if (before) return withMember(each, datacenter, () => member)
+    if (before) return withUpdatedMember(each, datacenter, () => member)
     return { ...each, Members: [...(each.Members ?? []), member] }
   })
   tx.deleteTrustSecret(RENEWAL_PREFIX + datacenter)

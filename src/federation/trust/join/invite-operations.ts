@@ -4,11 +4,11 @@
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import { credentialHash, formatHostPort, parseDuration, uuid } from '#base'
-import { activeMember, withIssuerBinding, withMember } from '#ca'
+import { activeMember, withIssuerBinding, withUpdatedMember } from '#ca'
 import {
   Empty,
   type FederationTrust,
-  GrantRequest,
+  GrantConfigWriteRequest,
   InviteReply,
   InviteRequest,
   type ServerCA,
@@ -18,17 +18,17 @@ import {
 import { type AclPermissions, type CallContext, callOperation, writeOperation } from '#endpoints'
 import { catalogGateways } from '../../gateways/federation-states.ts'
 import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
-import { type ServerCaKeeper, waitingToTrust } from '../identity/server-ca-keeper.ts'
+import { membersNotTrustingCa, type ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
 import {
   activateServerCa,
+  chainsToTlsCa,
   generateServerCa,
-  isUnderTlsCa,
   stagedServerCa,
   stageServerCa,
 } from '../identity/server-cas.ts'
 import { DAY_MS } from '../identity/server-certificates.ts'
-import { issuedIdentity, serverSigner } from '../identity/stored-identity.ts'
-import { type JoinContext, read } from './context.ts'
+import { readIssuedIdentity, serverSigner } from '../identity/stored-identity.ts'
+import { type JoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'
 import { isInvitableName, MAX_INVITATION_GATEWAYS, PENDING_PRIMARY, renderInvitation } from './invitation.ts'
 import { storeInvitation } from './invitations.ts'
@@ -45,7 +45,7 @@ export function authorizeTrustChange<A>(_: A, permissions: AclPermissions): void
 
 /** Applies checks beyond ACL permissions to a federation change. Returns the reason to deny it, or undefined. */
 function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: CallContext): string | undefined {
-  if (read(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
+  if (readState(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
   // Deny requests forwarded by an invited datacenter. It can capture the tokens that it forwards, and could use one to
   // take over another member or widen its own permissions.
   const caller = activeMember(context.core.record(), callerDatacenter ?? '')
@@ -64,7 +64,7 @@ function prefixesRefusal(prefixes: readonly string[] | null): string | undefined
 const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
 
 /** Whether an invitation would add a datacenter whose servers a Consul or older member cannot verify. */
-export function isNewToUnsupported(
+export function wouldLegacyMembersRejectInvitee(
   trust: FederationTrust | undefined,
   datacenter: string,
   signer: ServerCA | undefined,
@@ -72,25 +72,30 @@ export function isNewToUnsupported(
 ): boolean {
   if (!signer) return true
   // The primary itself presents a certificate from an exclusive CA, so every member that can connect trusts that CA.
-  if (signer.Exclusive || isUnderTlsCa(signer.CertPEM, tlsCaPem)) return false
+  if (signer.Exclusive || chainsToTlsCa(signer.CertPEM, tlsCaPem)) return false
   // Always allow inviting an invited member again, which is its only way to recover from an expired certificate.
   return activeMember(trust, datacenter)?.JoinedBy !== 'invitation'
 }
 
-export function inviteOperation(context: JoinContext, keeper: ServerCaKeeper) {
+export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler) {
   const { core, domain, acls, caFiles } = context
 
   /** Returns why the members could not verify the invited datacenter's servers, or undefined. */
   const signerRefusal = async (datacenter: string): Promise<string | undefined> => {
     await caFiles?.read()
     if (caFiles) await keeper.reconcile()
-    const signer = read(context, serverSigner)
+    const signer = readState(context, serverSigner)
     const [unsupported] = core.unsupportedMembers()
-    if (unsupported && isNewToUnsupported(core.record(), datacenter, signer?.ca, context.local()?.caPem ?? '')) {
+    if (
+      unsupported &&
+      wouldLegacyMembersRejectInvitee(core.record(), datacenter, signer?.ca, context.local()?.caPem ?? '')
+    ) {
       return `datacenter "${unsupported.Datacenter}" would not trust its servers, because ${unsupported.Reason}. Upgrade that datacenter, or set federation.server_ca in the primary to the CA that it trusts`
     }
     if (signer || (!caFiles && !core.record()?.ServerCAs?.length)) return undefined
-    const names = waitingToTrust(context, stagedServerCa(core.record())?.ID ?? '').map((each) => `"${each.Datacenter}"`)
+    const names = membersNotTrustingCa(context, stagedServerCa(core.record())?.ID ?? '').map(
+      (each) => `"${each.Datacenter}"`,
+    )
     return `the primary's new CA of the servers is not active yet; it waits for ${names.join(', ') || 'the primary'}`
   }
 
@@ -113,7 +118,7 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaKeeper) {
       if (datacenter === core.datacenter) throw refused('it is the primary')
       const ttlMs = Math.ceil((parseDuration(TTL || DEFAULT_TTL) ?? 0) / NS_PER_MS)
       if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
-      const gateways = gatewayAddresses(read(context, catalogGateways), 'wan', 'local')
+      const gateways = gatewayAddresses(readState(context, catalogGateways), 'wan', 'local')
       if (gateways.length === 0) throw refused('the primary has no healthy mesh gateway that exposes its servers')
       const reason =
         callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes) ?? (await signerRefusal(datacenter))
@@ -148,7 +153,7 @@ export function grantOperation(context: JoinContext) {
   const { core } = context
   return writeOperation({
     name: 'Federation.Grant',
-    args: GrantRequest,
+    args: GrantConfigWriteRequest,
     reply: Empty,
     scope: 'primary',
     checkSent: () => core.requireSupport(),
@@ -163,7 +168,7 @@ export function grantOperation(context: JoinContext) {
         const member = activeMember(tx.federationTrust(), Member)
         if (!member) throw refused('it is not a member of the federation')
         if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
-        tx.updateFederationTrust((trust) => withMember(trust, Member, (each) => ({ ...each, ...granted })))
+        tx.updateFederationTrust((trust) => withUpdatedMember(trust, Member, (each) => ({ ...each, ...granted })))
       })
       return Empty.of()
     },
@@ -184,15 +189,15 @@ export function serverCaOperation(context: JoinContext) {
       const refused = (reason: string) => joinError('SERVER_CA_NOT_EXPORTED', { reason })
       if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is not the primary`)
       const cas = core.record()?.ServerCAs ?? []
-      const isIssued = read(context, issuedIdentity) !== undefined
+      const isIssued = readState(context, readIssuedIdentity) !== undefined
       if (!isIssued) return ServerCAExport.of({ Source: 'tls' })
-      const signer = read(context, serverSigner)
+      const signer = readState(context, serverSigner)
       if (!signer) throw refused("the primary's new CA is not active yet")
       const { ca, keyPem } = signer
       if (ca.Source === 'generated' && context.acls) {
         // Exporting the key requires a global management token. ACL permissions are not enough, because a replication
         // token also has acl:write and operator:write.
-        const token = read(context, (tx) => tx.aclTokens.get(permissions.accessor))
+        const token = readState(context, (tx) => tx.aclTokens.get(permissions.accessor))
         const isManagement = !token?.Local && token?.Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)
         permissions.need(isManagement === true, 'global-management')
       }

@@ -6,16 +6,16 @@
  */
 import { createPublicKey } from 'node:crypto'
 import { codeOf, credentialHash, messageOf } from '#base'
-import { JoinReply, JoinRequest, RedeemRequest } from '#codec'
-import { MEMBER_CREDENTIAL, writeOperation } from '#endpoints'
+import { JoinReply, JoinRequest, RedeemInvitationRequest } from '#codec'
+import { MEMBER_CREDENTIAL_SECRET_NAME, writeOperation } from '#endpoints'
 import { parseGossipKey } from '#gossip'
 import { asServer } from '../../wan/servers.ts'
 import { choosePrimary } from '../effective-primary.ts'
 import { PENDING_RENEWAL } from '../identity/renewal.ts'
 import { firstCertificate, newServerKey, serverCsr } from '../identity/server-certificates.ts'
-import { type IssuedIdentity, jsonSecret, putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
-import { unsupportedReason } from '../waits.ts'
-import { type JoinContext, read, recordProblem } from './context.ts'
+import { type IssuedIdentity, putJsonSecret, readJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
+import { trustUnsupportedReason } from '../waits.ts'
+import { type JoinContext, readState, recordProblem } from './context.ts'
 import { joinError } from './errors.ts'
 import { type Invitation, MAX_INVITATION_CHARACTERS, parseInvitation } from './invitation.ts'
 import { authorizeTrustChange } from './invite-operations.ts'
@@ -74,7 +74,7 @@ export class Joiner {
     const error = await this.#tryFile(path, signal).catch((thrown: unknown) => thrown)
     if (signal.aborted) return
     const { core } = this.#context
-    const hasJoined = core.isPrimary || read(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined
+    const hasJoined = core.isPrimary || readState(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined
     await recordProblem(this.#context, TASK, hasJoined ? undefined : error)
     // After joining, a bad invitation file is not a status problem. Log it anyway, in case an operator is inviting the
     // datacenter again.
@@ -99,7 +99,7 @@ export class Joiner {
   }
 
   #hasRedeemed({ id }: Invitation): boolean {
-    return read(this.#context, (tx) => jsonSecret<string[]>(tx, REDEEMED))?.includes(id) ?? false
+    return readState(this.#context, (tx) => readJsonSecret<string[]>(tx, REDEEMED))?.includes(id) ?? false
   }
 
   /** Joins run one at a time, because there is only one pending key. */
@@ -116,7 +116,7 @@ export class Joiner {
     const { id, primary, gateways } = invitation
     this.#check(invitation)
     const { keyPem, credential } = await this.#prepare(invitation)
-    const request = RedeemRequest.of({
+    const request = RedeemInvitationRequest.of({
       ...{ Member: datacenter, InvitationID: id, Secret: invitation.secret },
       ...{ CSR: serverCsr(keyPem, datacenter, domain), CredentialHash: credentialHash(credential) },
     })
@@ -135,9 +135,9 @@ export class Joiner {
       tx.putFederationTrust({ ...Trust, CreateIndex: 0, ModifyIndex: 0 })
       choosePrimary(tx, { Datacenter: primary, Gateways: gateways })
       putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem: CertPEM, keyPem, receivedAtMs: clock.wallMs() })
-      tx.putTrustSecret(MEMBER_CREDENTIAL, credential)
+      tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, credential)
       storeWanKeys(tx, id, keys)
-      putJsonSecret(tx, REDEEMED, [...(jsonSecret<string[]>(tx, REDEEMED) ?? []), id].slice(-MAX_REDEEMED))
+      putJsonSecret(tx, REDEEMED, [...(readJsonSecret<string[]>(tx, REDEEMED) ?? []), id].slice(-MAX_REDEEMED))
       tx.deleteTrustSecret(PENDING_JOIN)
       tx.deleteTrustSecret(PENDING_RENEWAL)
     })
@@ -173,12 +173,12 @@ export class Joiner {
       throw impossible(`has gossip encryption (setting "encrypt") ${own}, and the federation has it ${other}`)
     }
     const servers = lan.members().flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
-    const unsupported = unsupportedReason(servers)
+    const unsupported = trustUnsupportedReason(servers)
     if (unsupported !== undefined) throw impossible(`must be upgraded first: ${unsupported}`)
   }
 
   #pendingFor({ id }: Invitation): PendingJoin | undefined {
-    const pending = read(this.#context, (tx) => jsonSecret<PendingJoin>(tx, PENDING_JOIN))
+    const pending = readState(this.#context, (tx) => readJsonSecret<PendingJoin>(tx, PENDING_JOIN))
     return pending?.invitationId === id ? pending : undefined
   }
 
@@ -189,7 +189,7 @@ export class Joiner {
     const credential = random.bytes(32).toString('base64url')
     const fresh: PendingJoin = { invitationId: invitation.id, keyPem: newServerKey(), credential }
     const { value } = await state.write((tx) => {
-      const stored = jsonSecret<PendingJoin>(tx, PENDING_JOIN)
+      const stored = readJsonSecret<PendingJoin>(tx, PENDING_JOIN)
       if (stored?.invitationId === invitation.id) return stored
       putJsonSecret(tx, PENDING_JOIN, fresh)
       return fresh

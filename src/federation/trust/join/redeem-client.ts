@@ -4,7 +4,7 @@
  */
 import type { TLSSocket } from 'node:tls'
 import { type Clock, messageOf, parseHostPort } from '#base'
-import { decode, encode, RedeemReply, RedeemRequest } from '#codec'
+import { decode, encode, RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
 import { dialPinnedTls, JOIN_ALPN, netError, RpcCaller } from '#net'
 import { caIdOf, isSignedBy } from '../identity/server-certificates.ts'
 import { peerChainOf } from '../identity/wan-identity.ts'
@@ -22,9 +22,9 @@ const REFUSAL = /the primary refuses the invitation for datacenter "[^"]*", beca
  */
 export async function sendRedemption(
   invitation: Invitation,
-  request: RedeemRequest,
+  request: RedeemInvitationRequest,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
-): Promise<RedeemReply> {
+): Promise<RedeemInvitationReply> {
   const { primary, datacenter, domain, gateways } = invitation
   const servername = `server.${primary}.${domain}`
   const failures: unknown[] = []
@@ -48,7 +48,10 @@ export async function sendRedemption(
       })
       const caller = new RpcCaller(socket, { target: servername, maxBodyBytes: MAX_REPLY_BYTES })
       const limit = AbortSignal.any([signal, AbortSignal.timeout(2 * GATEWAY_TIMEOUT_MS)])
-      return decode(RedeemReply, await caller.call(1, REDEEM_METHOD, encode(RedeemRequest, request), limit))
+      return decode(
+        RedeemInvitationReply,
+        await caller.call(1, REDEEM_METHOD, encode(RedeemInvitationRequest, request), limit),
+      )
     } catch (error) {
       signal.throwIfAborted()
       const reason = netError.is(error, 'RPC_REMOTE') ? REFUSAL.exec(error.message)?.[1] : undefined

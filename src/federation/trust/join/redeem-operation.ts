@@ -4,15 +4,15 @@
  */
 import { createPublicKey } from 'node:crypto'
 import { activeMember } from '#ca'
-import { RedeemReply, RedeemRequest } from '#codec'
+import { RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
 import { writeOperation } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import { isCredentialHash } from '../identity/renewal.ts'
-import { DAY_MS, issueServerCertificate, newServerKey, requestedKey } from '../identity/server-certificates.ts'
+import { DAY_MS, issueServerCertificate, newServerKey, publicKeyFromCsr } from '../identity/server-certificates.ts'
 import { serverSigner } from '../identity/stored-identity.ts'
-import { type JoinContext, read } from './context.ts'
+import { type JoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'
-import { presentedInvitation, redeemInvitation } from './invitations.ts'
+import { authenticateInvitation, redeemInvitation } from './invitations.ts'
 
 export const REDEEM_METHOD = 'Federation.Redeem'
 /** Maximum size of a Federation.Redeem request, which has only a P-256 CSR and a few short strings. */
@@ -22,8 +22,8 @@ export function redeemOperation(context: JoinContext) {
   const { core, domain } = context
   return writeOperation({
     name: REDEEM_METHOD,
-    args: RedeemRequest,
-    reply: RedeemReply,
+    args: RedeemInvitationRequest,
+    reply: RedeemInvitationReply,
     scope: 'here',
     onLeader: true,
     publicReason: "the invitation's secret authorizes the call",
@@ -32,9 +32,9 @@ export function redeemOperation(context: JoinContext) {
       const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
       if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is no longer the primary`)
       // Verify the secret first, so that an unauthenticated client cannot trigger a signature check or a store write.
-      read(context, (tx) => presentedInvitation(tx, args))
+      readState(context, (tx) => authenticateInvitation(tx, args))
       if (!isCredentialHash(args.CredentialHash)) throw refused('the request has no valid credential hash')
-      const publicKey = requestedKey(args.CSR, datacenter)
+      const publicKey = publicKeyFromCsr(args.CSR, datacenter)
       const { value: CertPEM } = await state.write((tx) => {
         const signer = serverSigner(tx)
         if (!signer) throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the primary has no CA' })
@@ -49,7 +49,7 @@ export function redeemOperation(context: JoinContext) {
         throw refused('the datacenter was evicted')
       }
       log.info('a datacenter has redeemed its invitation', { datacenter })
-      return RedeemReply.of({ CertPEM, Trust, SecretGossipKeys })
+      return RedeemInvitationReply.of({ CertPEM, Trust, SecretGossipKeys })
     },
   })
 }
@@ -64,7 +64,7 @@ export function joinIdentitySource(context: JoinContext): () => TlsIdentity | un
   const { clock, random } = core.dependencies
   let cached: { readonly caPem: string; readonly untilMs: number; readonly identity?: TlsIdentity } | undefined
   return () => {
-    const signer = core.isPrimary ? read(context, serverSigner) : undefined
+    const signer = core.isPrimary ? readState(context, serverSigner) : undefined
     const member = signer && activeMember(core.record(), core.datacenter)
     const local = context.local()
     if (!signer || !member || !local) return undefined

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { State } from '#state'
-import { openMemory } from '#store'
-import { jsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
+import { openMemoryStore } from '#store'
+import { readJsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
 import type { JoinContext } from './context.ts'
-import { followWanKeys, storeWanKeys } from './wan-keyring.ts'
+import { storeWanKeys, syncWanKeyring } from './wan-keyring.ts'
 
 test('a server takes the keys of a join or of a missed rotation, but not those of a restored snapshot', async (t) => {
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const dependencies = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ engine, ...dependencies, datacenter: 'dc2', indexFloor: 0 })
   t.after(() => state.close().then(() => engine.close()))
@@ -26,11 +26,11 @@ test('a server takes the keys of a join or of a missed rotation, but not those o
     return () => {}
   }
   const core = { dependencies: { state, wan: { localKeys } }, addReconciler, addTask() {} }
-  followWanKeys({ core } as unknown as JoinContext, () => {})
+  syncWanKeyring({ core } as unknown as JoinContext, () => {})
   const keysAfter = async (joinId: string, key: string, generation: number) => {
     await state.write((tx) => storeWanKeys(tx, joinId, [key], generation))
     for (const work of reconcilers) await work()
-    return [...keyring, ...(state.read((tx) => jsonSecret<{ keys: string[] }>(tx, WAN_KEYS)).value?.keys ?? [])]
+    return [...keyring, ...(state.read((tx) => readJsonSecret<{ keys: string[] }>(tx, WAN_KEYS)).value?.keys ?? [])]
   }
   assert.deepEqual(await keysAfter('first', 'joined', 0), ['joined', 'joined'])
   assert.deepEqual(await keysAfter('first', 'rotated', 3), ['rotated', 'rotated'])

@@ -9,10 +9,10 @@
 import {
   Empty,
   type FederationTrust,
-  SecretsCheck,
-  SecretsCheckRequest,
   SecretsStatus,
   SecretsStatusRequest,
+  StaleSecretsReport,
+  StaleSecretsReportRequest,
 } from '#codec'
 import type { CallOperation } from '#endpoints'
 import type { ReadTx } from '#state'
@@ -38,7 +38,7 @@ function statusOf(tx: ReadTx): SecretsStatus {
   return SecretsStatus.of({
     Rotation: trust?.Rotation ?? null,
     Step: stepOf(trust),
-    Check: stored === undefined ? null : SecretsCheck.fromJson(JSON.parse(stored), '', { unknownKeys: 'skip' }),
+    Check: stored === undefined ? null : StaleSecretsReport.fromJson(JSON.parse(stored), '', { unknownKeys: 'skip' }),
   })
 }
 
@@ -57,10 +57,10 @@ export const secretsStatusOperation: CallOperation<SecretsStatusRequest, Secrets
   run: async ({ state }) => state.read(statusOf).value,
 }
 
-export const secretsCheckOperation: CallOperation<SecretsCheckRequest, Empty> = {
+export const secretsCheckOperation: CallOperation<StaleSecretsReportRequest, Empty> = {
   name: 'Federation.SecretsCheck',
   access: 'write',
-  args: SecretsCheckRequest,
+  args: StaleSecretsReportRequest,
   reply: Empty,
   scope: 'here',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
@@ -69,7 +69,7 @@ export const secretsCheckOperation: CallOperation<SecretsCheckRequest, Empty> = 
     const isInvalid = (text: string) => text.length > MAX_TEXT_LENGTH || /\p{Cc}/u.test(text)
     if (stale.length > MAX_STALE_SECRETS || [Step, ...stale].some(isInvalid))
       throw secretsCheckError('SECRETS_CHECK_INVALID', { secrets: MAX_STALE_SECRETS, length: MAX_TEXT_LENGTH })
-    const text = JSON.stringify(SecretsCheck.toJson({ Step, StaleSecrets: stale }))
+    const text = JSON.stringify(StaleSecretsReport.toJson({ Step, StaleSecrets: stale }))
     await state.write((tx) => (Forget ? tx.deleteTrustSecret(CHECK) : tx.putTrustSecret(CHECK, text)))
     return Empty.of()
   },

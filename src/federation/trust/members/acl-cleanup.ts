@@ -14,7 +14,7 @@ const AUTH_METHOD_PREFIX = 'consul-k8s-component-auth-method-'
 const DELETIONS_PER_COMMIT = 32
 const MAX_NAMES_SHOWN = 5
 
-export interface Cleanup {
+export interface AclCleanupResult {
   readonly revoked: readonly string[]
   readonly remaining: readonly string[]
 }
@@ -27,7 +27,11 @@ const REPLACE_TOKEN = 'To replace it, run: hanse federation rotate replication'
  *
  * @param caller - the accessor ID of the operator's token
  */
-export function deleteReplicationTokens(tx: WriteTx, ended: readonly FederationMember[], caller: string): Cleanup {
+export function deleteReplicationTokens(
+  tx: WriteTx,
+  ended: readonly FederationMember[],
+  caller: string,
+): AclCleanupResult {
   const trust = tx.federationTrust()
   const users = activeMembers(trust).filter(
     ({ Datacenter, JoinedBy }) => Datacenter !== trust?.Primary && JoinedBy !== 'invitation',

@@ -14,8 +14,8 @@ import {
   ZERO_TIME,
 } from '#codec'
 import type { ReadOperation } from '#endpoints'
-import { type MembersView, reasonToWait } from '../waits.ts'
-import { protectionsOf } from './protections.ts'
+import { type MembersView, memberNotReadyReason } from '../waits.ts'
+import { evaluateProtections } from './protections.ts'
 
 export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = {
   name: 'Federation.Members',
@@ -43,7 +43,7 @@ export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = 
         NotAfter: new Date(new X509Certificate(CertPEM).validTo).toISOString(),
       })),
       Members: (trust.Members ?? []).map((member) => summarizeMember(member, reportOf(member))),
-      Protections: protectionsOf(trust, Primary === datacenter ? view : undefined),
+      Protections: evaluateProtections(trust, Primary === datacenter ? view : undefined),
     })
   },
 }
@@ -67,7 +67,7 @@ function summarizeReport(
   member: FederationMember,
 ): MemberReportSummary {
   const report = view.reportOf(member.Datacenter)
-  const Reason = reasonToWait(view, member, (server) =>
+  const Reason = memberNotReadyReason(view, member, (server) =>
     compareTrustVersions(server, view.trust) < 0 ? 'has not applied the latest change' : undefined,
   )
   const servers = report?.Servers ?? []

@@ -9,17 +9,17 @@ import type { DatacenterGate } from '../../wan/datacenter-gate.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { listMembers } from './list.ts'
-import { trackPresence } from './presence.ts'
-import { removalOperation } from './removal.ts'
+import { trackMemberPresence } from './presence.ts'
+import { removeMemberOperation } from './removal.ts'
 
 export interface MembershipDependencies {
   readonly gate: DatacenterGate
   readonly restrictWan: Gossip['restrictWan']
 }
 
-export function addMembership(core: TrustCore, dependencies: MembershipDependencies): void {
-  core.addOperations(listMembers, removalOperation(core, 'evicted'), removalOperation(core, 'left'))
-  trackPresence(core)
+export function setUpMemberManagement(core: TrustCore, dependencies: MembershipDependencies): void {
+  core.addOperations(listMembers, removeMemberOperation(core, 'evicted'), removeMemberOperation(core, 'left'))
+  trackMemberPresence(core)
   core.addTask('server', (signal) => {
     let applied = ''
     const apply = (trust: FederationTrust | undefined) => {

@@ -9,7 +9,7 @@ import type { GossipEvent, Member } from '#gossip'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import { asServer } from '../../wan/servers.ts'
 import type { TrustCore, TrustTask } from '../trust-core.ts'
-import { trackPresence } from './presence.ts'
+import { trackMemberPresence } from './presence.ts'
 
 test('a member that has left is absent, and one that gossip has forgotten after a long outage is not', async (t) => {
   const all = await federation(['dc1'])
@@ -37,7 +37,7 @@ test('a member that has left is absent, and one that gossip has forgotten after 
     },
   }
   const servers = (name: string) => pool.map(asServer).filter((each) => each?.datacenter === name)
-  trackPresence({
+  trackMemberPresence({
     datacenter: 'dc1',
     record,
     dependencies: { state, wan, router: { servers }, clock: systemClock, log: silentLogger },

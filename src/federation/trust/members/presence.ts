@@ -6,17 +6,17 @@
  * deleted, and trust changes do not wait for it. It retains its credentials and issuers, and is present again as soon
  * as one of its servers rejoins.
  */
-import { activeMember, activeMembers, withMember } from '#ca'
+import { activeMember, activeMembers, withUpdatedMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
-import { deleteStateRetainingExports } from '#endpoints'
+import { deleteFederationStateRetainingExports } from '#endpoints'
 import { asServer } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { unsupportedReason } from '../waits.ts'
+import { trustUnsupportedReason } from '../waits.ts'
 
 /** Maximum length of a member's `Unsupported` text, which includes a node name received through gossip. */
 const MAX_REASON_LENGTH = 200
 
-export function trackPresence(core: TrustCore): void {
+export function trackMemberPresence(core: TrustCore): void {
   const { state, wan, router, clock, log } = core.dependencies
   /**
    * The IDs of the members seen in the WAN pool since startup. Only these can be marked absent, because the pool is
@@ -38,7 +38,9 @@ export function trackPresence(core: TrustCore): void {
     const servers = router.servers(member.Datacenter)
     if (servers.length === 0 && !seen.has(member.ID)) return member
     const Absent = servers.length === 0 && member.Datacenter !== core.datacenter
-    const Unsupported = Absent ? member.Unsupported : (unsupportedReason(servers) ?? '').slice(0, MAX_REASON_LENGTH)
+    const Unsupported = Absent
+      ? member.Unsupported
+      : (trustUnsupportedReason(servers) ?? '').slice(0, MAX_REASON_LENGTH)
     if (Absent === member.Absent && Unsupported === member.Unsupported) return member
     const AbsentSince = Absent ? new Date(clock.wallMs()).toISOString() : member.AbsentSince
     return { ...member, Absent, AbsentSince, Unsupported }
@@ -54,8 +56,8 @@ export function trackPresence(core: TrustCore): void {
         const before = changedIn(tx.federationTrust()).find((member) => member.ID === ID)
         if (before === undefined) return false
         const after = observed(before)
-        tx.updateFederationTrust((trust) => withMember(trust, datacenter, () => after))
-        return after.Absent && deleteStateRetainingExports(tx, datacenter)
+        tx.updateFederationTrust((trust) => withUpdatedMember(trust, datacenter, () => after))
+        return after.Absent && deleteFederationStateRetainingExports(tx, datacenter)
       })
       if (hasDeparted) log.info('deleted the federation state of a departed datacenter', { datacenter })
     }

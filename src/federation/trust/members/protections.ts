@@ -3,8 +3,8 @@
  * is not, lists the datacenters that block it. Pure.
  */
 import { activeMembers } from '#ca'
-import { type FederationMember, type FederationTrust, Protection, type RotationWait } from '#codec'
-import { waitingForEnforcement } from '../mesh-ca/issuer-binding.ts'
+import { type BlockingDatacenter, type FederationMember, type FederationTrust, SecurityFeatureStatus } from '#codec'
+import { membersBlockingIssuerBinding } from '../mesh-ca/issuer-binding.ts'
 import { type MembersView, presentMembers } from '../waits.ts'
 
 const DESCRIPTIONS = {
@@ -16,8 +16,18 @@ const DESCRIPTIONS = {
 
 const UPGRADE = 'run this release of Hanse on all servers of these datacenters'
 
-function protection(Name: keyof typeof DESCRIPTIONS, PreventedBy: readonly RotationWait[], Remedy: string): Protection {
-  return Protection.of({ Name, Description: DESCRIPTIONS[Name], InEffect: Remedy === '', PreventedBy, Remedy })
+function protection(
+  Name: keyof typeof DESCRIPTIONS,
+  PreventedBy: readonly BlockingDatacenter[],
+  Remedy: string,
+): SecurityFeatureStatus {
+  return SecurityFeatureStatus.of({
+    Name,
+    Description: DESCRIPTIONS[Name],
+    InEffect: Remedy === '',
+    PreventedBy,
+    Remedy,
+  })
 }
 
 const because = (Reason: string) => (member: FederationMember) => ({ Datacenter: member.Datacenter, Reason })
@@ -33,12 +43,15 @@ function identityRemedy({ IssuerBinding }: FederationTrust): string {
  * Returns the state of each security protection, for `hanse federation status`.
  * @param view - the members' reports; undefined outside the primary
  */
-export function protectionsOf(trust: FederationTrust, view: MembersView | undefined): readonly Protection[] {
+export function evaluateProtections(
+  trust: FederationTrust,
+  view: MembersView | undefined,
+): readonly SecurityFeatureStatus[] {
   const unsupported = presentMembers(trust).flatMap(({ Datacenter, Unsupported: Reason }) =>
     Reason === '' ? [] : [{ Datacenter, Reason }],
   )
   const upgrade = unsupported.length === 0 ? '' : UPGRADE
-  const unbound = view && trust.IssuerBinding === 'preparing' ? waitingForEnforcement(view) : unsupported
+  const unbound = view && trust.IssuerBinding === 'preparing' ? membersBlockingIssuerBinding(view) : unsupported
   const uninvited = activeMembers(trust)
     .filter(({ Datacenter, JoinedBy }) => Datacenter !== trust.Primary && JoinedBy !== 'invitation')
     .map(because('it has not joined by invitation'))
@@ -56,7 +69,7 @@ export function protectionsOf(trust: FederationTrust, view: MembersView | undefi
 }
 
 /** Returns all protections as not in effect, for a federation whose primary does not support the trust record. */
-export function protectionsPreventedBy(primary: RotationWait): readonly Protection[] {
+export function protectionsWithLegacyPrimary(primary: BlockingDatacenter): readonly SecurityFeatureStatus[] {
   return (Object.keys(DESCRIPTIONS) as (keyof typeof DESCRIPTIONS)[]).map((name) =>
     protection(name, [primary], UPGRADE),
   )

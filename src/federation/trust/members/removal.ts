@@ -6,9 +6,15 @@
  * nothing in the record, but completes the cleanup and shows which members still have to apply the change.
  */
 import { aclError } from '#acl'
-import { foldCase, Pause, uuid } from '#base'
+import { foldCase, InterruptibleSleep, uuid } from '#base'
 import { activeMember, withIssuerBinding } from '#ca'
-import { FederationMember, type FederationTrust, RemovedMember, RemoveMemberRequest, type RotationWait } from '#codec'
+import {
+  type BlockingDatacenter,
+  FederationMember,
+  type FederationTrust,
+  RemovedMember,
+  RemoveMemberRequest,
+} from '#codec'
 import type { AclPermissions, AuthorizationContext, CallContext, CallOperation } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 import { LEAVE_GRACE_MS } from '../../wan/datacenter-gate.ts'
@@ -26,7 +32,10 @@ type Ending = 'evicted' | 'left'
  */
 const REPORT_WAIT_MS: Readonly<Record<Ending, number>> = { evicted: 5_000, left: LEAVE_GRACE_MS / 2 }
 
-export function removalOperation(core: TrustCore, ending: Ending): CallOperation<RemoveMemberRequest, RemovedMember> {
+export function removeMemberOperation(
+  core: TrustCore,
+  ending: Ending,
+): CallOperation<RemoveMemberRequest, RemovedMember> {
   return {
     name: ending === 'evicted' ? 'Federation.Evict' : 'Federation.Leave',
     access: 'write',
@@ -145,9 +154,9 @@ async function untilApplied(
   trust: FederationTrust,
   deadlineMs: number,
   signal = new AbortController().signal,
-): Promise<readonly RotationWait[]> {
+): Promise<readonly BlockingDatacenter[]> {
   const { clock } = core.dependencies
-  const pause = new Pause(clock)
+  const pause = new InterruptibleSleep(clock)
   const stop = core.onChange(() => pause.end())
   try {
     for (;;) {

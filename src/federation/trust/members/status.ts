@@ -3,24 +3,24 @@
  * primary, for example after a snapshot restore.
  */
 import { isFormerMember } from '#ca'
-import type { Protection } from '#codec'
+import type { SecurityFeatureStatus } from '#codec'
 import type { FederationProblem } from '../../status/status.ts'
 import { lostEvictionsOf } from '../replica.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { unsupportedReason } from '../waits.ts'
-import { protectionsOf, protectionsPreventedBy } from './protections.ts'
+import { trustUnsupportedReason } from '../waits.ts'
+import { evaluateProtections, protectionsWithLegacyPrimary } from './protections.ts'
 
 /** Maximum number of EVICTION_LOST problems per reporting member, so that a hostile member cannot flood the status. */
 const MAX_LOST_PER_MEMBER = 8
 
 /** Returns the state of each security protection. Empty if the state is unknown, for example without a federation. */
-export function currentProtections(core: TrustCore): readonly Protection[] {
+export function currentProtections(core: TrustCore): readonly SecurityFeatureStatus[] {
   const servers = core.isPrimary ? [] : core.dependencies.router.servers(core.primary)
   const trust = core.record()
   if (trust !== undefined && core.primarySupportsTrust)
-    return protectionsOf(trust, core.isPrimary ? core.view : undefined)
-  const Reason = unsupportedReason(servers)
-  return Reason === undefined ? [] : protectionsPreventedBy({ Datacenter: core.primary, Reason })
+    return evaluateProtections(trust, core.isPrimary ? core.view : undefined)
+  const Reason = trustUnsupportedReason(servers)
+  return Reason === undefined ? [] : protectionsWithLegacyPrimary({ Datacenter: core.primary, Reason })
 }
 
 export function lostEvictionProblems(core: TrustCore): readonly FederationProblem[] {

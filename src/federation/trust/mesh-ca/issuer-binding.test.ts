@@ -14,7 +14,7 @@ import {
   ProxyTrustReport,
   ServerTrustReport,
 } from '#codec'
-import { waitingForEnforcement, withIssuersAdvanced } from './issuer-binding.ts'
+import { membersBlockingIssuerBinding, withIssuersReconciled } from './issuer-binding.ts'
 import { hasEarlierRelease } from './usage.ts'
 
 const HOUR_MS = 3_600_000
@@ -59,7 +59,7 @@ function viewOf(IssuerBinding: string, Issuers: MeshIssuer[], servers: Record<st
 }
 
 const issuersOfDc2 = (view: ReturnType<typeof viewOf>, facts = FACTS) =>
-  withIssuersAdvanced(view, facts).Members?.[1]?.Issuers ?? []
+  withIssuersReconciled(view, facts).Members?.[1]?.Issuers ?? []
 
 test('the binding is enforced only when every server of every member is ready', () => {
   const notReady = [
@@ -72,11 +72,11 @@ test('the binding is enforced only when every server of every member is ready', 
   ] as const
   for (const [dc2, reason] of notReady) {
     const view = viewOf('preparing', [two], { dc1: server(one), dc2 })
-    assert.match(waitingForEnforcement(view)[0]?.Reason ?? '', reason)
-    assert.equal(withIssuersAdvanced(view, FACTS), view.trust)
+    assert.match(membersBlockingIssuerBinding(view)[0]?.Reason ?? '', reason)
+    assert.equal(withIssuersReconciled(view, FACTS), view.trust)
   }
   const ready = viewOf('preparing', [two], { dc1: server(one), dc2: server(two) })
-  assert.equal(withIssuersAdvanced(ready, FACTS).IssuerBinding, 'enforced')
+  assert.equal(withIssuersReconciled(ready, FACTS).IssuerBinding, 'enforced')
 })
 
 test('an issuer is released when the proxies of all reporting members trust it and its root', () => {

@@ -4,25 +4,31 @@
  * prunes unused issuers. Pure.
  */
 import { compareTrustVersions, issuerKeyId, issuerPolicyOf } from '#ca'
-import { type FederationMember, type FederationTrust, type MeshIssuer, type RotationWait, ZERO_TIME } from '#codec'
-import { type MembersView, type ServerCheck, waitingFor } from '../waits.ts'
-import { keyIdsInUse, onceComplete, waitingForReporting, withLagging } from './usage.ts'
+import {
+  type BlockingDatacenter,
+  type FederationMember,
+  type FederationTrust,
+  type MeshIssuer,
+  ZERO_TIME,
+} from '#codec'
+import { type MembersView, membersFailingCheck, type ServerReportCheck } from '../waits.ts'
+import { appendLaggingProxies, keyIdsInUse, reportingMembersFailingCheck, requireCompleteProxyReport } from './usage.ts'
 
 /** The inputs from the primary's CA that determine which issuers can be pruned. */
-export interface IssuerFacts {
+export interface IssuerPruningInputs {
   readonly rootIds: readonly string[]
   readonly leafTtlMs: number
   readonly nowMs: number
 }
 
-function trustsIssuers(issuers: readonly MeshIssuer[]): ServerCheck {
-  return onceComplete((server) => {
+function trustsIssuers(issuers: readonly MeshIssuer[]): ServerReportCheck {
+  return requireCompleteProxyReport((server) => {
     const { TrustedIssuers, TrustedRoots, Unenforcing } = server.Proxies
     const isTrusted = ({ Subject, RootID }: MeshIssuer) =>
       TrustedIssuers?.includes(Subject) && TrustedRoots?.includes(RootID)
     if (issuers.every(isTrusted)) return undefined
     if (Unenforcing?.length) return `has built-in sidecars of an earlier release (${Unenforcing.join(', ')})`
-    return withLagging('or one of its proxies does not know all issuers yet', server)
+    return appendLaggingProxies('or one of its proxies does not know all issuers yet', server)
   })
 }
 
@@ -30,17 +36,17 @@ function trustsIssuers(issuers: readonly MeshIssuer[]): ServerCheck {
  * Returns the members that are not ready for issuer binding to be enforced: either their traffic would be rejected, or
  * their proxies would not check issuers.
  */
-export function waitingForEnforcement(view: MembersView): readonly RotationWait[] {
+export function membersBlockingIssuerBinding(view: MembersView): readonly BlockingDatacenter[] {
   const { trust } = view
   if (!trust) return []
   const trustsAll = trustsIssuers(issuerPolicyOf(trust)?.Issuers ?? [])
-  return waitingFor(view, (server, member) => {
+  return membersFailingCheck(view, (server, member) => {
     // A server with an outdated trust record could start signing with a new intermediate before all proxies trust it.
     if (compareTrustVersions(server, trust) < 0) return 'has not applied the current trust record'
     const keyIds = (member.Issuers ?? []).map(issuerKeyId)
     if (!keyIds.includes(server.SigningKeyID)) return 'does not sign with a named intermediate yet'
     if (server.Proxies.LeafAuthorityKeyIDs?.some((keyId) => !keyIds.includes(keyId))) {
-      return withLagging('still has leaf certificates from an unnamed issuer', server)
+      return appendLaggingProxies('still has leaf certificates from an unnamed issuer', server)
     }
     return trustsAll(server, member)
   })
@@ -54,7 +60,11 @@ function oldestSigning(view: MembersView, { Datacenter, Issuers }: FederationMem
   return Math.min(...report.Servers.map(({ SigningSubject }) => subjects.indexOf(SigningSubject)))
 }
 
-function advancedIssuers(view: MembersView, member: FederationMember, facts: IssuerFacts): readonly MeshIssuer[] {
+function advancedIssuers(
+  view: MembersView,
+  member: FederationMember,
+  facts: IssuerPruningInputs,
+): readonly MeshIssuer[] {
   const { nowMs } = facts
   const issuers = member.Issuers ?? []
   const isValid = ({ NotAfter }: MeshIssuer) => Date.parse(NotAfter) > nowMs
@@ -74,7 +84,7 @@ function advancedIssuers(view: MembersView, member: FederationMember, facts: Iss
     if (position < signing && issuer.ReplacedAt === ZERO_TIME) {
       return { ...issuer, ReplacedAt: new Date(nowMs).toISOString() }
     }
-    const isDue = !issuer.Released && waitingForReporting(view, trustsIssuers([issuer])).length === 0
+    const isDue = !issuer.Released && reportingMembersFailingCheck(view, trustsIssuers([issuer])).length === 0
     return isDue ? { ...issuer, Released: true } : issuer
   })
 }
@@ -83,12 +93,12 @@ function advancedIssuers(view: MembersView, member: FederationMember, facts: Iss
  * Enforces issuer binding, and releases and prunes issuers, as far as the members' reports allow. Returns the updated
  * trust record, or the same object if nothing changes.
  */
-export function withIssuersAdvanced(
+export function withIssuersReconciled(
   view: MembersView & { readonly trust: FederationTrust },
-  facts: IssuerFacts,
+  facts: IssuerPruningInputs,
 ): FederationTrust {
   const { trust } = view
-  if (trust.IssuerBinding === 'preparing' && waitingForEnforcement(view).length === 0) {
+  if (trust.IssuerBinding === 'preparing' && membersBlockingIssuerBinding(view).length === 0) {
     return { ...trust, IssuerBinding: 'enforced' }
   }
   const before = trust.Members ?? []

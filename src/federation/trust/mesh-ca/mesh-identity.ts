@@ -2,29 +2,30 @@
  * Integrates the mesh CA with federation trust. The CA gets access to the members' reports, each server reports its
  * signing certificate, and the primary's leader releases and prunes issuers in the trust record.
  */
-import { type CADriver, type MemberFacts, readSigningCertificate, subjectOf } from '#ca'
+import { type CADriver, type MemberTrustView, readSigningCertificate, subjectOf } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
 import type { ReadTx } from '#state'
 import { watchState } from '../reconcile.ts'
-import { withRegistered } from '../registration.ts'
+import { withRegisteredMember } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { withIssuersAdvanced } from './issuer-binding.ts'
+import { withIssuersReconciled } from './issuer-binding.ts'
 import { meshRootRotation } from './root-rotation.ts'
-import { hasEarlierRelease, keyIdsInUse, trustsRoot, useOfRoot, waitingForReporting } from './usage.ts'
+import { hasEarlierRelease, keyIdsInUse, reportingMembersFailingCheck, rootUsage, trustsRoot } from './usage.ts'
 
 /** Returns the interface through which the mesh CA queries the member datacenters' trust reports. */
-export function memberFacts(core: TrustCore): MemberFacts {
+export function createMemberTrustView(core: TrustCore): MemberTrustView {
   const { state, random, clock } = core.dependencies
   return {
     trustOf(rootId) {
       if (core.record()?.Primary !== core.datacenter) return 'some'
-      if (waitingForReporting(core.view, trustsRoot(rootId)).length > 0) return 'some'
+      if (reportingMembersFailingCheck(core.view, trustsRoot(rootId)).length > 0) return 'some'
       return core.unsupportedMembers().length > 0 ? 'reporting' : 'all'
     },
-    useOf: (rootId) => useOfRoot(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
+    useOf: (rootId) => rootUsage(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
     keyIdsInUse: (datacenter) => keyIdsInUse(core.reportOf(datacenter)),
     hasEarlierRelease: () => hasEarlierRelease(core.view),
-    registered: (trust, datacenter) => withRegistered(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
+    registered: (trust, datacenter) =>
+      withRegisteredMember(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
   }
 }
 
@@ -45,7 +46,7 @@ async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
     if (trust?.Primary !== core.datacenter || rootIds.length === 0) return undefined
     const view = { serversOf, trust, reportOf: (name: string) => tx.memberReports.get(name) }
     const { leafTtlMs } = ca.ca.configuration.settings
-    const next = withIssuersAdvanced(view, { rootIds, leafTtlMs, nowMs: clock.wallMs() })
+    const next = withIssuersReconciled(view, { rootIds, leafTtlMs, nowMs: clock.wallMs() })
     return next === trust ? undefined : next
   }
   if (state.read(advanced).value === undefined) return

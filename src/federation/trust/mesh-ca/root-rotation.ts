@@ -3,11 +3,18 @@
  * (ca/primary-staging.ts). The steps here trigger each stage, and use the members' reports to detect its completion.
  */
 import { activeMembers, type CADriver, withIssuerBinding } from '#ca'
-import type { RotationWait } from '#codec'
-import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
+import type { BlockingDatacenter } from '#codec'
+import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { type ServerCheck, waitingFor } from '../waits.ts'
-import { onceComplete, trustsRoot, usesNoOutdatedIssuer, usesOnly, waitingForReporting, withLagging } from './usage.ts'
+import { membersFailingCheck, type ServerReportCheck } from '../waits.ts'
+import {
+  appendLaggingProxies,
+  reportingMembersFailingCheck,
+  requireCompleteProxyReport,
+  trustsRoot,
+  usesNoOutdatedIssuer,
+  usesOnlyRoots,
+} from './usage.ts'
 
 const BLOCKERS = {
   starting: 'the CA has not created the new root yet',
@@ -18,16 +25,16 @@ const BLOCKERS = {
 }
 
 export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation {
-  const own = (Reason: string): readonly RotationWait[] => [{ Datacenter: core.datacenter, Reason }]
+  const own = (Reason: string): readonly BlockingDatacenter[] => [{ Datacenter: core.datacenter, Reason }]
   // Normally, skip members that send no reports: the cross-signed certificate lets them verify the new root. A
   // compromised root must not cross-sign, so in that case wait for all members.
-  const waits = ({ compromised }: RotationRun, check: ServerCheck) =>
-    (compromised ? waitingFor : waitingForReporting)(core.view, check)
+  const waits = ({ compromised }: RotationStepContext, check: ServerReportCheck) =>
+    (compromised ? membersFailingCheck : reportingMembersFailingCheck)(core.view, check)
 
   async function advance(
     step: 'distribute' | 'activate' | 'retire',
-    run: RotationRun,
-  ): Promise<readonly RotationWait[]> {
+    run: RotationStepContext,
+  ): Promise<readonly BlockingDatacenter[]> {
     if (core.requireRecord().IssuerBinding === '') await core.update(withIssuerBinding)
     const progress = await ca.rotate({ step, id: run.id, compromised: run.compromised })
     if (!('rootId' in progress)) return own(BLOCKERS[progress.kind])
@@ -38,7 +45,7 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
     }
     if (step === 'distribute') return []
     if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, usesNoOutdatedIssuer)
-    if (step === 'activate') return waits(run, usesOnly(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
+    if (step === 'activate') return waits(run, usesOnlyRoots(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
     return run.compromised ? waits(run, hasDropped(core.requireRecord().DroppedRoots ?? [])) : []
   }
 
@@ -54,11 +61,11 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
   }
 }
 
-function hasDropped(rootIds: readonly string[]): ServerCheck {
-  return onceComplete((server) => {
+function hasDropped(rootIds: readonly string[]): ServerReportCheck {
+  return requireCompleteProxyReport((server) => {
     const { TrustedRoots, Lagging } = server.Proxies
     const isDone = !Lagging?.length && !TrustedRoots?.some((id) => rootIds.includes(id))
-    return isDone ? undefined : withLagging('or one of its proxies still trusts an old root', server)
+    return isDone ? undefined : appendLaggingProxies('or one of its proxies still trusts an old root', server)
   })
 }
 

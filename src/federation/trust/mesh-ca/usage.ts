@@ -6,8 +6,8 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { activeMembers, issuerKeyId, keyIdOf } from '#ca'
-import type { CARoot, MemberReport, RotationWait, ServerTrustReport } from '#codec'
-import { type MembersView, type ServerCheck, unsupportedMembers, waitingFor } from '../waits.ts'
+import type { BlockingDatacenter, CARoot, MemberReport, ServerTrustReport } from '#codec'
+import { type MembersView, membersFailingCheck, membersWithoutTrustSupport, type ServerReportCheck } from '../waits.ts'
 
 /** Whether any member datacenter runs, or might run, a Hanse release without federation trust. */
 export function hasEarlierRelease(view: MembersView): boolean {
@@ -19,49 +19,52 @@ export function hasEarlierRelease(view: MembersView): boolean {
 }
 
 /** Returns the members whose servers fail `check`, except those that cannot send reports (Consul, older releases). */
-export function waitingForReporting(view: MembersView, check: ServerCheck): readonly RotationWait[] {
-  const silent = new Set(unsupportedMembers(view).map(({ Datacenter }) => Datacenter))
-  return waitingFor(view, check).filter(({ Datacenter }) => !silent.has(Datacenter))
+export function reportingMembersFailingCheck(
+  view: MembersView,
+  check: ServerReportCheck,
+): readonly BlockingDatacenter[] {
+  const silent = new Set(membersWithoutTrustSupport(view).map(({ Datacenter }) => Datacenter))
+  return membersFailingCheck(view, check).filter(({ Datacenter }) => !silent.has(Datacenter))
 }
 
 /** Appends the IDs of the server's lagging proxies, if any, to a message. */
-export function withLagging(reason: string, { Proxies }: ServerTrustReport): string {
+export function appendLaggingProxies(reason: string, { Proxies }: ServerTrustReport): string {
   return Proxies.Lagging?.length ? `${reason} (${Proxies.Lagging.join(', ')})` : reason
 }
 
 /** Wraps `check` so that it fails until the server's report covers all of its proxies. */
-export function onceComplete(check: ServerCheck): ServerCheck {
+export function requireCompleteProxyReport(check: ServerReportCheck): ServerReportCheck {
   return (server, member) => (server.Proxies.Complete ? check(server, member) : 'is waiting for its proxies to connect')
 }
 
 /** Checks that all of a server's proxies trust a root. */
-export function trustsRoot(rootId: string): ServerCheck {
-  return onceComplete((server) =>
+export function trustsRoot(rootId: string): ServerReportCheck {
+  return requireCompleteProxyReport((server) =>
     server.Proxies.TrustedRoots?.includes(rootId)
       ? undefined
-      : withLagging('or one of its proxies does not trust the new root yet', server),
+      : appendLaggingProxies('or one of its proxies does not trust the new root yet', server),
   )
 }
 
 /** Checks that a server's signing certificate and all of its proxies' leaves chain to one of these roots. */
-export function usesOnly(roots: readonly CARoot[]): ServerCheck {
+export function usesOnlyRoots(roots: readonly CARoot[]): ServerReportCheck {
   const ids = roots.map(({ ID }) => ID)
   const rootKeys = roots.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
-  return onceComplete((server, { Issuers }) => {
+  return requireCompleteProxyReport((server, { Issuers }) => {
     if (!ids.includes(server.SigningRootID)) return 'still signs under an old root'
     const issuerKeys = (Issuers ?? []).filter(({ RootID }) => ids.includes(RootID)).map(issuerKeyId)
     const allowed = [server.SigningKeyID, ...rootKeys, ...issuerKeys]
     const isDone = (server.Proxies.LeafAuthorityKeyIDs ?? []).every((keyId) => allowed.includes(keyId))
-    return isDone ? undefined : withLagging('still has leaf certificates from an old root', server)
+    return isDone ? undefined : appendLaggingProxies('still has leaf certificates from an old root', server)
   })
 }
 
 /** Checks that a server and its proxies' leaves use only issuers that are in the trust record and not outdated. */
-export const usesNoOutdatedIssuer: ServerCheck = onceComplete((server, { Issuers }) => {
+export const usesNoOutdatedIssuer: ServerReportCheck = requireCompleteProxyReport((server, { Issuers }) => {
   const current = (Issuers ?? []).filter(({ Outdated }) => !Outdated).map(issuerKeyId)
   if (!current.includes(server.SigningKeyID)) return 'still signs with an old intermediate'
   const isDone = (server.Proxies.LeafAuthorityKeyIDs ?? []).every((keyId) => current.includes(keyId))
-  return isDone ? undefined : withLagging('still has leaf certificates from an old intermediate', server)
+  return isDone ? undefined : appendLaggingProxies('still has leaf certificates from an old intermediate', server)
 })
 
 /** Returns the key IDs of the CAs that a member's servers sign with, or that its leaves come from. */
@@ -76,12 +79,16 @@ export function keyIdsInUse(report: MemberReport | undefined): readonly string[]
  * Returns whether any member datacenter may still have leaves that chain to a root.
  * @param roots - all roots of the primary
  */
-export function useOfRoot(view: MembersView, roots: readonly CARoot[], rootId: string): 'yes' | 'no' | 'unknown' {
+export function rootUsage(view: MembersView, roots: readonly CARoot[], rootId: string): 'yes' | 'no' | 'unknown' {
   // Include lost and absent datacenters: without servers, their proxies continue to use their existing leaves.
   const isKeptFor = activeMembers(view.trust).some(({ Lost, Absent, Issuers }) => {
     if (!Lost && !Absent) return false
     return Issuers?.length ? Issuers.some(({ RootID }) => RootID === rootId) : Lost
   })
-  if (isKeptFor || waitingForReporting(view, usesOnly(roots.filter(({ ID }) => ID !== rootId))).length > 0) return 'yes'
-  return unsupportedMembers(view).length > 0 ? 'unknown' : 'no'
+  if (
+    isKeptFor ||
+    reportingMembersFailingCheck(view, usesOnlyRoots(roots.filter(({ ID }) => ID !== rootId))).length > 0
+  )
+    return 'yes'
+  return membersWithoutTrustSupport(view).length > 0 ? 'unknown' : 'no'
 }

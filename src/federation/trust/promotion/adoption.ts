@@ -12,14 +12,14 @@ import {
   FollowedPrimary,
   type PromotionNotice,
 } from '#codec'
-import { MEMBER_CREDENTIAL, WRITE_FENCE } from '#endpoints'
+import { MEMBER_CREDENTIAL_SECRET_NAME, WRITE_FENCE_KEY } from '#endpoints'
 import type { WriteTx } from '#state'
 import { type RotationTarget, runningRotation, unfinishedTargets, withRotation } from '../rotation/rotation-record.ts'
 
 /** The `trustSecrets` key of the credential that a primary will authenticate with if it is demoted to a secondary. */
 export const STANDBY_CREDENTIAL = 'standby-credential'
 
-export interface AdoptionContext {
+export interface PromotionContext {
   readonly datacenter: string
   readonly hasAcls: boolean
   readonly random: Random
@@ -27,7 +27,12 @@ export interface AdoptionContext {
 }
 
 /** Stores a promotion that has been verified and supersedes the one in `trust`. */
-export function adoptPromotion(tx: WriteTx, trust: FederationTrust, notice: PromotionNotice, context: AdoptionContext) {
+export function applyPromotion(
+  tx: WriteTx,
+  trust: FederationTrust,
+  notice: PromotionNotice,
+  context: PromotionContext,
+) {
   if (notice.Primary === context.datacenter) becomePrimary(tx, { ...trust, ...notice }, context)
   else {
     if (trust.Primary === context.datacenter) stepDown(tx, notice.Epoch === trust.Epoch)
@@ -46,13 +51,13 @@ export function adoptPromotion(tx: WriteTx, trust: FederationTrust, notice: Prom
  *   replicated the standby credential's hash, so the current credential stays in use
  */
 function stepDown(tx: WriteTx, wasConcurrent: boolean): void {
-  tx.putTrustSecret(WRITE_FENCE, 'demoted')
+  tx.putTrustSecret(WRITE_FENCE_KEY, 'demoted')
   const standby = tx.trustSecrets.get(STANDBY_CREDENTIAL)
-  if (standby !== undefined && !wasConcurrent) tx.putTrustSecret(MEMBER_CREDENTIAL, standby)
+  if (standby !== undefined && !wasConcurrent) tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, standby)
   tx.deleteTrustSecret(STANDBY_CREDENTIAL)
 }
 
-function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionContext): void {
+function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionContext): void {
   const { datacenter, hasAcls, random, wallMs } = context
   const Members = (trust.Members ?? []).map((member): FederationMember => {
     if (member.Status !== 'active') return member
@@ -68,7 +73,7 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
   // is skipped in two cases:
   // - The servers still use the CA from their `tls` settings, whose key no primary stores.
   // - A former primary is lost, and no `-compromised` rotation is running. The rotation would wait for it and block all
-  //   later rotations, so ServerCaKeeper replaces the CA instead.
+  //   later rotations, so ServerCaReconciler replaces the CA instead.
   const running = runningRotation(trust)
   const compromised = running?.Compromised === true
   const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
@@ -77,7 +82,7 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: AdoptionCon
   const targets = [...own, ...unfinishedTargets(running)].filter((each) => !skipsServerCa || each !== 'server-ca')
   const request = { id: uuid(random), targets, wallMs, compromised, retireLast: true }
   tx.putFederationTrust(withRotation({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request))
-  tx.deleteTrustSecret(WRITE_FENCE)
+  tx.deleteTrustSecret(WRITE_FENCE_KEY)
   // Mark ACLs as bootstrapped, because that marker is not replicated. Without the marker, anyone could bootstrap a
   // management token here.
   if (hasAcls && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()

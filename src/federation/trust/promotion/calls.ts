@@ -27,7 +27,7 @@ export async function callDatacenter<A extends object, R>(
 }
 
 /** Whether any server of another datacenter responds right now. */
-export function responds(core: TrustCore, datacenter: string): Promise<boolean> {
+export function pingDatacenter(core: TrustCore, datacenter: string): Promise<boolean> {
   const ping = { method: 'Status.Ping', body: encode(EmptyReadRequest, EmptyReadRequest.of()) }
   const call = { datacenter, ...ping, timeoutMs: PING_TIMEOUT_MS, own: true, probe: true }
   return core.dependencies.router.forward(call).then(
@@ -37,7 +37,7 @@ export function responds(core: TrustCore, datacenter: string): Promise<boolean> 
 }
 
 /** Sanitizes an error or text from another datacenter for display: truncates it and replaces control characters. */
-export function reasonOf(cause: unknown): string {
+export function sanitizeForDisplay(cause: unknown): string {
   const text = typeof cause === 'string' ? cause : messageOf(cause)
   return text.slice(0, MAX_REASON_LENGTH).replace(/\p{Cc}/gu, ' ')
 }

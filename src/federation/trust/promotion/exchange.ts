@@ -5,23 +5,28 @@
  */
 import { type Logger, messageOf } from '#base'
 import { activeMembers } from '#ca'
-import { type PromotionNotice, PromotionReply, PromotionRequest } from '#codec'
+import { type PromotionNotice, PromotionNoticeReply, PromotionNoticeRequest } from '#codec'
 import { ANY_DATACENTER, type CallOperation } from '#endpoints'
-import { limitedLogger } from '#net'
+import { rateLimitedLogger } from '#net'
 import type { ReadTx } from '#state'
 import type { Reachability } from '../../gateways/reachability.ts'
 import { asServer } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { unsupportedReason } from '../waits.ts'
-import { type AdoptionContext, adoptPromotion } from './adoption.ts'
-import { callDatacenter, reasonOf } from './calls.ts'
-import { malformation, missingAuthorization, noticeOf, supersedes } from './notice.ts'
+import { trustUnsupportedReason } from '../waits.ts'
+import { applyPromotion, type PromotionContext } from './adoption.ts'
+import { callDatacenter, sanitizeForDisplay } from './calls.ts'
+import {
+  invalidPromotionReason,
+  isNewerPromotion,
+  latestPromotionNotice,
+  unauthorizedPromotionReason,
+} from './notice.ts'
 
 const RETRY_MS = 1_000
 /** How often an exchange is repeated, in case the peer has restored a snapshot or received a newer promotion. */
 const REPEAT_MS = 30_000
 
-export function adoptionContext({ datacenter, endpoints, dependencies }: TrustCore): AdoptionContext {
+export function promotionContext({ datacenter, endpoints, dependencies }: TrustCore): PromotionContext {
   const { random, clock } = dependencies
   return { datacenter, hasAcls: endpoints.acl.enabled, random, wallMs: clock.wallMs() }
 }
@@ -36,14 +41,14 @@ export class PromotionExchange {
   constructor(core: TrustCore, reachability: Pick<Reachability, 'path' | 'onChange'>) {
     this.#core = core
     this.#reachability = reachability
-    this.#refusals = limitedLogger(core.dependencies.log, core.dependencies.clock)
+    this.#refusals = rateLimitedLogger(core.dependencies.log, core.dependencies.clock)
   }
 
-  readonly operation: CallOperation<PromotionRequest, PromotionReply> = {
+  readonly operation: CallOperation<PromotionNoticeRequest, PromotionNoticeReply> = {
     name: 'Federation.ExchangePromotion',
     access: 'call',
-    args: PromotionRequest,
-    reply: PromotionReply,
+    args: PromotionNoticeRequest,
+    reply: PromotionNoticeReply,
     scope: 'here',
     onLeader: true,
     callers: () => ANY_DATACENTER,
@@ -51,12 +56,12 @@ export class PromotionExchange {
     run: async ({ callerDatacenter = '' }, { Notice }) => {
       const Refusal = (Notice && (await this.#consider(Notice, callerDatacenter, false))) ?? ''
       if (Refusal !== '') this.#askPrimary()
-      return PromotionReply.of({ Notice: noticeOf(this.#core.record()), Refusal })
+      return PromotionNoticeReply.of({ Notice: latestPromotionNotice(this.#core.record()), Refusal })
     },
   }
 
   /** Exchanges promotions with one datacenter. @param Notice - by default, the latest one known here */
-  async with(datacenter: string, Notice = noticeOf(this.#core.record())): Promise<PromotionReply> {
+  async with(datacenter: string, Notice = latestPromotionNotice(this.#core.record())): Promise<PromotionNoticeReply> {
     const reply = await callDatacenter(this.#core, datacenter, this.operation, { Notice })
     if (reply.Notice) await this.#consider(reply.Notice, datacenter, true)
     return reply
@@ -76,11 +81,12 @@ export class PromotionExchange {
     const judge = (tx: ReadTx) => {
       const trust = tx.federationTrust()
       if (trust === undefined) return { refusal: 'it has no list of members yet' }
-      if (!supersedes(notice, trust)) return {}
+      if (!isNewerPromotion(notice, trust)) return {}
       const isEndorsed = isReply && sender === trust.Primary && sender === core.primary
       const verifier = { acl: core.endpoints.acl, wallMs: clock.wallMs() }
       const refusal =
-        malformation(trust, notice) ?? (isEndorsed ? undefined : missingAuthorization(tx, notice, verifier))
+        invalidPromotionReason(trust, notice) ??
+        (isEndorsed ? undefined : unauthorizedPromotionReason(tx, notice, verifier))
       return refusal === undefined ? { trust } : { refusal }
     }
     const first = state.read(judge).value
@@ -90,7 +96,7 @@ export class PromotionExchange {
         : await state
             .write((tx) => {
               const verdict = judge(tx)
-              if (verdict.trust) adoptPromotion(tx, verdict.trust, notice, adoptionContext(core))
+              if (verdict.trust) applyPromotion(tx, verdict.trust, notice, promotionContext(core))
               return verdict
             })
             .then(({ value }) => value)
@@ -113,7 +119,8 @@ export class PromotionExchange {
       busy.add(datacenter)
       const isSettled = await this.with(datacenter).then(
         ({ Refusal }) => {
-          if (Refusal !== '') log.debug('a datacenter refused the promotion', { datacenter, reason: reasonOf(Refusal) })
+          if (Refusal !== '')
+            log.debug('a datacenter refused the promotion', { datacenter, reason: sanitizeForDisplay(Refusal) })
           return true
         },
         (error: unknown) => {
@@ -142,7 +149,7 @@ export class PromotionExchange {
       run()
     }
     this.#askPrimary = () => again([core.primary])
-    const timer = clock.every(REPEAT_MS, () => again(this.#isCurious ? [...offered.keys()] : [core.primary]))
+    const timer = clock.every(REPEAT_MS, () => again(this.#shouldPollAllMembers ? [...offered.keys()] : [core.primary]))
     const stops = [
       () => timer.cancel(),
       core.onChange(run),
@@ -157,7 +164,7 @@ export class PromotionExchange {
   }
 
   /** Whether to poll all members for missed promotions: true if this datacenter is the primary or cannot reach it. */
-  get #isCurious(): boolean {
+  get #shouldPollAllMembers(): boolean {
     return this.#core.isPrimary || this.#reachability.path(this.#core.primary)?.reachable !== true
   }
 
@@ -169,10 +176,12 @@ export class PromotionExchange {
     const core = this.#core
     const trust = core.record()
     const names =
-      this.#isCurious || trust?.Promotion ? activeMembers(trust).map(({ Datacenter }) => Datacenter) : [core.primary]
+      this.#shouldPollAllMembers || trust?.Promotion
+        ? activeMembers(trust).map(({ Datacenter }) => Datacenter)
+        : [core.primary]
     return names.filter((name) => {
       const alive = core.dependencies.router.servers(name).filter(({ status }) => status === 'alive')
-      return trust !== undefined && name !== core.datacenter && alive.length > 0 && !unsupportedReason(alive)
+      return trust !== undefined && name !== core.datacenter && alive.length > 0 && !trustUnsupportedReason(alive)
     })
   }
 }

@@ -5,15 +5,15 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import {
+  type BlockingDatacenter,
   encode,
   FederationMember,
   FederationTrust,
   Promotion,
   ReplicaState,
   ReplicaStateRequest,
-  type RotationWait,
 } from '#codec'
-import { WRITE_FENCE } from '#endpoints'
+import { WRITE_FENCE_KEY } from '#endpoints'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { Handover } from './handover.ts'
@@ -28,13 +28,13 @@ const CURRENT = ReplicaState.of({ Version: 1 })
 async function primary(
   context: TestContext,
   respond: (isFenced: boolean) => ReplicaState | Promise<ReplicaState>,
-  unsupported: readonly RotationWait[] = [],
+  unsupported: readonly BlockingDatacenter[] = [],
 ) {
   const all = await federation(['dc1'])
   context.after(() => all.close())
   const { state, endpoints } = all.of('dc1')
   await state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary: 'dc1', Version: 1, Members })))
-  const isFenced = () => state.read((tx) => tx.trustSecrets.get(WRITE_FENCE)).value !== undefined
+  const isFenced = () => state.read((tx) => tx.trustSecrets.get(WRITE_FENCE_KEY)).value !== undefined
   const router = { forward: async () => encode(ReplicaState, await respond(isFenced())) }
   let reconcile = async () => {}
   const core = {

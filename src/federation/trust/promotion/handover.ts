@@ -8,16 +8,22 @@
  */
 import { sleep, uuid } from '#base'
 import { activeMember, compareTrustVersions } from '#ca'
-import { Empty, type PromotionNotice, PromotionRequest, type ReplicaState, type ReplicaStateRequest } from '#codec'
-import { ANY_DATACENTER, type CallOperation, WRITE_FENCE } from '#endpoints'
+import {
+  Empty,
+  type PromotionNotice,
+  PromotionNoticeRequest,
+  type ReplicaState,
+  type ReplicaStateRequest,
+} from '#codec'
+import { ANY_DATACENTER, type CallOperation, WRITE_FENCE_KEY } from '#endpoints'
 import type { ReadTx } from '#state'
 import { storedPrimary } from '../effective-primary.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { adoptPromotion } from './adoption.ts'
-import { callDatacenter, reasonOf } from './calls.ts'
+import { applyPromotion } from './adoption.ts'
+import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
-import { adoptionContext } from './exchange.ts'
-import { malformation, missingAuthorization } from './notice.ts'
+import { promotionContext } from './exchange.ts'
+import { invalidPromotionReason, unauthorizedPromotionReason } from './notice.ts'
 
 /** Timeout for the candidate to catch up on replication. Applies twice: before and after global writes are blocked. */
 const CATCH_UP_MS = 5_000
@@ -38,10 +44,10 @@ export class Handover {
     )
   }
 
-  readonly operation: CallOperation<PromotionRequest, Empty> = {
+  readonly operation: CallOperation<PromotionNoticeRequest, Empty> = {
     name: 'Federation.Handover',
     access: 'write',
-    args: PromotionRequest,
+    args: PromotionNoticeRequest,
     reply: Empty,
     scope: 'here',
     onLeader: true,
@@ -56,7 +62,7 @@ export class Handover {
 
   async #handOver(notice: PromotionNotice): Promise<void> {
     const { state, random, log } = this.#core.dependencies
-    const candidate = reasonOf(notice.Primary)
+    const candidate = sanitizeForDisplay(notice.Primary)
     const begun = state.read((tx) => this.#requireValid(tx, notice)).value
     requireSupportedMembers(this.#core, candidate)
     if (this.#running !== undefined) {
@@ -69,7 +75,7 @@ export class Handover {
       await this.#untilCaughtUp(candidate, async (replica) => compareTrustVersions(replica, begun) >= 0)
       await state.write((tx) => {
         this.#requireValid(tx, notice)
-        tx.putTrustSecret(WRITE_FENCE, id)
+        tx.putTrustSecret(WRITE_FENCE_KEY, id)
       })
       await this.#untilCaughtUp(candidate, (replica) => this.#stepDown(notice, id, replica))
       log.info('handed over the primary role', { primary: candidate, epoch: notice.Epoch })
@@ -87,15 +93,16 @@ export class Handover {
   #requireValid(tx: ReadTx, notice: PromotionNotice) {
     const { datacenter, endpoints, dependencies } = this.#core
     const { From, MemberID, PrimaryLost } = notice.Promotion
-    const candidate = reasonOf(notice.Primary)
+    const candidate = sanitizeForDisplay(notice.Primary)
     const trust = tx.federationTrust()
     if (trust?.Primary !== datacenter || From !== datacenter || notice.Epoch !== trust.Epoch + 1) {
       throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'the primary has changed in the meantime' })
     }
     const isMember = activeMember(trust, notice.Primary)?.ID === MemberID
-    const invalid = malformation(trust, notice) ?? (isMember && !PrimaryLost ? undefined : 'it is not a secondary')
+    const invalid =
+      invalidPromotionReason(trust, notice) ?? (isMember && !PrimaryLost ? undefined : 'it is not a secondary')
     if (invalid !== undefined) throw promotionError('PROMOTION_INVALID', { candidate, reason: invalid })
-    const reason = missingAuthorization(tx, notice, { acl: endpoints.acl, wallMs: dependencies.clock.wallMs() })
+    const reason = unauthorizedPromotionReason(tx, notice, { acl: endpoints.acl, wallMs: dependencies.clock.wallMs() })
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
     return trust
   }
@@ -110,12 +117,16 @@ export class Handover {
     for (;;) {
       const call = callDatacenter(this.#core, candidate, this.#replicaState, { CatchUp: true }, CATCH_UP_MS)
       const replica = await call.catch((error: unknown) => {
-        throw promotionError('PROMOTION_LAGS', { candidate, reason: `it did not respond: ${reasonOf(error)}` }, error)
+        throw promotionError(
+          'PROMOTION_LAGS',
+          { candidate, reason: `it did not respond: ${sanitizeForDisplay(error)}` },
+          error,
+        )
       })
       if (replica.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
       if (replica.Lag === '' && (await accept(replica))) return
       if (clock.nowMs() >= deadlineMs) {
-        const reason = reasonOf(replica.Lag) || 'it has not replicated the list of members'
+        const reason = sanitizeForDisplay(replica.Lag) || 'it has not replicated the list of members'
         throw promotionError('PROMOTION_LAGS', { candidate, reason })
       }
       await sleep(clock, RETRY_MS)
@@ -129,12 +140,12 @@ export class Handover {
   async #stepDown(notice: PromotionNotice, id: string, replica: ReplicaState): Promise<boolean> {
     const { value } = await this.#core.dependencies.state.write((tx) => {
       const trust = this.#requireValid(tx, notice)
-      if (tx.trustSecrets.get(WRITE_FENCE) !== id) {
+      if (tx.trustSecrets.get(WRITE_FENCE_KEY) !== id) {
         const reason = 'the primary has elected another leader, which has resumed writes'
         throw promotionError('PROMOTION_CONFLICT', { candidate: notice.Primary, reason })
       }
       if (compareTrustVersions(replica, trust) !== 0) return false
-      adoptPromotion(tx, trust, notice, adoptionContext(this.#core))
+      applyPromotion(tx, trust, notice, promotionContext(this.#core))
       return true
     })
     return value
@@ -143,12 +154,12 @@ export class Handover {
   async #lowerAbandonedFence(): Promise<void> {
     const { datacenter, dependencies } = this.#core
     const isAbandoned = (tx: ReadTx) => {
-      const fence = tx.trustSecrets.get(WRITE_FENCE)
+      const fence = tx.trustSecrets.get(WRITE_FENCE_KEY)
       const primary = storedPrimary(tx)?.Datacenter ?? this.#core.primary
       return fence !== undefined && fence !== this.#running && primary === datacenter
     }
     if (!dependencies.state.read(isAbandoned).value) return
-    await dependencies.state.write((tx) => isAbandoned(tx) && tx.deleteTrustSecret(WRITE_FENCE))
+    await dependencies.state.write((tx) => isAbandoned(tx) && tx.deleteTrustSecret(WRITE_FENCE_KEY))
   }
 }
 

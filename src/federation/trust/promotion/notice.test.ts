@@ -16,8 +16,8 @@ import {
 } from '#codec'
 import { type State, StoredRoots } from '#state'
 import { type Federation, federation } from '../../../endpoints/testing/datacenters-fixture.ts'
-import { malformation, missingAuthorization, signNotice, supersedes } from './notice.ts'
-import { lagBehind } from './replica-state.ts'
+import { invalidPromotionReason, isNewerPromotion, signPromotionNotice, unauthorizedPromotionReason } from './notice.ts'
+import { describeReplicaLag } from './replica-state.ts'
 
 const random = seededRandom(37)
 const AT = '2026-01-01T00:00:00.000Z'
@@ -56,12 +56,12 @@ async function signedBy(
   const token = ACLToken.of({ AccessorID: uuid(random), SecretID: uuid(random), Policies, ...fields })
   await state.write((tx) => tx.putAclToken(hashedToken(token)))
   return state.read((tx) =>
-    signNotice(tx, notice(Primary, 1, { AccessorID: token.AccessorID, MemberID }), token.SecretID),
+    signPromotionNotice(tx, notice(Primary, 1, { AccessorID: token.AccessorID, MemberID }), token.SecretID),
   ).value
 }
 
 const refusalOf = (promotion: PromotionNotice) =>
-  state.read((tx) => missingAuthorization(tx, promotion, verifier)).value
+  state.read((tx) => unauthorizedPromotionReason(tx, promotion, verifier)).value
 
 test('the signature covers every field, and the cluster ID', async () => {
   const [signed, other] = [await signedBy(), await signedBy()]
@@ -96,11 +96,11 @@ test('an evicted datacenter cannot be promoted under another member ID, unlike o
 })
 
 test('a promotion of a former member, or with absurd fields, is refused regardless of its signer', () => {
-  assert.equal(malformation(trust, notice('dc2', 1)), undefined)
-  assert.match(malformation(trust, notice('dc3', 1)) ?? '', /no longer a member/)
-  assert.match(malformation(trust, notice('dc2', 2 ** 50)) ?? '', /epoch/)
-  assert.match(malformation(trust, notice('dc2\n', 1)) ?? '', /malformed/)
-  assert.match(malformation(trust, notice('dc1', 1)) ?? '', /malformed/)
+  assert.equal(invalidPromotionReason(trust, notice('dc2', 1)), undefined)
+  assert.match(invalidPromotionReason(trust, notice('dc3', 1)) ?? '', /no longer a member/)
+  assert.match(invalidPromotionReason(trust, notice('dc2', 2 ** 50)) ?? '', /epoch/)
+  assert.match(invalidPromotionReason(trust, notice('dc2\n', 1)) ?? '', /malformed/)
+  assert.match(invalidPromotionReason(trust, notice('dc1', 1)) ?? '', /malformed/)
 })
 
 test('datacenters that see the same promotions in any order, and repeatedly, agree on the primary', () => {
@@ -109,8 +109,8 @@ test('datacenters that see the same promotions in any order, and repeatedly, agr
       notice(name, 1 + random.int(2), { At: new Date(Date.parse(AT) + random.int(2)).toISOString() }),
     )
     const outcome = () =>
-      shuffled([...notices, ...notices], random).reduce<Parameters<typeof supersedes>[1]>(
-        (known, next) => (supersedes(next, known) ? next : known),
+      shuffled([...notices, ...notices], random).reduce<Parameters<typeof isNewerPromotion>[1]>(
+        (known, next) => (isNewerPromotion(next, known) ? next : known),
         trust,
       )
     const first = outcome()
@@ -122,9 +122,12 @@ test('datacenters that see the same promotions in any order, and repeatedly, agr
 test('a candidate lags unless it has the same records as another secondary, or provably newer ones', () => {
   const replica = (Index: number, Digest: string, Version = 1) =>
     ReplicaState.of({ Version, Types: { 'acl-tokens': { Index, Digest } } })
-  assert.equal(lagBehind(replica(5, 'same'), replica(9, 'same'), 'dc3'), undefined)
-  assert.equal(lagBehind(replica(9, 'new'), replica(5, 'old'), 'dc3'), undefined)
-  assert.match(lagBehind(replica(5, 'old'), replica(9, 'new'), 'dc3') ?? '', /"dc3" has acl-tokens up to index 9/)
-  assert.match(lagBehind(replica(9, 'one'), replica(0, 'other'), 'dc3') ?? '', /may be newer/)
-  assert.match(lagBehind(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '', /newer list of members/)
+  assert.equal(describeReplicaLag(replica(5, 'same'), replica(9, 'same'), 'dc3'), undefined)
+  assert.equal(describeReplicaLag(replica(9, 'new'), replica(5, 'old'), 'dc3'), undefined)
+  assert.match(
+    describeReplicaLag(replica(5, 'old'), replica(9, 'new'), 'dc3') ?? '',
+    /"dc3" has acl-tokens up to index 9/,
+  )
+  assert.match(describeReplicaLag(replica(9, 'one'), replica(0, 'other'), 'dc3') ?? '', /may be newer/)
+  assert.match(describeReplicaLag(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '', /newer list of members/)
 })

@@ -18,13 +18,13 @@ const MAX_EPOCH_STEP = 1_000
 const MAX_FIELD_LENGTH = 128
 
 /** What a datacenter needs, besides its store, to verify a promotion. */
-export interface Verifier {
+export interface PromotionVerificationContext {
   readonly acl: Pick<AclPort, 'enabled' | 'defaultPolicy'>
   readonly wallMs: number
 }
 
 /** Returns the latest promotion in the trust record, or null if there has been none. */
-export function noticeOf(trust: FederationTrust | undefined): PromotionNotice | null {
+export function latestPromotionNotice(trust: FederationTrust | undefined): PromotionNotice | null {
   return trust?.Promotion ? { Primary: trust.Primary, Epoch: trust.Epoch, Promotion: trust.Promotion } : null
 }
 
@@ -32,7 +32,10 @@ export function noticeOf(trust: FederationTrust | undefined): PromotionNotice | 
  * Whether a promotion replaces the one in a record. Of two concurrent promotions, which have the same epoch, every
  * datacenter picks the later one.
  */
-export function supersedes(notice: PromotionNotice, known: Pick<FederationTrust, 'Primary' | 'Epoch' | 'Promotion'>) {
+export function isNewerPromotion(
+  notice: PromotionNotice,
+  known: Pick<FederationTrust, 'Primary' | 'Epoch' | 'Promotion'>,
+) {
   if (notice.Epoch !== known.Epoch) return notice.Epoch > known.Epoch
   if (known.Promotion === null || notice.Primary === known.Primary) return false
   const laterMs = Date.parse(notice.Promotion.At) - Date.parse(known.Promotion.At)
@@ -48,13 +51,13 @@ function signedPart(tx: ReadTx, { Primary, Epoch, Promotion }: PromotionNotice):
 }
 
 /** Signs a promotion with an ACL token. @param secret - the SecretID of the token in `notice.Promotion.AccessorID` */
-export function signNotice(tx: ReadTx, notice: PromotionNotice, secret: string): PromotionNotice {
+export function signPromotionNotice(tx: ReadTx, notice: PromotionNotice, secret: string): PromotionNotice {
   const Signature = signWithToken(secret, 'promotion', signedPart(tx, notice))
   return { ...notice, Promotion: { ...notice.Promotion, Signature } }
 }
 
 /** Validates a promotion's fields, but not its signature. Returns why it is invalid, or undefined if it is valid. */
-export function malformation(trust: FederationTrust, { Primary, Epoch, Promotion }: PromotionNotice) {
+export function invalidPromotionReason(trust: FederationTrust, { Primary, Epoch, Promotion }: PromotionNotice) {
   const { From, AccessorID, MemberID, Signature } = Promotion
   const isShort = [AccessorID, MemberID, Signature].every(({ length }) => length <= MAX_FIELD_LENGTH)
   if (!isDatacenterName(Primary) || !isDatacenterName(From) || From === Primary || !isShort) return 'it is malformed'
@@ -67,7 +70,11 @@ export function malformation(trust: FederationTrust, { Primary, Epoch, Promotion
 }
 
 /** Returns why a promotion is not authorized, or undefined if it is. */
-export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl, wallMs }: Verifier) {
+export function unauthorizedPromotionReason(
+  tx: ReadTx,
+  notice: PromotionNotice,
+  { acl, wallMs }: PromotionVerificationContext,
+) {
   const trust = tx.federationTrust()
   // Without ACLs there is no token to verify, and every member can already change everything, so membership is enough.
   if (!acl.enabled) {
@@ -80,7 +87,7 @@ export function missingAuthorization(tx: ReadTx, notice: PromotionNotice, { acl,
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
-  // Also check by name: an evicted datacenter may still have a token, and could pass malformation() with an invented
+  // Also check by name: an evicted datacenter may still have a token, and could pass invalidPromotionReason() with an invented
   // member ID.
   if (isFormerMember(trust, notice.Primary)) return `"${notice.Primary}" is no longer a member of the federation`
   // Evaluate the token's permissions as they apply in the primary, because a secondary may write policies that apply to

@@ -8,7 +8,7 @@ import { FederationTrust } from '#codec'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import type { ReplicationStatus } from '../../replication/replication.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { progressOf, storeProgress } from './progress.ts'
+import { persistReplicationProgress, readReplicationProgress } from './progress.ts'
 
 const statuses = (policies: number, roles: number) => ({
   'acl-policies': { index: policies } as ReplicationStatus,
@@ -29,13 +29,15 @@ test('an index that becomes known after the others is stored, although no record
   }
   const core = { dependencies: { state, clock: { after }, log: silentLogger } } as unknown as TrustCore
   let current = statuses(0, 0)
-  storeProgress(core, () => current, stop.signal)
+  persistReplicationProgress(core, () => current, stop.signal)
   const indexesAfterRestart = async (policies: number, roles: number) => {
     current = statuses(policies, roles)
     due()
     // Writes commit in order, so this waits for the one that stores the progress.
     await state.write((tx) => tx.putTrustSecret('barrier', `${roles}`))
-    return Object.values(state.read((tx) => progressOf(tx, statuses(0, 0))).value).map(({ Index }) => Index)
+    return Object.values(state.read((tx) => readReplicationProgress(tx, statuses(0, 0))).value).map(
+      ({ Index }) => Index,
+    )
   }
   assert.deepEqual(await indexesAfterRestart(5, 0), [5, 0])
   assert.deepEqual(await indexesAfterRestart(5, 7), [5, 7])

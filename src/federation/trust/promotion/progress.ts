@@ -52,7 +52,7 @@ function storedProgress(tx: ReadTx): Progress {
  * Returns the replication index and digest of each record type. A stored index is used only if the replica has not
  * changed since it was stored.
  */
-export function progressOf(tx: ReadTx, statuses: Statuses): Progress {
+export function readReplicationProgress(tx: ReadTx, statuses: Statuses): Progress {
   const stored = storedProgress(tx)
   const entries = Object.entries(statuses).flatMap(([type, { index }]) => {
     const lines = CONTENTS[type]?.(tx).toSorted()
@@ -64,7 +64,7 @@ export function progressOf(tx: ReadTx, statuses: Statuses): Progress {
 }
 
 /** The task of a secondary's leader: stores the progress whenever the replica has changed. */
-export function storeProgress(core: TrustCore, statuses: () => Statuses, signal: AbortSignal): void {
+export function persistReplicationProgress(core: TrustCore, statuses: () => Statuses, signal: AbortSignal): void {
   const { state, clock, log } = core.dependencies
   let timer: Timer | undefined
   let cancelWatch = () => {}
@@ -76,7 +76,7 @@ export function storeProgress(core: TrustCore, statuses: () => Statuses, signal:
       const Epoch = tx.federationTrust()?.Epoch
       // Only promotions need the stored progress, and they are impossible without a trust record.
       if (Epoch === undefined) return undefined
-      return { Epoch, Types: progressOf(tx, statuses()), before: storedProgress(tx) }
+      return { Epoch, Types: readReplicationProgress(tx, statuses()), before: storedProgress(tx) }
     })
     const types = Object.entries(value?.Types ?? {})
     // A first round that changes nothing fires no watch, so poll until every index is known.

@@ -8,6 +8,7 @@
 import { messageOf } from '#base'
 import { activeMember, activeMembers } from '#ca'
 import {
+  type BlockingDatacenter,
   type FederationMember,
   type FederationTrust,
   PromoteReply,
@@ -16,28 +17,27 @@ import {
   type PromotionNotice,
   type ReplicaState,
   type ReplicaStateRequest,
-  type RotationWait,
 } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
-import { callDatacenter, reasonOf } from './calls.ts'
+import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
 import type { PromotionExchange } from './exchange.ts'
 import { type Handover, requireSupportedMembers } from './handover.ts'
-import { missingAuthorization, noticeOf, signNotice } from './notice.ts'
-import { lagBehind } from './replica-state.ts'
+import { latestPromotionNotice, signPromotionNotice, unauthorizedPromotionReason } from './notice.ts'
+import { describeReplicaLag } from './replica-state.ts'
 
 /** Timeout of the Federation.Handover RPC. Must exceed the longest possible handover. */
 const HANDOVER_TIMEOUT_MS = 25_000
 
-export interface PromoteParts {
+export interface PromoteDependencies {
   readonly core: TrustCore
   readonly exchange: PromotionExchange
   readonly handover: Handover
   readonly replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
 }
 
-export function promoteOperation(parts: PromoteParts): CallOperation<PromoteRequest, PromoteReply> {
+export function promoteOperation(parts: PromoteDependencies): CallOperation<PromoteRequest, PromoteReply> {
   return {
     name: 'Federation.Promote',
     access: 'write',
@@ -53,16 +53,16 @@ export function promoteOperation(parts: PromoteParts): CallOperation<PromoteRequ
   }
 }
 
-async function promote(parts: PromoteParts, context: CallContext, args: PromoteRequest): Promise<PromoteReply> {
+async function promote(parts: PromoteDependencies, context: CallContext, args: PromoteRequest): Promise<PromoteReply> {
   const { core } = parts
   const trust = core.requireRecord()
-  const candidate = reasonOf(args.Candidate || core.datacenter)
+  const candidate = sanitizeForDisplay(args.Candidate || core.datacenter)
   const invalid = (reason: string) => promotionError('PROMOTION_INVALID', { candidate, reason })
   const member = activeMember(trust, candidate)
   if (member === undefined) throw invalid('it is not a member of the federation')
   if (args.Force && !args.PrimaryLost) throw invalid('-force applies only with -primary-lost')
   if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
-  if (member.Datacenter === trust.Primary) return announce(parts, noticeOf(trust), '')
+  if (member.Datacenter === trust.Primary) return announce(parts, latestPromotionNotice(trust), '')
   const notice = signedNotice(context, trust, member, args)
   if (args.PrimaryLost) await requireReplaceable(parts, trust, member.Datacenter, args.Force)
   else await handOver(parts, notice)
@@ -82,10 +82,10 @@ function signedNotice(
   const unsigned = { Primary: candidate, Epoch: Epoch + 1, Promotion: promotion }
   if (!acl.enabled) return unsigned
   return state.read((tx) => {
-    const notice = signNotice(tx, unsigned, Token)
+    const notice = signPromotionNotice(tx, unsigned, Token)
     // Skip the check if the token has no local replica. The other datacenters still verify the signature.
     const token = tx.aclTokens.get(AccessorID)
-    const reason = token && missingAuthorization(tx, notice, { acl, wallMs })
+    const reason = token && unauthorizedPromotionReason(tx, notice, { acl, wallMs })
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
     // Reject a token that expires: the lost primary must be able to verify the signature whenever it comes back.
     if (PrimaryLost && !Force && token?.ExpirationTime) {
@@ -96,21 +96,27 @@ function signedNotice(
   }).value
 }
 
-async function handOver({ core, handover }: PromoteParts, Notice: PromotionNotice): Promise<void> {
+async function handOver({ core, handover }: PromoteDependencies, Notice: PromotionNotice): Promise<void> {
   const { Primary: candidate, Promotion: promotion } = Notice
   try {
     await callDatacenter(core, promotion.From, handover.operation, { Notice }, HANDOVER_TIMEOUT_MS)
   } catch (error) {
     if (promotionError.is(error)) throw error
     const [, reason] = /Cannot promote "[^"]*": (.*)/s.exec(messageOf(error)) ?? []
-    if (reason !== undefined) throw promotionError('PROMOTION_REFUSED', { candidate, reason: reasonOf(reason) }, error)
-    const facts = { candidate, datacenter: promotion.From, reason: reasonOf(error) }
+    if (reason !== undefined)
+      throw promotionError('PROMOTION_REFUSED', { candidate, reason: sanitizeForDisplay(reason) }, error)
+    const facts = { candidate, datacenter: promotion.From, reason: sanitizeForDisplay(error) }
     throw promotionError('PROMOTION_NO_HANDOVER', facts, error)
   }
 }
 
 /** Checks that the primary is lost, and that the candidate has everything that any reachable secondary has. */
-async function requireReplaceable(parts: PromoteParts, trust: FederationTrust, candidate: string, force: boolean) {
+async function requireReplaceable(
+  parts: PromoteDependencies,
+  trust: FederationTrust,
+  candidate: string,
+  force: boolean,
+) {
   const { core, replicaState } = parts
   const { Primary: primary } = trust
   const responds = (witness: string) => promotionError('PROMOTION_PRIMARY_RESPONDS', { candidate, primary, witness })
@@ -122,24 +128,31 @@ async function requireReplaceable(parts: PromoteParts, trust: FederationTrust, c
   const others = names.filter((name) => name !== primary && name !== candidate)
   const [own, ...replicas] = await Promise.all([
     ask(candidate).catch((error: unknown) => {
-      throw promotionError('PROMOTION_UNREACHABLE', { candidate, datacenter: candidate, reason: reasonOf(error) })
+      throw promotionError('PROMOTION_UNREACHABLE', {
+        candidate,
+        datacenter: candidate,
+        reason: sanitizeForDisplay(error),
+      })
     }),
     ...others.map((name) => ask(name).catch(() => undefined)),
   ])
   const moved = (name: string, { Primary }: ReplicaState) =>
-    promotionError('PROMOTION_CONFLICT', { candidate, reason: `"${name}" already follows "${reasonOf(Primary)}"` })
+    promotionError('PROMOTION_CONFLICT', {
+      candidate,
+      reason: `"${name}" already follows "${sanitizeForDisplay(Primary)}"`,
+    })
   if (own.Primary !== primary) throw moved(candidate, own)
   if (own.PrimaryResponds) throw responds(candidate)
   if (own.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
   // A hostile secondary can report anything, so the operator must be able to overrule it.
   if (force) return
-  if (own.Lag !== '') throw promotionError('PROMOTION_LAGS', { candidate, reason: reasonOf(own.Lag) })
+  if (own.Lag !== '') throw promotionError('PROMOTION_LAGS', { candidate, reason: sanitizeForDisplay(own.Lag) })
   for (const [at, name] of others.entries()) {
     const replica = replicas[at]
     if (replica === undefined || replica.Epoch < own.Epoch) continue
     if (replica.Primary !== primary) throw moved(name, replica)
     if (replica.PrimaryResponds) throw responds(name)
-    const reason = lagBehind(own, replica, name)
+    const reason = describeReplicaLag(own, replica, name)
     if (reason !== undefined) throw promotionError('PROMOTION_LAGS', { candidate, reason })
   }
 }
@@ -148,7 +161,11 @@ async function requireReplaceable(parts: PromoteParts, trust: FederationTrust, c
  * Sends the promotion to the new primary, then to all other members. Unreachable members receive it later through the
  * periodic exchange (exchange.ts).
  */
-async function announce(parts: PromoteParts, notice: PromotionNotice | null, From: string): Promise<PromoteReply> {
+async function announce(
+  parts: PromoteDependencies,
+  notice: PromotionNotice | null,
+  From: string,
+): Promise<PromoteReply> {
   const { core, exchange } = parts
   const trust = core.requireRecord()
   const { Primary, Epoch } = notice ?? trust
@@ -159,18 +176,24 @@ async function announce(parts: PromoteParts, notice: PromotionNotice | null, Fro
    */
   const tell = async (datacenter: string): Promise<string | undefined> => {
     const { Notice, Refusal } = await exchange.with(datacenter, notice).catch(() => exchange.with(datacenter, notice))
-    if (Refusal !== '') return reasonOf(Refusal)
-    return (Notice?.Primary ?? Primary) === Primary ? undefined : `it follows "${reasonOf(Notice?.Primary)}"`
+    if (Refusal !== '') return sanitizeForDisplay(Refusal)
+    return (Notice?.Primary ?? Primary) === Primary ? undefined : `it follows "${sanitizeForDisplay(Notice?.Primary)}"`
   }
   const reason = await tell(Primary).catch((error: unknown) => {
-    throw promotionError('PROMOTION_UNREACHABLE', { candidate: Primary, datacenter: Primary, reason: reasonOf(error) })
+    throw promotionError('PROMOTION_UNREACHABLE', {
+      candidate: Primary,
+      datacenter: Primary,
+      reason: sanitizeForDisplay(error),
+    })
   })
   if (reason !== undefined) throw promotionError('PROMOTION_CONFLICT', { candidate: Primary, reason })
   const others = activeMembers(trust).filter(({ Datacenter }) => Datacenter !== Primary)
   const outcomes = await Promise.all(
-    others.map(async ({ Datacenter }): Promise<RotationWait> => {
+    others.map(async ({ Datacenter }): Promise<BlockingDatacenter> => {
       if (Datacenter === From && notice?.Promotion.PrimaryLost) return { Datacenter, Reason: 'it is lost' }
-      const Reason = await tell(Datacenter).catch((error: unknown) => `it did not respond: ${reasonOf(error)}`)
+      const Reason = await tell(Datacenter).catch(
+        (error: unknown) => `it did not respond: ${sanitizeForDisplay(error)}`,
+      )
       return { Datacenter, Reason: Reason ?? '' }
     }),
   )

@@ -3,9 +3,9 @@
  * credential for a later demotion.
  */
 import { credentialHash } from '#base'
-import { activeMember, activeMembers, withMember } from '#ca'
+import { activeMember, activeMembers, withUpdatedMember } from '#ca'
 import type { FederationTrust } from '#codec'
-import { MEMBER_CREDENTIAL } from '#endpoints'
+import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { Reachability } from '../../gateways/reachability.ts'
 import { storedPrimary } from '../effective-primary.ts'
@@ -13,7 +13,7 @@ import type { TrustCore } from '../trust-core.ts'
 import { STANDBY_CREDENTIAL } from './adoption.ts'
 import { PromotionExchange } from './exchange.ts'
 import { Handover } from './handover.ts'
-import { storeProgress } from './progress.ts'
+import { persistReplicationProgress } from './progress.ts'
 import { promoteOperation } from './promote.ts'
 import { type ReplicaSources, replicaStateOperation } from './replica-state.ts'
 
@@ -21,14 +21,17 @@ const CREDENTIAL_BYTES = 32
 /** The prefixes of the trust secrets that only a primary may hold: the keys of server CAs, and pending invitations. */
 const PRIMARY_SECRETS = ['server-ca/', 'invitation/']
 
-export function addPromotion(core: TrustCore, sources: ReplicaSources & { readonly reachability: Reachability }): void {
+export function setUpPromotion(
+  core: TrustCore,
+  sources: ReplicaSources & { readonly reachability: Reachability },
+): void {
   const replicaState = replicaStateOperation(core, sources)
   const exchange = new PromotionExchange(core, sources.reachability)
   const handover = new Handover(core, replicaState)
   const promote = promoteOperation({ core, exchange, handover, replicaState })
   core.addOperations(promote, handover.operation, exchange.operation, replicaState)
   core.addTask('leader', (signal) => exchange.lead(signal))
-  core.addTask('secondary', (signal) => storeProgress(core, () => sources.replicators.status, signal))
+  core.addTask('secondary', (signal) => persistReplicationProgress(core, () => sources.replicators.status, signal))
   core.addReconciler('primary', 'take over the list of members', () => overrulePromotion(core))
   core.addReconciler('primary', 'prepare the credential for a promotion', () => prepareStandbyCredential(core))
   core.addReconciler('primary', 'record the return of the previous primary', () => recordReturns(core))
@@ -64,7 +67,8 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
       return secret !== undefined && hashes?.includes(credentialHash(secret))
     }
     return (
-      !isKnown(MEMBER_CREDENTIAL, own.CredentialHashes) && !isKnown(STANDBY_CREDENTIAL, [own.StandbyCredentialHash])
+      !isKnown(MEMBER_CREDENTIAL_SECRET_NAME, own.CredentialHashes) &&
+      !isKnown(STANDBY_CREDENTIAL, [own.StandbyCredentialHash])
     )
   }
   if (!state.read(isMissing).value) return
@@ -73,7 +77,9 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
   await state.write((tx) => {
     if (!isMissing(tx)) return
     tx.putTrustSecret(STANDBY_CREDENTIAL, credential)
-    tx.updateFederationTrust((trust) => withMember(trust, datacenter, (own) => ({ ...own, StandbyCredentialHash })))
+    tx.updateFederationTrust((trust) =>
+      withUpdatedMember(trust, datacenter, (own) => ({ ...own, StandbyCredentialHash })),
+    )
   })
 }
 
@@ -81,7 +87,7 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
 async function recordReturns(core: TrustCore): Promise<void> {
   for (const { Datacenter, Lost } of activeMembers(core.record())) {
     if (!Lost || core.reportOf(Datacenter) === undefined) continue
-    await core.update((trust) => withMember(trust, Datacenter, (member) => ({ ...member, Lost: false })))
+    await core.update((trust) => withUpdatedMember(trust, Datacenter, (member) => ({ ...member, Lost: false })))
   }
 }
 

@@ -3,12 +3,12 @@
  */
 import { compareTrustVersions } from '#ca'
 import { ReplicaState, ReplicaStateRequest } from '#codec'
-import { ANY_DATACENTER, type CallOperation, wasReplicated } from '#endpoints'
+import { ANY_DATACENTER, type CallOperation, hasReplicatedFromPrimary } from '#endpoints'
 import type { Reachability } from '../../gateways/reachability.ts'
 import type { Replicators } from '../../replication/replicators.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { responds } from './calls.ts'
-import { progressOf } from './progress.ts'
+import { pingDatacenter } from './calls.ts'
+import { readReplicationProgress } from './progress.ts'
 
 /**
  * Replication failures that began at most this long before the primary's last response are attributed to the primary's
@@ -25,7 +25,7 @@ export interface ReplicaSources {
 function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources): string {
   const { state, clock } = core.dependencies
   const followed = state.read((tx) => tx.followedPrimary()).value
-  if (followed === undefined || !wasReplicated(followed)) return 'it has never replicated from the primary'
+  if (followed === undefined || !hasReplicatedFromPrimary(followed)) return 'it has never replicated from the primary'
   const types = Object.entries(replicators.status)
   if (types.length === 0) return 'its leader has not started to replicate'
   const respondedMs = reachability.path(core.primary)?.lastSuccessMs ?? Number.NEGATIVE_INFINITY
@@ -65,13 +65,13 @@ export function replicaStateOperation(
     publicReason: 'it tells servers only the progress of replication, and no token can be resolved without the primary',
     async run({ state, acl }, { CatchUp }) {
       const failure = CatchUp ? await catchUp(sources) : ''
-      const PrimaryResponds = CatchUp || core.isPrimary || (await responds(core, core.primary))
+      const PrimaryResponds = CatchUp || core.isPrimary || (await pingDatacenter(core, core.primary))
       const { Epoch, Version } = core.requireRecord()
       return ReplicaState.of({
         ...{ Primary: core.primary, PrimaryResponds, Epoch, Version },
         LacksTokens: acl.enabled && !acl.replicatesTokens,
         Lag: failure || knownLag(core, sources),
-        Types: state.read((tx) => progressOf(tx, sources.replicators.status)).value,
+        Types: state.read((tx) => readReplicationProgress(tx, sources.replicators.status)).value,
       })
     },
   }
@@ -81,7 +81,7 @@ export function replicaStateOperation(
  * Returns why the promotion candidate's replica may be older than another secondary's, or undefined if it is not.
  * Replicas that differ are compared by replication index. If either index is unknown, the candidate is assumed to lag.
  */
-export function lagBehind(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
+export function describeReplicaLag(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
   if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of members`
   for (const [type, ours] of Object.entries(candidate.Types ?? {})) {
     const theirs = other.Types?.[type]

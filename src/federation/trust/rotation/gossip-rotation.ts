@@ -8,15 +8,15 @@
 import { createHmac } from 'node:crypto'
 import { messageOf } from '#base'
 import { isFormerMember } from '#ca'
-import { type FederationMember, KeyringRequest, type RotationWait } from '#codec'
+import { type BlockingDatacenter, type FederationMember, KeyringRequest } from '#codec'
 import { internal } from '#endpoints'
 import type { KeyOperations } from '#gossip'
-import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
+import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { presentMembers } from '../waits.ts'
 import { createKeyringToken, deleteKeyringToken, hasKeyringToken } from './keyring-token.ts'
-import { advancePoolKey, type KeyStage, type PoolKeyring } from './pool-key.ts'
-import { waitingForRecord } from './settled.ts'
+import { advanceKeyringToStage, type KeyStage, type PoolKeyring } from './pool-key.ts'
+import { membersWithStaleTrustRecord } from './settled.ts'
 
 /** Key prefix in the `trustSecrets` table for the rotation's ACL token and its seed (`seed/<rotation ID>`). */
 const SECRETS = 'gossip-rotation/'
@@ -42,11 +42,15 @@ export function gossipRotation(core: TrustCore): StagedRotation {
   }
 }
 
-async function advance(core: TrustCore, run: RotationRun, stage: KeyStage): Promise<readonly RotationWait[]> {
+async function advance(
+  core: TrustCore,
+  run: RotationStepContext,
+  stage: KeyStage,
+): Promise<readonly BlockingDatacenter[]> {
   const away = waitingForPools(core)
   if (away.length > 0) return away
   // A server that has not applied an eviction would pass the new key on to the evicted datacenter.
-  const behind = waitingForRecord(core)
+  const behind = membersWithStaleTrustRecord(core)
   if (behind.length > 0) return behind
   // Read before the first await, so that these are the members that the checks above have seen.
   const members = presentMembers(core.record())
@@ -64,7 +68,7 @@ async function advance(core: TrustCore, run: RotationRun, stage: KeyStage): Prom
   ]
   const waits = await Promise.all(
     pools.map(async ({ Datacenter, name, keyring, key }) => {
-      const reason = await advancePoolKey(keyring, key, stage).catch(messageOf)
+      const reason = await advanceKeyringToStage(keyring, key, stage).catch(messageOf)
       return reason === undefined ? [] : [{ Datacenter, Reason: `${name} pool: ${reason}` }]
     }),
   )
@@ -75,7 +79,7 @@ async function advance(core: TrustCore, run: RotationRun, stage: KeyStage): Prom
  * Returns the datacenters that block a key change, because a server is unreachable or a former member is still in the
  * WAN pool. A keyring operation reaches only live nodes, and a server that misses the new key could never rejoin.
  */
-function waitingForPools(core: TrustCore): readonly RotationWait[] {
+function waitingForPools(core: TrustCore): readonly BlockingDatacenter[] {
   const { router } = core.dependencies
   const trust = core.record()
   const away = presentMembers(trust, { includeLost: true }).flatMap(({ Datacenter, Lost }) => {

@@ -2,7 +2,7 @@
  * The ACL token with which the primary changes the gossip keys of other datacenters. Consul datacenters require a
  * global token for this operation. The token has only keyring:write, and exists only during a rotation.
  */
-import { policyHash, timeText, tokenHash } from '#acl'
+import { formatGoTimestamp, policyHash, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import { ACLPolicy, ACLToken } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -29,7 +29,7 @@ export function createKeyringToken(tx: WriteTx, { clock, random }: { clock: Cloc
     SecretID: uuid(random),
     Description: DESCRIPTION,
     Policies: [{ ID: policy.ID, Name: policy.Name }],
-    CreateTime: timeText(clock.wallMs()),
+    CreateTime: formatGoTimestamp(clock.wallMs()),
   })
   tx.claimAclSecret(token.SecretID)
   tx.putAclToken({ ...token, Hash: tokenHash(token) })

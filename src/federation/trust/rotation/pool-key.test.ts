@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { advancePoolKey, type KeyStage, type PoolResult } from './pool-key.ts'
+import { advanceKeyringToStage, type KeyStage, type PoolKeyringResult } from './pool-key.ts'
 
 /** Runs one attempt on a pool of two nodes. @param failing - the operation that one node fails */
-async function attempt(stage: KeyStage, listed: Partial<PoolResult>, failing = '') {
+async function attempt(stage: KeyStage, listed: Partial<PoolKeyringResult>, failing = '') {
   const sent: string[] = []
-  const pool = async (operation: string, key: string): Promise<PoolResult> => {
+  const pool = async (operation: string, key: string): Promise<PoolKeyringResult> => {
     const empty = { Keys: null, PrimaryKeys: null, NumNodes: 2, Messages: null, Error: '' }
     if (operation === 'list') return { ...empty, ...listed }
     sent.push(`${operation} ${key}`)
@@ -16,7 +16,7 @@ async function attempt(stage: KeyStage, listed: Partial<PoolResult>, failing = '
       ? { ...empty, Error: '1/2 nodes reported success', Messages: { b: `no ${key}` } }
       : empty
   }
-  return { reason: await advancePoolKey(pool, 'NEW', stage), sent }
+  return { reason: await advanceKeyringToStage(pool, 'NEW', stage), sent }
 }
 
 const ONE_NODE_BEHIND = { Keys: { OLD: 2, NEW: 1 }, PrimaryKeys: { OLD: 1, NEW: 1 } }

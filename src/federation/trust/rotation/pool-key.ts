@@ -7,9 +7,9 @@
 import type { KeyringResponse } from '#codec'
 
 export type KeyringOperation = 'list' | 'install' | 'use' | 'remove'
-export type PoolResult = Pick<KeyringResponse, 'Keys' | 'PrimaryKeys' | 'NumNodes' | 'Messages' | 'Error'>
+export type PoolKeyringResult = Pick<KeyringResponse, 'Keys' | 'PrimaryKeys' | 'NumNodes' | 'Messages' | 'Error'>
 /** Runs a keyring operation on every node of one pool. */
-export type PoolKeyring = (operation: KeyringOperation, key: string) => Promise<PoolResult>
+export type PoolKeyring = (operation: KeyringOperation, key: string) => Promise<PoolKeyringResult>
 export type KeyStage = 'installed' | 'primary' | 'only'
 
 /** Maximum number of keys removed per attempt. Bounds the work, because a remote pool can list any number of keys. */
@@ -19,11 +19,15 @@ const MAX_REMOVALS = 8
  * Installs, activates or removes gossip keys as the stage requires.
  * @returns why the pool has not reached the stage yet, or undefined once it has
  */
-export async function advancePoolKey(pool: PoolKeyring, key: string, stage: KeyStage): Promise<string | undefined> {
+export async function advanceKeyringToStage(
+  pool: PoolKeyring,
+  key: string,
+  stage: KeyStage,
+): Promise<string | undefined> {
   const listed = await pool('list', '')
   if (isUnencrypted(listed)) return undefined
   if (listed.Error !== '') return failureOf('list', listed)
-  const isMissing = (counts: PoolResult['Keys']) => (counts?.[key] ?? 0) < listed.NumNodes
+  const isMissing = (counts: PoolKeyringResult['Keys']) => (counts?.[key] ?? 0) < listed.NumNodes
   const others = stage === 'only' ? Object.keys(listed.Keys ?? {}).filter((each) => each !== key) : []
   const changes: (readonly [KeyringOperation, string])[] = [
     ...(isMissing(listed.Keys) ? [['install', key] as const] : []),
@@ -41,12 +45,12 @@ export async function advancePoolKey(pool: PoolKeyring, key: string, stage: KeyS
  * Whether every node has responded that it has no keyring. Such a pool is skipped, because encryption cannot be enabled
  * at runtime.
  */
-function isUnencrypted({ Keys, Messages, NumNodes }: PoolResult): boolean {
+function isUnencrypted({ Keys, Messages, NumNodes }: PoolKeyringResult): boolean {
   const refusals = Object.values(Messages ?? {}).filter((text) => text.includes('encryption not enabled'))
   return Object.keys(Keys ?? {}).length === 0 && NumNodes > 0 && refusals.length >= NumNodes
 }
 
-function failureOf(operation: KeyringOperation, { Error: error, Messages }: PoolResult): string {
+function failureOf(operation: KeyringOperation, { Error: error, Messages }: PoolKeyringResult): string {
   const [first] = Object.entries(Messages ?? {})
   return `keyring ${operation} failed: ${error}${first ? ` (${first.join(': ')})` : ''}`
 }

@@ -5,12 +5,15 @@
  * members and take only seconds, so without this pause a restarting member would miss the new keys and be locked out.
  */
 import { activeMembers } from '#ca'
-import type { FederationTrust, RotationWait } from '#codec'
+import type { BlockingDatacenter, FederationTrust } from '#codec'
 
 export const RESTART_GRACE_MS = 15 * 60_000
 
 /** Returns the members that may be restarting. Always empty in a `-compromised` rotation, which must not wait. */
-export function waitingForRestarts(trust: FederationTrust | undefined, wallMs: number): readonly RotationWait[] {
+export function possiblyRestartingMembers(
+  trust: FederationTrust | undefined,
+  wallMs: number,
+): readonly BlockingDatacenter[] {
   if (trust?.Rotation?.Compromised) return []
   return activeMembers(trust).flatMap(({ Datacenter, Absent, AbsentSince, Lost }) => {
     const untilMs = Date.parse(AbsentSince) + RESTART_GRACE_MS

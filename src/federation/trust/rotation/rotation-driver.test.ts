@@ -4,17 +4,17 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
-import { FederationMember, type FederationTrust, type RotationWait } from '#codec'
+import { type BlockingDatacenter, FederationMember, type FederationTrust } from '#codec'
 import { State } from '#state'
-import { openMemory } from '#store'
+import { openMemoryStore } from '#store'
 import type { RotationStep } from '../staged-rotation.ts'
 import { RESTART_GRACE_MS } from './restarts.ts'
 import { RotationDriver } from './rotation-driver.ts'
 import { runningRotation, withRotation } from './rotation-record.ts'
 
-async function drive(t: TestContext, step: RotationStep, unsettled: () => readonly RotationWait[] = () => []) {
+async function drive(t: TestContext, step: RotationStep, unsettled: () => readonly BlockingDatacenter[] = () => []) {
   const dependencies = { clock: systemClock, log: silentLogger }
-  const engine = await openMemory()
+  const engine = await openMemoryStore()
   const state = await State.open({
     ...dependencies,
     metrics: new Metrics(),

@@ -3,11 +3,11 @@
  *
  * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
  */
-import { type Clock, escapeControlCharacters, type Logger, messageOf, Pause } from '#base'
-import type { Rotation, RotationWait } from '#codec'
+import { type Clock, escapeControlCharacters, InterruptibleSleep, type Logger, messageOf } from '#base'
+import type { BlockingDatacenter, Rotation } from '#codec'
 import type { State, WriteTx } from '#state'
 import type { StagedRotation } from '../staged-rotation.ts'
-import { waitingForRestarts } from './restarts.ts'
+import { possiblyRestartingMembers } from './restarts.ts'
 import { type CurrentStep, currentStep, type RotationTarget, runningRotation, withStepDone } from './rotation-record.ts'
 
 /** How soon a waiting step runs again if neither the trust record nor a report changes. */
@@ -25,7 +25,7 @@ const MAX_REASON_LENGTH = 400
 export interface RotationDriverDependencies {
   readonly state: State
   /** Returns the members that have not applied the latest trust record, or whose Kubernetes Secrets are out of date. */
-  readonly unsettled: () => readonly RotationWait[]
+  readonly unsettled: () => readonly BlockingDatacenter[]
   readonly clock: Clock
   readonly log: Logger
 }
@@ -58,7 +58,7 @@ export class RotationDriver {
    */
   async run(signal: AbortSignal): Promise<void> {
     const { state, clock, log } = this.#dependencies
-    const pause = new Pause(clock)
+    const pause = new InterruptibleSleep(clock)
     while (!signal.aborted) {
       const { value: rotation, watch } = state.read((tx) => {
         const trust = tx.federationTrust()
@@ -99,7 +99,7 @@ export class RotationDriver {
     return true
   }
 
-  async #attempt(rotation: Rotation, step: CurrentStep, signal: AbortSignal): Promise<readonly RotationWait[]> {
+  async #attempt(rotation: Rotation, step: CurrentStep, signal: AbortSignal): Promise<readonly BlockingDatacenter[]> {
     const { state, unsettled, clock } = this.#dependencies
     const Datacenter = state.datacenter
     const staged = this.rotationOf(step.target)
@@ -110,7 +110,7 @@ export class RotationDriver {
     // outdated Secret still needs.
     const secrets = () => (step.stage === 'retire' ? unsettled() : [])
     const obstacles = () => [
-      ...waitingForRestarts(state.read((tx) => tx.federationTrust()).value, clock.wallMs()),
+      ...possiblyRestartingMembers(state.read((tx) => tx.federationTrust()).value, clock.wallMs()),
       ...secrets(),
     ]
     try {
@@ -123,7 +123,7 @@ export class RotationDriver {
     }
   }
 
-  async #recordWaits(rotation: Rotation, waits: readonly RotationWait[]): Promise<void> {
+  async #recordWaits(rotation: Rotation, waits: readonly BlockingDatacenter[]): Promise<void> {
     const WaitingFor = waits.slice(0, MAX_WAITS).map(({ Datacenter, Reason }) => ({
       Datacenter,
       Reason: escapeControlCharacters(Reason.slice(0, MAX_REASON_LENGTH)),

@@ -3,14 +3,20 @@
  */
 import { isUuid } from '#acl'
 import { uuid } from '#base'
-import { rotationIdOf } from '#client'
+import { deriveRotationId } from '#client'
 import { RotateRequest, type RotationPlan, RotationStatus, RotationStatusRequest } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import type { WriteTx } from '#state'
 import type { TrustCore } from '../trust-core.ts'
 import { rotationError } from './errors.ts'
 import type { RotationDriver } from './rotation-driver.ts'
-import { changeFor, type PlanInputs, planRotation, type RotationChoice, remainingAfter } from './rotation-plan.ts'
+import {
+  manualStepsAfterRotation,
+  planRotation,
+  type RotationChoice,
+  type RotationPlanInputs,
+  rotationToSchedule,
+} from './rotation-plan.ts'
 import { withRotation } from './rotation-record.ts'
 
 export function rotationOperations(
@@ -20,15 +26,15 @@ export function rotationOperations(
   readonly status: CallOperation<RotationStatusRequest, RotationStatus>
   readonly rotate: CallOperation<RotateRequest, RotationStatus>
 } {
-  const inputsOf = ({ state, acl }: CallContext): PlanInputs => ({
+  const inputsOf = ({ state, acl }: CallContext): RotationPlanInputs => ({
     trust: core.requireRecord(),
     states: state.read((tx) => tx.federationStates.all()).value,
     acls: acl.enabled,
     outlookOf: (target, compromised) => driver.rotationOf(target)?.outlook?.({ compromised }) ?? {},
   })
-  const statusOf = (inputs: PlanInputs): RotationStatus => {
+  const statusOf = (inputs: RotationPlanInputs): RotationStatus => {
     const { Rotation } = inputs.trust
-    return RotationStatus.of({ Rotation, Remaining: Rotation ? remainingAfter(Rotation, inputs) : [] })
+    return RotationStatus.of({ Rotation, Remaining: Rotation ? manualStepsAfterRotation(Rotation, inputs) : [] })
   }
   // Serve both RPCs on the leader, which sees all completed steps, so that reported progress never goes backwards.
   const shared = {
@@ -64,7 +70,7 @@ export function rotationOperations(
       async run(context, args) {
         const inputs = inputsOf(context)
         const { ManagementSecretID: secret } = args
-        const id = secret === '' ? uuid(context.random) : rotationIdOf(secret)
+        const id = secret === '' ? uuid(context.random) : deriveRotationId(secret)
         if (inputs.trust.Rotation?.ID === id) return statusOf(inputs)
         checkRequest(args, planFor(context, args, inputs))
         await context.state.write((tx) => record(tx, args, { id, driver, context }))
@@ -75,7 +81,7 @@ export function rotationOperations(
 }
 
 /** Plans a rotation for this caller. @throws ROTATION_TARGET_UNKNOWN, ROTATION_THROUGH_MEMBER */
-function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: PlanInputs): RotationPlan {
+function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: RotationPlanInputs): RotationPlan {
   const plan = planRotation(choice, inputs)
   if (plan.ReplacesManagementToken && permissions.withholdsSecrets) throw rotationError('ROTATION_THROUGH_MEMBER', {})
   return plan
@@ -110,7 +116,8 @@ function record(
   { id, driver, context }: { readonly id: string; readonly driver: RotationDriver; readonly context: CallContext },
 ): void {
   const trust = tx.federationTrust()
-  const change = trust?.Rotation?.ID === id ? undefined : trust && changeFor(args, { trust, acls: context.acl.enabled })
+  const change =
+    trust?.Rotation?.ID === id ? undefined : trust && rotationToSchedule(args, { trust, acls: context.acl.enabled })
   if (change === undefined) return
   const { ManagementSecretID: managementSecret, Compromised: compromised } = args
   if (managementSecret !== '' && tx.aclTokens.bySecret(managementSecret) !== undefined) {

@@ -6,7 +6,7 @@ import { formatHostPort } from '#base'
 import { activeMembers } from '#ca'
 import { type FederationState, type FederationTrust, type Rotation, RotationPlan, type RotationRecipient } from '#codec'
 import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
-import type { RotationOutlook } from '../staged-rotation.ts'
+import type { RotationImpact } from '../staged-rotation.ts'
 import { rotationError } from './errors.ts'
 import {
   ROTATION_TARGETS,
@@ -17,11 +17,11 @@ import {
   withRotation,
 } from './rotation-record.ts'
 
-export interface PlanInputs {
+export interface RotationPlanInputs {
   readonly trust: FederationTrust
   readonly states: readonly FederationState[]
   readonly acls: boolean
-  outlookOf(target: string, compromised: boolean): RotationOutlook
+  outlookOf(target: string, compromised: boolean): RotationImpact
 }
 
 export interface RotationChoice {
@@ -52,9 +52,9 @@ export function coveredTargets({ Target, Compromised }: RotationChoice, acls: bo
  *
  * @throws ROTATION_TARGET_UNKNOWN
  */
-export function changeFor(
+export function rotationToSchedule(
   choice: RotationChoice,
-  { trust, acls }: Pick<PlanInputs, 'trust' | 'acls'>,
+  { trust, acls }: Pick<RotationPlanInputs, 'trust' | 'acls'>,
 ): Pick<RotationRequest, 'targets' | 'compromised'> | undefined {
   const { Compromised: compromised } = choice
   const targets = coveredTargets(choice, acls)
@@ -74,9 +74,9 @@ export function changeFor(
 }
 
 /** Returns a preview of the requested rotation, without changing anything. @throws ROTATION_TARGET_UNKNOWN */
-export function planRotation(choice: RotationChoice, inputs: PlanInputs): RotationPlan {
+export function planRotation(choice: RotationChoice, inputs: RotationPlanInputs): RotationPlan {
   const { trust, outlookOf } = inputs
-  const change = changeFor(choice, inputs)
+  const change = rotationToSchedule(choice, inputs)
   const { Rotation: after } = change ? withRotation(trust, { ...change, id: '', wallMs: 0 }) : trust
   const outlooks = (change?.targets ?? []).map((Target) => ({
     Target,
@@ -96,7 +96,7 @@ export function planRotation(choice: RotationChoice, inputs: PlanInputs): Rotati
   })
 }
 
-function recipientsOf({ trust, states }: PlanInputs): readonly RotationRecipient[] {
+function recipientsOf({ trust, states }: RotationPlanInputs): readonly RotationRecipient[] {
   return activeMembers(trust).map(({ Datacenter, JoinedBy }) => {
     // Unhealthy gateways are listed too, because they receive traffic as soon as they recover.
     const gateways = states
@@ -109,7 +109,10 @@ function recipientsOf({ trust, states }: PlanInputs): readonly RotationRecipient
 }
 
 /** Returns what the operator has to do after a rotation. */
-export function remainingAfter(rotation: Rotation, { trust, outlookOf }: PlanInputs): readonly string[] {
+export function manualStepsAfterRotation(
+  rotation: Rotation,
+  { trust, outlookOf }: RotationPlanInputs,
+): readonly string[] {
   const targets = rotation.Targets ?? []
   const members = activeMembers(trust)
   const remaining = targets.flatMap((target) => outlookOf(target, rotation.Compromised).remaining ?? [])

@@ -6,10 +6,10 @@ import type { TrustCore } from '../trust-core.ts'
 import { gossipRotation } from './gossip-rotation.ts'
 import { RotationDriver } from './rotation-driver.ts'
 import { rotationOperations } from './rotation-operations.ts'
-import { waitingForSecrets } from './settled.ts'
+import { membersWithStaleSecrets } from './settled.ts'
 
-export function addRotations(core: TrustCore): RotationDriver {
-  const driver = new RotationDriver({ ...core.dependencies, unsettled: () => waitingForSecrets(core) })
+export function setUpRotations(core: TrustCore): RotationDriver {
+  const driver = new RotationDriver({ ...core.dependencies, unsettled: () => membersWithStaleSecrets(core) })
   driver.register('gossip', gossipRotation(core))
   core.addTask('primary', (signal) => void driver.run(signal))
   core.addOperations(...Object.values(rotationOperations(core, driver)))

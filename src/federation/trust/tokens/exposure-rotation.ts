@@ -2,15 +2,15 @@
  * The first part of `rotate -compromised`: revokes the tokens that an attacker with a stolen replication token could
  * have read or created.
  */
-import { managementToken, timeText } from '#acl'
+import { formatGoTimestamp, managementToken } from '#acl'
 import { uuid } from '#base'
-import { markExposure, privilegeTest } from '#endpoints'
+import { createPrivilegedTokenChecker, recordCompromiseCutoff } from '#endpoints'
 import type { StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { revokeToken, TOKENS_PER_COMMIT } from './exposure.ts'
-import type { TokenDistribution } from './replication-rotation.ts'
+import type { ReplicationTokenDistributor } from './replication-rotation.ts'
 import { issueTokens } from './replication-tokens.ts'
-import { applyExposure } from './token-delivery.ts'
+import { handleTokenExposure } from './token-delivery.ts'
 
 const DESCRIPTION = 'Management token from hanse federation rotate -compromised'
 /** Maximum number of tokens listed individually in a rotation plan. */
@@ -23,12 +23,12 @@ const REMAINING = [
   'Give a new token to everything that used a revoked one. A proxy cannot renew its certificates until it has one. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
 ]
 
-export function exposureRotation(core: TrustCore, distribution: TokenDistribution): StagedRotation {
+export function compromisedTokenRotation(core: TrustCore, distribution: ReplicationTokenDistributor): StagedRotation {
   const { state, clock, random } = core.dependencies
-  const privileged = () => state.read((tx) => tx.aclTokens.all().filter(privilegeTest(tx))).value
+  const privileged = () => state.read((tx) => tx.aclTokens.all().filter(createPrivilegedTokenChecker(tx))).value
   const waitForMembers = async () => {
     const id = core.record()?.TokenExposure?.ID ?? ''
-    await applyExposure(core, core.record())
+    await handleTokenExposure(core, core.record())
     return core.waitingFor(({ RevokedExposure }) =>
       id === '' || RevokedExposure === id ? undefined : 'has not revoked its exposed tokens yet',
     )
@@ -55,21 +55,21 @@ export function exposureRotation(core: TrustCore, distribution: TokenDistributio
     // of them as fit, and the next step deletes the rest.
     begin(tx, { id, managementSecret: secret }) {
       if (secret === '') return
-      const exposed = tx.aclTokens.all().filter(privilegeTest(tx)).slice(0, TOKENS_PER_COMMIT)
-      const exposure = { ID: id, At: timeText(clock.wallMs()) }
+      const exposed = tx.aclTokens.all().filter(createPrivilegedTokenChecker(tx)).slice(0, TOKENS_PER_COMMIT)
+      const exposure = { ID: id, At: formatGoTimestamp(clock.wallMs()) }
       issueTokens(tx, id, core.dependencies)
       for (const token of exposed) revokeToken(tx, token)
       tx.claimAclSecret(secret)
       tx.putAclToken(
         managementToken({ accessor: uuid(random), secret, description: DESCRIPTION, createTime: exposure.At }),
       )
-      markExposure(tx, exposure, { inPrimary: true })
+      recordCompromiseCutoff(tx, exposure, { inPrimary: true })
       tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure }))
     },
     // Deliver the new replication tokens now: members that joined with the federation secret cannot replicate without
     // them.
     async distribute(run) {
-      await applyExposure(core, core.record())
+      await handleTokenExposure(core, core.record())
       return distribution.advance(run)
     },
     activate: waitForMembers,

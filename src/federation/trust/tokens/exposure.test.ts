@@ -6,10 +6,21 @@ import { createSign, generateKeyPairSync, randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID } from '#acl'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLTemplatedPolicy, ACLToken } from '#codec'
-import { acl, exposureGuard, isExposedLogin, markExposure, seedAcls } from '#endpoints'
+import {
+  acl,
+  createCompromiseCutoffGuard,
+  isLoginDeniedAfterCompromise,
+  recordCompromiseCutoff,
+  seedAcls,
+} from '#endpoints'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import { dependencies, tokenReplicationAcl } from '../../replication/testing/replication-fixture.ts'
-import { keepExposed, remainingExposed, revokeExposedTokens, TOKENS_PER_COMMIT } from './exposure.ts'
+import {
+  retainExposedCredentials,
+  revokeExposedTokens,
+  TOKENS_PER_COMMIT,
+  unreviewedExposedCredentials,
+} from './exposure.ts'
 
 const exposure = { ID: 'first', At: '2026-01-02T00:00:00Z' }
 const MANAGES = { Policies: [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }] }
@@ -54,7 +65,7 @@ test('a secondary revokes its privileged tokens and those of pods, and lists its
   assert.deepEqual(left.sort(), ['Anonymous Token', 'later', 'new replica', 'person', 'plain replica'])
 
   const listed = () => {
-    const { tokens, methods } = state.read((tx) => remainingExposed(tx, false)).value
+    const { tokens, methods } = state.read((tx) => unreviewedExposedCredentials(tx, false)).value
     return [...tokens.map(({ Description }) => Description), ...methods.map(({ Name }) => Name)]
   }
   assert.deepEqual(listed(), ['person', 'people', 'pods'])
@@ -72,8 +83,8 @@ async function primary(context: TestContext) {
   const { state, endpoints } = all.of('dc1')
   const Token = randomUUID()
   await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
-  const expose = () => state.write((tx) => markExposure(tx, exposure, { inPrimary: true }))
-  const keep = () => state.write((tx) => keepExposed(tx, exposure.ID))
+  const expose = () => state.write((tx) => recordCompromiseCutoff(tx, exposure, { inPrimary: true }))
+  const keep = () => state.write((tx) => retainExposedCredentials(tx, exposure.ID))
   return { state, endpoints, expose, keep, asManager: { Token, Datacenter: '', CAS: false } }
 }
 
@@ -84,7 +95,7 @@ test('an exposed token is invalid while it is privileged, even if it is still st
   await state.write((tx) => [tx.putAclPolicy(policy), tx.putAclToken(dormant)])
   const manages = async (secret: string) => (await endpoints.permissionsOf(secret)).allows.aclWrite()
   assert.equal(await manages(asManager.Token), true)
-  const inFlight = exposureGuard(state)(state)
+  const inFlight = createCompromiseCutoffGuard(state)(state)
 
   await expose()
   await assert.rejects(manages(asManager.Token), /ACL not found/)
@@ -148,7 +159,7 @@ test("the servers' own cluster is exempt, except for the ServiceAccount whose JW
   const jwt = (sub?: string) => `a.${encoded({ sub })}.c`
   const isRefused = (Host: string, account?: string) => {
     const method = ACLAuthMethod.of({ Type: 'kubernetes', Config: { Host, ServiceAccountJWT: jwt('reviewer') } })
-    return state.read((tx) => isExposedLogin(tx, method, jwt(account), ACLToken.of(MANAGES))).value
+    return state.read((tx) => isLoginDeniedAfterCompromise(tx, method, jwt(account), ACLToken.of(MANAGES))).value
   }
   await expose()
   assert.equal(isRefused('https://kubernetes.default.svc', 'controller'), false)
@@ -170,6 +181,8 @@ test('a restore neither invalidates the later tokens nor clears the exposed obje
 
   assert.equal((await endpoints.permissionsOf(later.SecretID)).allows.aclWrite(), true)
   await assert.rejects(async () => endpoints.permissionsOf(old.SecretID), /ACL not found/)
-  const isRefused = state.read((tx) => isExposedLogin(tx, tx.aclAuthMethods.get('planted') ?? assert.fail(), '', later))
+  const isRefused = state.read((tx) =>
+    isLoginDeniedAfterCompromise(tx, tx.aclAuthMethods.get('planted') ?? assert.fail(), '', later),
+  )
   assert.equal(isRefused.value, true)
 })

@@ -8,15 +8,15 @@
  * because deleting them would break their clients.
  */
 import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID, tokenHash } from '#acl'
-import type { ACLAuthMethod, ACLToken, TokenExposure } from '#codec'
+import type { ACLAuthMethod, ACLToken, TokenCompromiseEvent } from '#codec'
 import {
-  barConfiguredToken,
-  clearExposure,
-  exposureCutoff,
-  isExposedMethod,
-  isExposedToken,
-  markExposure,
-  privilegeTest,
+  authMethodPredatesCompromiseCutoff,
+  clearCompromiseCutoff,
+  createPrivilegedTokenChecker,
+  denylistConfiguredToken,
+  readCompromiseCutoff,
+  recordCompromiseCutoff,
+  tokenPredatesCompromiseCutoff,
 } from '#endpoints'
 import type { ReadTx, State, WriteTx } from '#state'
 
@@ -31,7 +31,7 @@ export const isManagementToken = ({ Policies }: ACLToken): boolean =>
 export function revokeToken(tx: WriteTx, token: ACLToken): void {
   if (token.AccessorID === ANONYMOUS_ACCESSOR) {
     // The anonymous token cannot be deleted, so remove its privileged policies and roles instead.
-    const isPrivileged = privilegeTest(tx)
+    const isPrivileged = createPrivilegedTokenChecker(tx)
     const none = { Policies: null, Roles: null, TemplatedPolicies: null }
     const kept = {
       ...token,
@@ -43,18 +43,20 @@ export function revokeToken(tx: WriteTx, token: ACLToken): void {
     tx.putAclToken({ ...kept, Hash: tokenHash(kept) })
     return
   }
-  if (isManagementToken(token) && token.AuthMethod === '') barConfiguredToken(tx, token)
+  if (isManagementToken(token) && token.AuthMethod === '') denylistConfiguredToken(tx, token)
   tx.deleteAclToken(token.AccessorID)
 }
 
 /** Returns the exposed tokens, including the anonymous token. */
-function exposedTokens(tx: ReadTx, exposure: TokenExposure): readonly ACLToken[] {
-  const cutoff = exposureCutoff(tx)
-  return cutoff?.id === exposure.ID ? tx.aclTokens.all().filter((token) => isExposedToken(token, cutoff)) : []
+function exposedTokens(tx: ReadTx, exposure: TokenCompromiseEvent): readonly ACLToken[] {
+  const cutoff = readCompromiseCutoff(tx)
+  return cutoff?.id === exposure.ID
+    ? tx.aclTokens.all().filter((token) => tokenPredatesCompromiseCutoff(token, cutoff))
+    : []
 }
 
 /** Deletes the tokens that `select` returns, in as many transactions as that takes. */
-export async function revokeAll(
+export async function revokeTokensInBatches(
   state: Pick<State, 'write'>,
   select: (tx: ReadTx) => readonly ACLToken[],
 ): Promise<void> {
@@ -74,12 +76,12 @@ export async function revokeAll(
  */
 export async function revokeExposedTokens(
   state: Pick<State, 'read' | 'write'>,
-  exposure: TokenExposure,
+  exposure: TokenCompromiseEvent,
 ): Promise<void> {
-  if (state.read(revokedExposure).value === exposure.ID) return
-  await state.write((tx) => markExposure(tx, exposure, { inPrimary: false }))
-  await revokeAll(state, (tx) => exposedTokens(tx, exposure).filter(privilegeTest(tx)))
-  await revokeAll(state, (tx) => {
+  if (state.read(lastHandledTokenExposureId).value === exposure.ID) return
+  await state.write((tx) => recordCompromiseCutoff(tx, exposure, { inPrimary: false }))
+  await revokeTokensInBatches(state, (tx) => exposedTokens(tx, exposure).filter(createPrivilegedTokenChecker(tx)))
+  await revokeTokensInBatches(state, (tx) => {
     const methods = tx.aclAuthMethods.all().filter(({ Type }) => Type === 'kubernetes')
     return exposedTokens(tx, exposure).filter(({ AuthMethod }) => methods.some(({ Name }) => Name === AuthMethod))
   })
@@ -87,31 +89,32 @@ export async function revokeExposedTokens(
 }
 
 /** Returns the ID of the last exposure that revokeExposedTokens() has completed here. */
-export function revokedExposure(tx: ReadTx): string {
+export function lastHandledTokenExposureId(tx: ReadTx): string {
   return tx.trustSecrets.get(REVOKED) ?? ''
 }
 
 /** Records the operator's decision to retain the remaining possibly compromised tokens and auth methods. */
-export function keepExposed(tx: WriteTx, id: string): void {
+export function retainExposedCredentials(tx: WriteTx, id: string): void {
   tx.putTrustSecret(REVOKED, id)
-  clearExposure(tx)
+  clearCompromiseCutoff(tx)
 }
 
 /**
  * Returns the possibly compromised tokens and auth methods that the operator has not yet deleted or approved. Global
  * tokens are listed only in the primary.
  */
-export function remainingExposed(
+export function unreviewedExposedCredentials(
   tx: ReadTx,
   isPrimary: boolean,
 ): { readonly tokens: readonly ACLToken[]; readonly methods: readonly ACLAuthMethod[] } {
   const exposure = tx.federationTrust()?.TokenExposure
-  const cutoff = exposureCutoff(tx)
-  if (!exposure || revokedExposure(tx) !== exposure.ID || cutoff?.id !== exposure.ID) return { tokens: [], methods: [] }
+  const cutoff = readCompromiseCutoff(tx)
+  if (!exposure || lastHandledTokenExposureId(tx) !== exposure.ID || cutoff?.id !== exposure.ID)
+    return { tokens: [], methods: [] }
   return {
     tokens: exposedTokens(tx, exposure).filter(
       ({ AccessorID, Local }) => AccessorID !== ANONYMOUS_ACCESSOR && (Local || isPrimary),
     ),
-    methods: tx.aclAuthMethods.all().filter((method) => isExposedMethod(tx, method, cutoff)),
+    methods: tx.aclAuthMethods.all().filter((method) => authMethodPredatesCompromiseCutoff(tx, method, cutoff)),
   }
 }

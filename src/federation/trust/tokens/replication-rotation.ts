@@ -5,12 +5,18 @@
  * so the rotation only requests that renewal.
  */
 import { credentialHash, messageOf } from '#base'
-import type { FederationMember, FederationTrust, RotationWait } from '#codec'
-import type { RotationRun, StagedRotation } from '../staged-rotation.ts'
+import type { BlockingDatacenter, FederationMember, FederationTrust } from '#codec'
+import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { presentMembers, reasonToWait } from '../waits.ts'
-import { isManagementToken, revokeAll } from './exposure.ts'
-import { forgetOlderTokens, issuedToken, issueTokens, olderTokens, tokenMembers } from './replication-tokens.ts'
+import { memberNotReadyReason, presentMembers } from '../waits.ts'
+import { isManagementToken, revokeTokensInBatches } from './exposure.ts'
+import {
+  issuedToken,
+  issueTokens,
+  membersUsingReplicationTokens,
+  pruneSupersededTokenReferences,
+  supersededReplicationTokens,
+} from './replication-tokens.ts'
 import { deliverToken } from './token-delivery.ts'
 
 /** A new token is sent again if the member has not reported using it within this time. */
@@ -20,7 +26,7 @@ const hasCredential = (trust: FederationTrust, { Status, Datacenter, CredentialH
   Status === 'active' && Datacenter !== trust.Primary && Boolean(CredentialHashes?.length)
 
 /** Gives the members of one federation their new replication tokens. */
-export class TokenDistribution {
+export class ReplicationTokenDistributor {
   readonly #core: TrustCore
   /** The last delivery to each datacenter. */
   readonly #delivered = new Map<string, { readonly accessor: string; readonly atMs: number }>()
@@ -30,12 +36,14 @@ export class TokenDistribution {
   }
 
   /** Issues and delivers the tokens. @returns the members whose servers do not all use their new token yet */
-  async advance({ id, signal }: RotationRun): Promise<readonly RotationWait[]> {
+  async advance({ id, signal }: RotationStepContext): Promise<readonly BlockingDatacenter[]> {
     const core = this.#core
     if (!core.endpoints.acl.enabled) return []
     await core.dependencies.state.write((tx) => issueTokens(tx, id, core.dependencies))
     const present = presentMembers(core.record())
-    const members = tokenMembers(core.record()).filter(({ ID }) => present.some((each) => each.ID === ID))
+    const members = membersUsingReplicationTokens(core.record()).filter(({ ID }) =>
+      present.some((each) => each.ID === ID),
+    )
     const waits = members.map(async (member) => {
       const Reason = await this.#advanceMember(member, id, signal).catch(
         (error: unknown) => `it has not received its new replication token: ${messageOf(error)}`,
@@ -50,7 +58,7 @@ export class TokenDistribution {
     const token = state.read((tx) => issuedToken(tx, id, member.Datacenter)).value
     if (token === undefined) return 'it has no new replication token yet'
     const hash = credentialHash(token.SecretID)
-    const reason = reasonToWait(this.#core.view, member, ({ CredentialHash }) =>
+    const reason = memberNotReadyReason(this.#core.view, member, ({ CredentialHash }) =>
       CredentialHash === hash ? undefined : 'does not use the new replication token yet',
     )
     const last = this.#delivered.get(member.Datacenter)
@@ -63,7 +71,7 @@ export class TokenDistribution {
 }
 
 /** Requests new member credentials. @returns the members that still have their old credential */
-async function renewCredentials(core: TrustCore, { id }: RotationRun): Promise<readonly RotationWait[]> {
+async function renewCredentials(core: TrustCore, { id }: RotationStepContext): Promise<readonly BlockingDatacenter[]> {
   const trust = await core.update((before) => {
     const wanted = (member: FederationMember) =>
       hasCredential(before, member) ? { ...member, RenewalWanted: id } : member
@@ -74,9 +82,12 @@ async function renewCredentials(core: TrustCore, { id }: RotationRun): Promise<r
     .map(({ Datacenter }) => ({ Datacenter, Reason: 'it has not replaced its member credential yet' }))
 }
 
-export function replicationRotation(core: TrustCore, distribution: TokenDistribution): StagedRotation {
+export function replicationCredentialRotation(
+  core: TrustCore,
+  distribution: ReplicationTokenDistributor,
+): StagedRotation {
   const { state } = core.dependencies
-  const renew = async (run: RotationRun) => [
+  const renew = async (run: RotationStepContext) => [
     ...(await renewCredentials(core, run)),
     ...(await distribution.advance(run)),
   ]
@@ -84,7 +95,7 @@ export function replicationRotation(core: TrustCore, distribution: TokenDistribu
     outlook({ compromised }) {
       const { enabled } = core.endpoints.acl
       // "-" matches no rotation ID, so this returns every replication token.
-      const tokens = enabled ? state.read((tx) => olderTokens(tx, '-')).value : []
+      const tokens = enabled ? state.read((tx) => supersededReplicationTokens(tx, '-')).value : []
       const kept = compromised ? [] : tokens.filter(isManagementToken)
       const isShared = `The federation secret has a revoked replication token. Before another datacenter joins with it, export it again with the token from GET /v1/federation/replication-token in "${core.datacenter}". On Kubernetes, the controller does that.`
       return {
@@ -110,8 +121,10 @@ export function replicationRotation(core: TrustCore, distribution: TokenDistribu
       const waits = await renew(run)
       if (waits.length > 0 || !core.endpoints.acl.enabled) return waits
       // Do not revoke management tokens, which operators need. With -compromised, an earlier step has replaced them.
-      await revokeAll(state, (tx) => olderTokens(tx, run.id).filter((token) => !isManagementToken(token)))
-      await state.write((tx) => forgetOlderTokens(tx, run.id))
+      await revokeTokensInBatches(state, (tx) =>
+        supersededReplicationTokens(tx, run.id).filter((token) => !isManagementToken(token)),
+      )
+      await state.write((tx) => pruneSupersededTokenReferences(tx, run.id))
       return []
     },
   }

@@ -4,11 +4,11 @@
  * A rotation gives each member that joined with the federation secret a token of its own, so that an eviction can
  * revoke it. One more token replaces the shared token in the federation secret.
  */
-import { ANONYMOUS_ACCESSOR, policyHash, timeText, tokenHash } from '#acl'
+import { ANONYMOUS_ACCESSOR, formatGoTimestamp, policyHash, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import { activeMembers } from '#ca'
 import { ACLPolicy, ACLToken, type FederationMember, type FederationTrust } from '#codec'
-import { isPrivilegedPolicy, privilegeTest, REPLICATION_TOKEN } from '#endpoints'
+import { createPrivilegedTokenChecker, isPrivilegedPolicy, REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 import { isManagementToken } from './exposure.ts'
 
@@ -35,7 +35,7 @@ interface Sources {
 }
 
 /** Returns the members that authenticate with a replication token. Excludes members that use the anonymous token. */
-export function tokenMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
+export function membersUsingReplicationTokens(trust: FederationTrust | undefined): readonly FederationMember[] {
   return activeMembers(trust).filter(
     ({ Datacenter, JoinedBy, CredentialHashes, ReplicationAccessors }) =>
       Datacenter !== trust?.Primary &&
@@ -52,7 +52,7 @@ const valuesOf = (tx: ReadTx, prefix: string) =>
   tx.trustSecrets.withPrefix(prefix).map(({ SecretValue }) => SecretValue)
 
 /** Returns all replication tokens except those issued by the rotation with this ID. */
-export function olderTokens(tx: ReadTx, id: string): readonly ACLToken[] {
+export function supersededReplicationTokens(tx: ReadTx, id: string): readonly ACLToken[] {
   const policies = [POLICY_NAME, MANUAL_POLICY_NAME].flatMap((name) => tx.aclPolicies.byName(name) ?? [])
   const linked = policies.filter(isPrivilegedPolicy).flatMap(({ ID }) => tx.aclTokens.ofPolicy(ID))
   const current = new Set(valuesOf(tx, `${ISSUED}${id}/`))
@@ -75,7 +75,7 @@ export function issuedToken(tx: ReadTx, id: string, datacenter: string): ACLToke
  * management token. The fallback is the default replication policy.
  */
 function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): Pick<ACLToken, 'Policies' | 'Roles'> {
-  const isPrivileged = privilegeTest(tx)
+  const isPrivileged = createPrivilegedTokenChecker(tx)
   const model = replaced.find(
     (token) => isPrivileged({ ...token, TemplatedPolicies: null }) && !isManagementToken(token),
   )
@@ -88,15 +88,15 @@ function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): P
 
 /** Creates the new replication tokens for the rotation with this ID, skipping any that already exist. */
 export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources): void {
-  const older = olderTokens(tx, id)
+  const older = supersededReplicationTokens(tx, id)
   const issue = (datacenter: string, Description: string, replaced: readonly ACLToken[]): ACLToken => {
-    const ids = { AccessorID: uuid(random), SecretID: uuid(random), CreateTime: timeText(clock.wallMs()) }
+    const ids = { AccessorID: uuid(random), SecretID: uuid(random), CreateTime: formatGoTimestamp(clock.wallMs()) }
     const token = ACLToken.of({ ...ids, Description, ...linksFor(tx, replaced, random) })
     tx.putAclToken({ ...token, Hash: tokenHash(token) })
     tx.putTrustSecret(`${ISSUED}${id}/${datacenter}`, token.AccessorID)
     return token
   }
-  for (const { Datacenter, ReplicationAccessors } of tokenMembers(tx.federationTrust())) {
+  for (const { Datacenter, ReplicationAccessors } of membersUsingReplicationTokens(tx.federationTrust())) {
     if (issuedToken(tx, id, Datacenter) !== undefined) continue
     const own = tokensOf(tx, (ReplicationAccessors ?? []).toReversed())
     const { AccessorID } = issue(Datacenter, `Replication token of ${Datacenter}`, [...own, ...older])
@@ -104,7 +104,10 @@ export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources)
   }
   // A federation that has only ever used invitations has no shared token, and gets none.
   if (older.length === 0 || issuedToken(tx, id, SHARED) !== undefined) return
-  tx.putTrustSecret(REPLICATION_TOKEN, issue(SHARED, 'Replication token of the federation secret', older).SecretID)
+  tx.putTrustSecret(
+    REPLICATION_TOKEN_SECRET_NAME,
+    issue(SHARED, 'Replication token of the federation secret', older).SecretID,
+  )
 }
 
 /** Returns the token that a datacenter has not received yet, if any. */
@@ -118,7 +121,7 @@ export function markDelivered(tx: WriteTx, datacenter: string, { AccessorID }: A
 }
 
 /** Forgets the tokens of earlier rotations, and removes deleted tokens from the trust record. */
-export function forgetOlderTokens(tx: WriteTx, id: string): void {
+export function pruneSupersededTokenReferences(tx: WriteTx, id: string): void {
   for (const { Name } of tx.trustSecrets.withPrefix(ISSUED)) {
     if (!Name.startsWith(`${ISSUED}${id}/`)) tx.deleteTrustSecret(Name)
   }

@@ -15,9 +15,9 @@ import {
   TrustRecordReply,
   TrustRecordRequest,
 } from '#codec'
-import { type CallOperation, MEMBER_CREDENTIAL, REPLICATION_TOKEN } from '#endpoints'
+import { type CallOperation, MEMBER_CREDENTIAL_SECRET_NAME, REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
-import { keepExposed, revokedExposure, revokeExposedTokens } from './exposure.ts'
+import { lastHandledTokenExposureId, retainExposedCredentials, revokeExposedTokens } from './exposure.ts'
 import { markDelivered } from './replication-tokens.ts'
 
 const METHOD = 'Federation.SetReplicationToken'
@@ -41,12 +41,13 @@ export async function deliverToken(
  * Revokes possibly compromised tokens if the trust record shows a `rotate -compromised` that is not yet handled here. A
  * datacenter that joined after that rotation began revokes nothing.
  */
-export async function applyExposure(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
+export async function handleTokenExposure(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
   const { state } = core.dependencies
   const exposure = trust?.TokenExposure
   const member = activeMember(trust, core.datacenter)
-  if (!exposure || member === undefined || state.read(revokedExposure).value === exposure.ID) return
-  if (Date.parse(member.JoinedAt) > Date.parse(exposure.At)) await state.write((tx) => keepExposed(tx, exposure.ID))
+  if (!exposure || member === undefined || state.read(lastHandledTokenExposureId).value === exposure.ID) return
+  if (Date.parse(member.JoinedAt) > Date.parse(exposure.At))
+    await state.write((tx) => retainExposedCredentials(tx, exposure.ID))
   else await revokeExposedTokens(state, exposure)
 }
 
@@ -74,7 +75,7 @@ export function setReplicationTokenOperation(core: TrustCore): CallOperation<Rep
     callers: (_, { primaryDatacenter }) => primaryDatacenter,
     publicReason: "only the primary's servers may call it, and the member checks the token in the primary",
     async run({ state, signal }, { SecretID }) {
-      const hasCredential = state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL)).value !== undefined
+      const hasCredential = state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)).value !== undefined
       if (core.isPrimary || hasCredential || !isUuid(SecretID)) {
         throw aclError('PERMISSION_REFUSED', {
           reason: `"${core.datacenter}" needs no replication token, or the token is not a UUID`,
@@ -86,8 +87,8 @@ export function setReplicationTokenOperation(core: TrustCore): CallOperation<Rep
       const trust = await recordFor(core, SecretID)
       // Revoke the compromised tokens first, or an attacker could use them to read the new token and newly replicated
       // data.
-      await applyExposure(core, trust)
-      await state.write((tx) => tx.putTrustSecret(REPLICATION_TOKEN, SecretID))
+      await handleTokenExposure(core, trust)
+      await state.write((tx) => tx.putTrustSecret(REPLICATION_TOKEN_SECRET_NAME, SecretID))
       return Empty.of()
     },
   }

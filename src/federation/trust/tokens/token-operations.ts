@@ -5,9 +5,9 @@
 import { aclError } from '#acl'
 import {
   ACLAuthMethodDeleteRequest,
+  CompromisedCredentials,
+  CredentialCleanupRequest,
   DCSpecificRequest,
-  ExposedObjects,
-  ExposureRequest,
   ReplicationTokenBody,
 } from '#codec'
 import {
@@ -16,10 +16,15 @@ import {
   acl,
   type CallContext,
   type CallOperation,
-  exposureCutoff,
-  REPLICATION_TOKEN,
+  REPLICATION_TOKEN_SECRET_NAME,
+  readCompromiseCutoff,
 } from '#endpoints'
-import { keepExposed, remainingExposed, revokeAll, revokedExposure } from './exposure.ts'
+import {
+  lastHandledTokenExposureId,
+  retainExposedCredentials,
+  revokeTokensInBatches,
+  unreviewedExposedCredentials,
+} from './exposure.ts'
 
 function requireAcl(access: 'read' | 'write', permissions: AclPermissions, facts: AuthorizationContext): void {
   if (!facts.acl.enabled) throw aclError('ACL_DISABLED', {})
@@ -45,12 +50,16 @@ export const replicationTokenOperation: CallOperation<DCSpecificRequest, Replica
     if (facts.readState((tx) => tx.aclTokens.get(permissions.accessor)) !== undefined) return
     throw aclError('PERMISSION_REFUSED', { reason: 'the token must be stored in this datacenter' })
   },
-  run: async ({ state }) => ({ SecretID: state.read((tx) => tx.trustSecrets.get(REPLICATION_TOKEN)).value ?? '' }),
+  run: async ({ state }) => ({
+    SecretID: state.read((tx) => tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME)).value ?? '',
+  }),
 }
 
-function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): ExposedObjects {
-  const { tokens, methods } = state.read((tx) => remainingExposed(tx, datacenter === primaryDatacenter)).value
-  return ExposedObjects.of({
+function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): CompromisedCredentials {
+  const { tokens, methods } = state.read((tx) =>
+    unreviewedExposedCredentials(tx, datacenter === primaryDatacenter),
+  ).value
+  return CompromisedCredentials.of({
     Datacenter: datacenter,
     Tokens: tokens.map(({ AccessorID, Description, Local }) => ({ AccessorID, Description, Local })),
     AuthMethods: methods.map(({ Name }) => Name),
@@ -58,22 +67,22 @@ function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): Expos
 }
 
 /** Lists a datacenter's possibly compromised tokens and auth methods. */
-export const listExposedOperation: CallOperation<DCSpecificRequest, ExposedObjects> = {
+export const listExposedCredentialsOperation: CallOperation<DCSpecificRequest, CompromisedCredentials> = {
   name: 'Federation.Exposed',
   access: 'call',
   args: DCSpecificRequest,
-  reply: ExposedObjects,
+  reply: CompromisedCredentials,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAcl('read', permissions, facts),
   run: async (context) => exposedIn(context),
 }
 
 /** Deletes or approves a datacenter's possibly compromised tokens and auth methods, and returns the unreviewed rest. */
-export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjects> = {
+export const reviewExposedCredentialsOperation: CallOperation<CredentialCleanupRequest, CompromisedCredentials> = {
   name: 'Federation.DecideExposed',
   access: 'write',
-  args: ExposureRequest,
-  reply: ExposedObjects,
+  args: CredentialCleanupRequest,
+  reply: CompromisedCredentials,
   scope: 'datacenter',
   authorize(_, permissions, facts) {
     requireAcl('write', permissions, facts)
@@ -84,7 +93,11 @@ export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjec
   },
   async run(context, { DeleteTokens, DeleteAuthMethods, Keep }) {
     const { state, datacenter, primaryDatacenter } = context
-    if (DeleteTokens) await revokeAll(state, (tx) => remainingExposed(tx, datacenter === primaryDatacenter).tokens)
+    if (DeleteTokens)
+      await revokeTokensInBatches(
+        state,
+        (tx) => unreviewedExposedCredentials(tx, datacenter === primaryDatacenter).tokens,
+      )
     for (const AuthMethodName of DeleteAuthMethods ? (exposedIn(context).AuthMethods ?? []) : []) {
       await acl.authMethodDelete.run(context, ACLAuthMethodDeleteRequest.of({ AuthMethodName }))
     }
@@ -92,8 +105,8 @@ export const decideExposedOperation: CallOperation<ExposureRequest, ExposedObjec
       await state.write((tx) => {
         // Clear the cutoff only after the revocation has finished. Until then, the cutoff is all that invalidates the
         // compromised privileged tokens.
-        const id = revokedExposure(tx)
-        if (exposureCutoff(tx)?.id === id) keepExposed(tx, id)
+        const id = lastHandledTokenExposureId(tx)
+        if (readCompromiseCutoff(tx)?.id === id) retainExposedCredentials(tx, id)
       })
     }
     return exposedIn(context)

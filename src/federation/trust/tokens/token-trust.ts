@@ -2,46 +2,53 @@
  * Adds tokens to federation trust: their rotations, the tasks that keep a datacenter's tokens in line with the trust
  * record, and the status problems.
  */
-import { ANONYMOUS_SECRET, hashedToken, isGuessable } from '#acl'
+import { ANONYMOUS_SECRET, hashedToken, isGuessableSecret } from '#acl'
 import { messageOf } from '#base'
 import { activeMember, activeMembers } from '#ca'
-import { REPLICATION_TOKEN } from '#endpoints'
+import { REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { remainingExposed, revokedExposure, TOKENS_PER_COMMIT } from './exposure.ts'
-import { exposureRotation } from './exposure-rotation.ts'
-import { replicationRotation, TokenDistribution } from './replication-rotation.ts'
-import { tokenMembers, undeliveredToken } from './replication-tokens.ts'
-import { applyExposure, deliverToken, setReplicationTokenOperation } from './token-delivery.ts'
-import { decideExposedOperation, listExposedOperation, replicationTokenOperation } from './token-operations.ts'
+import { lastHandledTokenExposureId, TOKENS_PER_COMMIT, unreviewedExposedCredentials } from './exposure.ts'
+import { compromisedTokenRotation } from './exposure-rotation.ts'
+import { ReplicationTokenDistributor, replicationCredentialRotation } from './replication-rotation.ts'
+import { membersUsingReplicationTokens, undeliveredToken } from './replication-tokens.ts'
+import { deliverToken, handleTokenExposure, setReplicationTokenOperation } from './token-delivery.ts'
+import {
+  listExposedCredentialsOperation,
+  replicationTokenOperation,
+  reviewExposedCredentialsOperation,
+} from './token-operations.ts'
 
 /** Registers the rotations, operations and tasks. Call it before the endpoints are created. */
-export function addTokenTrust(core: TrustCore): void {
+export function setUpTokenRotation(core: TrustCore): void {
   const { state } = core.dependencies
-  const distribution = new TokenDistribution(core)
-  core.rotations.register('tokens', exposureRotation(core, distribution))
-  core.rotations.register('replication', replicationRotation(core, distribution))
+  const distribution = new ReplicationTokenDistributor(core)
+  core.rotations.register('tokens', compromisedTokenRotation(core, distribution))
+  core.rotations.register('replication', replicationCredentialRotation(core, distribution))
   core.addOperations(
     setReplicationTokenOperation(core),
     replicationTokenOperation,
-    listExposedOperation,
-    decideExposedOperation,
+    listExposedCredentialsOperation,
+    reviewExposedCredentialsOperation,
   )
-  core.contribute(() => ({ RevokedExposure: state.read(revokedExposure).value }))
-  core.addReconciler('leader', 'revoke the exposed tokens', () => applyExposure(core, core.record()))
+  core.contribute(() => ({ RevokedExposure: state.read(lastHandledTokenExposureId).value }))
+  core.addReconciler('leader', 'revoke the exposed tokens', () => handleTokenExposure(core, core.record()))
   core.addReconciler('secondary', 'replace the secrets of global tokens with hashes', () => forgetSecrets(core))
   core.addReconciler('primary', 'deliver a replication token', (signal) => deliverToReturned(core, signal))
 }
 
 /** Overwrites the replication token stored by a rotation with a token that an operator has just set. Never rejects. */
-export async function adoptReplicationToken({ isPrimary, dependencies }: TrustCore, secret: string): Promise<void> {
+export async function overrideStoredReplicationToken(
+  { isPrimary, dependencies }: TrustCore,
+  secret: string,
+): Promise<void> {
   const { state, log } = dependencies
-  const isStored = (tx: ReadTx) => tx.trustSecrets.get(REPLICATION_TOKEN) !== undefined
+  const isStored = (tx: ReadTx) => tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME) !== undefined
   if (isPrimary || secret === '' || !state.read(isStored).value) return
   await state
-    .write((tx) => isStored(tx) && tx.putTrustSecret(REPLICATION_TOKEN, secret))
+    .write((tx) => isStored(tx) && tx.putTrustSecret(REPLICATION_TOKEN_SECRET_NAME, secret))
     .catch((error: unknown) => log.error('failed to store the new replication token', { error: messageOf(error) }))
 }
 
@@ -55,12 +62,12 @@ async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore)
   const isDue = (tx: ReadTx) => {
     const trust = tx.federationTrust()
     if (trust?.Primary === datacenter || activeMember(trust, datacenter)?.JoinedBy !== 'invitation') return false
-    return tx.trustSecrets.get(REPLICATION_TOKEN) !== undefined || withSecrets(tx).length > 0
+    return tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME) !== undefined || withSecrets(tx).length > 0
   }
   while (state.read(isDue).value) {
     await state.write((tx) => {
       if (!isDue(tx)) return
-      tx.deleteTrustSecret(REPLICATION_TOKEN)
+      tx.deleteTrustSecret(REPLICATION_TOKEN_SECRET_NAME)
       for (const token of withSecrets(tx).slice(0, TOKENS_PER_COMMIT)) tx.putAclToken(hashedToken(token))
     })
   }
@@ -70,7 +77,7 @@ async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore)
 async function deliverToReturned(core: TrustCore, signal: AbortSignal): Promise<void> {
   const { state, router } = core.dependencies
   if (runningRotation(core.record())?.Steps?.slice(core.record()?.Rotation?.Done).includes('replication:retire')) return
-  const deliveries = tokenMembers(core.record()).map(async ({ Datacenter }) => {
+  const deliveries = membersUsingReplicationTokens(core.record()).map(async ({ Datacenter }) => {
     const token = state.read((tx) => undeliveredToken(tx, Datacenter)).value
     if (token && router.aliveServers(Datacenter).length > 0) await deliverToken(core, Datacenter, token, signal)
   })
@@ -84,7 +91,7 @@ export function tokenProblems({
   dependencies: { state },
 }: TrustCore): readonly FederationProblem[] {
   return state.read((tx) => {
-    const { tokens, methods } = remainingExposed(tx, isPrimary)
+    const { tokens, methods } = unreviewedExposedCredentials(tx, isPrimary)
     const exposed = {
       Code: 'TOKENS_EXPOSED',
       Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise, which the thief may have read or created`,
@@ -92,7 +99,7 @@ export function tokenProblems({
     }
     const hasInvited = activeMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =
-      isPrimary && hasInvited && tx.aclTokens.all().some(({ Local, SecretID }) => !Local && isGuessable(SecretID))
+      isPrimary && hasInvited && tx.aclTokens.all().some(({ Local, SecretID }) => !Local && isGuessableSecret(SecretID))
     // Reading the status needs less permission than reading tokens, so the token is not named.
     const guessable = {
       Code: 'TOKEN_GUESSABLE',

@@ -4,7 +4,7 @@
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { secretData } from '../../api/resources.ts'
-import type { DataLookup, DataObject } from '../../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup, SecretOrConfigMap } from '../../controller/referenced-objects.ts'
 
 const dependencies = { clock: systemClock }
 const ca = createCertificateAuthority({}, dependencies)
@@ -16,12 +16,12 @@ export const TLS_DATA = secretData({ 'tls.crt': LEAF.certPem, 'tls.key': LEAF.ke
 
 /** Looks up objects by `namespace/name`. */
 export const lookupOf =
-  (kind: string, objects: Readonly<Record<string, NonNullable<DataObject['data']>>>): DataLookup =>
+  (kind: string, objects: Readonly<Record<string, NonNullable<SecretOrConfigMap['data']>>>): ReferencedObjectLookup =>
   (namespace, name) => {
     const data = objects[`${namespace}/${name}`]
     return data ? { metadata: { namespace, name }, data } : `${kind} "${namespace}/${name}" does not exist`
   }
 
 /** A cluster in which these Secrets hold a valid certificate. */
-export const secretsWith = (...keys: readonly string[]): DataLookup =>
+export const secretsWith = (...keys: readonly string[]): ReferencedObjectLookup =>
   lookupOf('Secret', Object.fromEntries(keys.map((key) => [key, TLS_DATA])))

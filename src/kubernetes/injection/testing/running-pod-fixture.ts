@@ -4,7 +4,7 @@
  */
 
 import { POD_LISTENERS_CONFIG } from '#mesh'
-import { registrarOf } from '../../registration/pod-instances.ts'
+import { createPodRegistrar } from '../../registration/pod-instances.ts'
 import { injectedPod } from '../injected-pod.ts'
 import { InjectionSettings } from '../injection-settings.ts'
 import { podOptions } from '../pod-options.ts'
@@ -36,7 +36,7 @@ export function runningPod({ name, podIPs, clusterIPs, hostIP, servers }: Runnin
   const [init = '', envoy = ''] = (pod.spec.initContainers ?? []).map(({ command }) =>
     (command as readonly string[]).join(' '),
   )
-  return { init, envoy, registrations: registrarOf([service], SETTINGS)({ ...pod, status }) }
+  return { init, envoy, registrations: createPodRegistrar([service], SETTINGS)({ ...pod, status }) }
 }
 
 /**

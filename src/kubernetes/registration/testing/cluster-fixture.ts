@@ -8,11 +8,11 @@ import { InjectionSettings } from '../../injection/injection-settings.ts'
 import { ClusterModel, type ServerState } from '../cluster-model.ts'
 import { InstanceIds } from '../instance-ids.ts'
 import { DEFAULT_RELEASE } from '../pod-authorization.ts'
-import { type Registration, registrationsOf } from '../pod-instances.ts'
+import { buildPodRegistrations, type Registration } from '../pod-instances.ts'
 import {
   type EndpointSlice,
-  keyOf,
   type MeshPod,
+  namespacedNameOf,
   SERVICE_NAME_LABEL,
   type SelectingService,
   type ServicePortSpec,
@@ -140,9 +140,10 @@ export class TestCluster {
   put(...objects: readonly (MeshPod | SelectingService | EndpointSlice)[]): this {
     const { model } = this
     for (const object of objects) {
-      if ('status' in object) replace(this.pods, keyOf(object), trimPod(object), model.onPod)
-      else if ('endpoints' in object) replace(this.slices, keyOf(object), trimEndpointSlice(object), model.onSlice)
-      else replace(this.services, keyOf(object), trimService(object as SelectingService), model.onService)
+      if ('status' in object) replace(this.pods, namespacedNameOf(object), trimPod(object), model.onPod)
+      else if ('endpoints' in object)
+        replace(this.slices, namespacedNameOf(object), trimEndpointSlice(object), model.onSlice)
+      else replace(this.services, namespacedNameOf(object), trimService(object as SelectingService), model.onService)
     }
     return this
   }
@@ -164,7 +165,7 @@ export class TestCluster {
       const { isShared, isServedOutside } = model
       const context = { settings: this.#settings, idOf: new InstanceIds('consul').idOf, isShared, isServedOutside }
       if (plan === undefined) this.registered.delete(uid)
-      else this.registered.set(uid, registrationsOf(plan, context))
+      else this.registered.set(uid, buildPodRegistrations(plan, context))
     }
     for (const key of services) {
       if (model.outcomeOf(key).records.length === 0) this.published.delete(key)

@@ -9,10 +9,10 @@ import { healthCheckProblems, upstreamLimitProblems } from './proxies.ts'
 import {
   cipherSuitesProblem,
   type EntryCheck,
-  field,
-  items,
+  fieldProblem,
+  itemsWithPaths,
   type Problems,
-  required,
+  requiredProblem,
   serverNameProblem,
   validateRequestAndResponseHeaders,
 } from './values.ts'
@@ -22,12 +22,12 @@ const MAX_DOMAIN_CHARACTERS = 260
 /** Validates a virtual host domain, which may have a port and a leading or trailing wildcard. */
 export function domainProblem(domain: string): string | undefined {
   const isValid = /^\*?[\w.:[\]-]*$|^[\w.-]+\*$/.test(domain) && domain.length <= MAX_DOMAIN_CHARACTERS
-  return isValid ? required(domain) : `is not a valid host: ${JSON.stringify(domain)}`
+  return isValid ? requiredProblem(domain) : `is not a valid host: ${JSON.stringify(domain)}`
 }
 
 function* tlsProblems(name: string, min: string, max: string, suites: readonly string[] | null): Problems {
   for (const problem of tlsVersionProblems(min, max)) yield `${name}: ${problem}`
-  yield* field(`${name}.CipherSuites`, cipherSuitesProblem(suites))
+  yield* fieldProblem(`${name}.CipherSuites`, cipherSuitesProblem(suites))
 }
 
 /**
@@ -47,11 +47,11 @@ function* linkProblems(services: readonly (readonly [string, { Name: string }])[
 export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, check: EntryCheck): Problems {
   yield* tlsProblems('TLS', TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
   if (Defaults) yield* limitProblems('Defaults', Defaults)
-  for (const [name, listener] of items('Listeners', Listeners)) {
-    yield* field(`${name}.Port`, portProblem(listener.Port))
+  for (const [name, listener] of itemsWithPaths('Listeners', Listeners)) {
+    yield* fieldProblem(`${name}.Port`, portProblem(listener.Port))
     const own = listener.TLS
     if (own) yield* tlsProblems(`${name}.TLS`, own.TLSMinVersion, own.TLSMaxVersion, own.CipherSuites)
-    const services = items(`${name}.Services`, listener.Services)
+    const services = itemsWithPaths(`${name}.Services`, listener.Services)
     yield* linkProblems(services, check)
     yield* hostProblems(name, listener)
     for (const [at, service] of services) {
@@ -68,9 +68,9 @@ function* limitProblems(name: string, limits: NonNullable<IngressGateway['Defaul
 
 function* hostProblems(name: string, { Port, Services }: IngressListener): Problems {
   const owners = new Map<string, string>()
-  for (const [service, { Name, Hosts }] of items(`${name}.Services`, Services)) {
-    for (const [at, host] of items(`${service}.Hosts`, Hosts)) {
-      yield* field(at, domainProblem(host))
+  for (const [service, { Name, Hosts }] of itemsWithPaths(`${name}.Services`, Services)) {
+    for (const [at, host] of itemsWithPaths(`${service}.Hosts`, Hosts)) {
+      yield* fieldProblem(at, domainProblem(host))
       if (Name === '*') yield `${at} cannot be set for "*": all services would have the same host`
       // A gateway serves each host both with and without the listener's port, so the port is ignored when comparing
       // hosts.
@@ -83,28 +83,28 @@ function* hostProblems(name: string, { Port, Services }: IngressListener): Probl
 }
 
 export function* terminatingGatewayProblems({ Services }: TerminatingGateway, check: EntryCheck): Problems {
-  const services = items('Services', Services)
+  const services = itemsWithPaths('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
     // Allow a leading wildcard, as in a certificate name. Envoy only sends this SNI and never uses it in a filter chain
     // match.
-    yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
+    yield* fieldProblem(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
-      yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))
+      yield* fieldProblem(`${at}.${file}`, controlCharacterProblem(service[file]))
     }
   }
 }
 
 export function* apiGatewayProblems({ Listeners }: ApiGateway): Problems {
-  for (const [at, { Hostname, TLS }] of items('Listeners', Listeners)) {
-    if (Hostname !== '') yield* field(`${at}.Hostname`, domainProblem(Hostname))
+  for (const [at, { Hostname, TLS }] of itemsWithPaths('Listeners', Listeners)) {
+    if (Hostname !== '') yield* fieldProblem(`${at}.Hostname`, domainProblem(Hostname))
     yield* tlsProblems(`${at}.TLS`, TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)
   }
 }
 
 export function* tcpRouteProblems({ Services }: TcpRoute, check: EntryCheck): Problems {
-  for (const [at, { Name }] of items('Services', Services)) {
-    yield* field(`${at}.Name`, required(Name))
+  for (const [at, { Name }] of itemsWithPaths('Services', Services)) {
+    yield* fieldProblem(`${at}.Name`, requiredProblem(Name))
     yield* check.service(`${at}.Name`, Name)
   }
 }

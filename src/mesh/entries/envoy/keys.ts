@@ -5,7 +5,15 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'
 import { controlCharacterProblem, headerNameProblem, modifiedHeaderProblem } from '../field-checks.ts'
-import { addressProblem, durationProblem, field, items, type Problems, required, uint32Problem } from './values.ts'
+import {
+  addressProblem,
+  durationProblem,
+  fieldProblem,
+  itemsWithPaths,
+  type Problems,
+  requiredProblem,
+  uint32Problem,
+} from './values.ts'
 
 type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
 
@@ -13,7 +21,7 @@ const MIN_RSA_BITS = 2048
 const CURVES: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
 
 /** Parses the certificates in a PEM string; returns none if any is malformed. */
-export function certificatesOf(pem: string): X509Certificate[] {
+export function parsePemCertificates(pem: string): X509Certificate[] {
   try {
     return pem
       .split(/(?=^-----BEGIN CERTIFICATE-----)/m)
@@ -30,7 +38,7 @@ function isServableKey({ asymmetricKeyType: type, asymmetricKeyDetails: details 
 }
 
 export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCertificate): Problems {
-  const [leaf] = certificatesOf(Certificate)
+  const [leaf] = parsePemCertificates(Certificate)
   if (!leaf) return yield 'Certificate is not a PEM-encoded X.509 certificate chain'
   try {
     if (!isServableKey(leaf.publicKey)) {
@@ -48,24 +56,25 @@ export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCe
  */
 export function* fileCertificateProblems(entry: FileSystemCertificate): Problems {
   for (const name of ['Certificate', 'PrivateKey'] as const) {
-    yield* field(name, controlCharacterProblem(entry[name]))
+    yield* fieldProblem(name, controlCharacterProblem(entry[name]))
   }
 }
 
 export function* jwtProviderProblems(entry: JwtProvider): Problems {
   const { Local, Remote } = entry.JSONWebKeySet ?? {}
-  if (Local?.Filename === '') yield* field('JSONWebKeySet.Local.JWKS', required(Local.JWKS), keySetProblem(Local.JWKS))
-  if (Local) yield* field('JSONWebKeySet.Local.Filename', controlCharacterProblem(Local.Filename))
+  if (Local?.Filename === '')
+    yield* fieldProblem('JSONWebKeySet.Local.JWKS', requiredProblem(Local.JWKS), keySetProblem(Local.JWKS))
+  if (Local) yield* fieldProblem('JSONWebKeySet.Local.Filename', controlCharacterProblem(Local.Filename))
   if (Remote) yield* remoteProblems('JSONWebKeySet.Remote', Remote)
-  for (const [at, { Header }] of items('Locations', entry.Locations)) {
+  for (const [at, { Header }] of itemsWithPaths('Locations', entry.Locations)) {
     if (!Header) continue
-    yield* field(`${at}.Header.Name`, headerNameProblem(Header.Name))
-    yield* field(`${at}.Header.ValuePrefix`, controlCharacterProblem(Header.ValuePrefix))
+    yield* fieldProblem(`${at}.Header.Name`, headerNameProblem(Header.Name))
+    yield* fieldProblem(`${at}.Header.ValuePrefix`, controlCharacterProblem(Header.ValuePrefix))
   }
   const forwarded = entry.Forwarding?.HeaderName
-  if (forwarded) yield* field('Forwarding.HeaderName', modifiedHeaderProblem(forwarded))
-  yield* field('ClockSkewSeconds', uint32Problem(entry.ClockSkewSeconds))
-  yield* field('CacheConfig.Size', uint32Problem(entry.CacheConfig?.Size ?? 0))
+  if (forwarded) yield* fieldProblem('Forwarding.HeaderName', modifiedHeaderProblem(forwarded))
+  yield* fieldProblem('ClockSkewSeconds', uint32Problem(entry.ClockSkewSeconds))
+  yield* fieldProblem('CacheConfig.Size', uint32Problem(entry.CacheConfig?.Size ?? 0))
 }
 
 /** Envoy skips unusable keys, and rejects a key set that has no usable key. */
@@ -128,21 +137,25 @@ function uriProblem(uri: string): string | undefined {
 
 function* remoteProblems(name: string, remote: RemoteKeys): Problems {
   const { URI, RequestTimeoutMs, CacheDuration, RetryPolicy, JWKSCluster } = remote
-  yield* field(`${name}.URI`, uriProblem(URI))
-  yield* field(`${name}.RequestTimeoutMs`, uint32Problem(RequestTimeoutMs))
-  if (CacheDuration > 0) yield* field(`${name}.CacheDuration`, durationProblem(CacheDuration))
-  yield* field(`${name}.RetryPolicy.NumRetries`, uint32Problem(RetryPolicy?.NumRetries ?? 0))
+  yield* fieldProblem(`${name}.URI`, uriProblem(URI))
+  yield* fieldProblem(`${name}.RequestTimeoutMs`, uint32Problem(RequestTimeoutMs))
+  if (CacheDuration > 0) yield* fieldProblem(`${name}.CacheDuration`, durationProblem(CacheDuration))
+  yield* fieldProblem(`${name}.RetryPolicy.NumRetries`, uint32Problem(RetryPolicy?.NumRetries ?? 0))
   const { BaseInterval = 0, MaxInterval = 0 } = RetryPolicy?.RetryPolicyBackOff ?? {}
   if (BaseInterval > 0) {
     const at = `${name}.RetryPolicy.RetryPolicyBackOff`
     const isShorter = MaxInterval > 0 && MaxInterval < BaseInterval
-    yield* field(`${at}.BaseInterval`, durationProblem(BaseInterval))
-    yield* field(`${at}.MaxInterval`, durationProblem(MaxInterval), isShorter ? 'is less than BaseInterval' : undefined)
+    yield* fieldProblem(`${at}.BaseInterval`, durationProblem(BaseInterval))
+    yield* fieldProblem(
+      `${at}.MaxInterval`,
+      durationProblem(MaxInterval),
+      isShorter ? 'is less than BaseInterval' : undefined,
+    )
   }
-  yield* field(`${name}.JWKSCluster.ConnectTimeout`, durationProblem(JWKSCluster?.ConnectTimeout ?? 0))
+  yield* fieldProblem(`${name}.JWKSCluster.ConnectTimeout`, durationProblem(JWKSCluster?.ConnectTimeout ?? 0))
   const { InlineString, InlineBytes } = JWKSCluster?.TLSCertificates?.TrustedCA ?? {}
   const pem = InlineString || Buffer.from(InlineBytes ?? []).toString('utf8')
-  if (pem !== '' && certificatesOf(pem).length === 0) {
+  if (pem !== '' && parsePemCertificates(pem).length === 0) {
     yield `${name}.JWKSCluster.TLSCertificates.TrustedCA is not a list of X.509 certificates in PEM`
   }
 }

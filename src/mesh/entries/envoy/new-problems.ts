@@ -25,7 +25,7 @@ export function firstNewProblem(now: Iterable<string>, before: () => Iterable<st
 }
 
 /** Returns why Envoy would reject a normalized entry, ignoring problems that the previous version also had. */
-export const newEnvoyProblem = (
+export const findIntroducedEnvoyProblem = (
   entry: ConfigEntry,
   before: ConfigEntry | undefined,
   datacenter: string,
@@ -33,7 +33,7 @@ export const newEnvoyProblem = (
   firstNewProblem(envoyProblems(entry, datacenter), () => (before ? envoyProblems(before, datacenter) : []))
 
 /** Returns why Envoy would reject a proxy registration, ignoring problems that the previous version also had. */
-export const newRegistrationProblem = (
+export const findIntroducedRegistrationProblem = (
   service: ProxyRegistration,
   before: ProxyRegistration | undefined,
   datacenter: string,

@@ -9,7 +9,7 @@ import {
   checkWrite,
   EntrySet,
   entryFromValue,
-  newRegistrationProblem,
+  findIntroducedRegistrationProblem,
   normalizeAndHashEntry,
   regexProblem,
   removeIntention,
@@ -137,7 +137,7 @@ test('a stored invalid chain does not block the entries that it depends on', () 
   write({ Kind: 'service-resolver', ConnectTimeout: '1s' }, entries)
 })
 
-test('newRegistrationProblem() rejects values that Envoy would reject, unless they are already registered', () => {
+test('findIntroducedRegistrationProblem() rejects values that Envoy would reject, unless they are already registered', () => {
   const proxy = (config: object) => ({
     Kind: 'connect-proxy',
     Port: 21_000,
@@ -156,7 +156,7 @@ test('newRegistrationProblem() rejects values that Envoy would reject, unless th
     [{ Expose: { Paths: [{ ListenerPort: 1 }, { ListenerPort: 1 }] } }, /ListenerPort 1 is used by another path/],
   ]
   for (const [config, message] of cases) {
-    assert.match(newRegistrationProblem(proxy(config), proxy({}), 'dc1') ?? '', message)
-    assert.equal(newRegistrationProblem(proxy(config), proxy(config), 'dc1'), undefined)
+    assert.match(findIntroducedRegistrationProblem(proxy(config), proxy({}), 'dc1') ?? '', message)
+    assert.equal(findIntroducedRegistrationProblem(proxy(config), proxy(config), 'dc1'), undefined)
   }
 })

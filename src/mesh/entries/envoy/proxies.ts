@@ -16,8 +16,8 @@ import {
   cipherSuitesProblem,
   durationProblem,
   EntryCheck,
-  field,
-  items,
+  fieldProblem,
+  itemsWithPaths,
   MAX_DURATION_MS,
   MAX_UINT32,
   PLACEHOLDER_TRUST_DOMAIN,
@@ -72,7 +72,11 @@ function* numberProblems(name: string, config: unknown, bounds: Bounds): Problem
     const number = ['string', 'number', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN
     // Proxies ignore non-numeric values.
     if (bound === undefined || Number.isNaN(number)) continue
-    yield* field(at, rangeProblem(number, ...bound), Number.isInteger(number) ? undefined : 'must be a whole number')
+    yield* fieldProblem(
+      at,
+      rangeProblem(number, ...bound),
+      Number.isInteger(number) ? undefined : 'must be a whole number',
+    )
   }
 }
 
@@ -96,7 +100,7 @@ export function* healthCheckProblems(name: string, check: unknown): Problems {
     if (key !== 'interval' && key !== 'baseejectiontime') continue
     const ns = typeof value === 'string' ? parseNanoseconds(value) : value
     if ((typeof ns === 'number' || typeof ns === 'bigint') && ns > 0) {
-      yield* field(at, durationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
+      yield* fieldProblem(at, durationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
     }
   }
 }
@@ -104,7 +108,8 @@ export function* healthCheckProblems(name: string, check: unknown): Problems {
 function* proxyConfigProblems(name: string, config: Readonly<Record<string, unknown>> | null): Problems {
   yield* numberProblems(name, config, PROXY_BOUNDS)
   const address = config?.['bind_address']
-  if (typeof address === 'string' && address !== '') yield* field(`${name}.bind_address`, addressProblem(address))
+  if (typeof address === 'string' && address !== '')
+    yield* fieldProblem(`${name}.bind_address`, addressProblem(address))
   for (const [, at, bind] of members(
     `${name}.envoy_gateway_bind_addresses`,
     config?.['envoy_gateway_bind_addresses'],
@@ -117,21 +122,21 @@ type Listening = Pick<ServiceDefaults, 'Expose' | 'TransparentProxy'>
 
 function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listening): Problems {
   const outbound = portProblem(TransparentProxy.OutboundListenerPort, { optional: true })
-  yield* field(`${prefix}TransparentProxy.OutboundListenerPort`, outbound)
+  yield* fieldProblem(`${prefix}TransparentProxy.OutboundListenerPort`, outbound)
   const ports = new Set<number>()
-  for (const [at, { ListenerPort, LocalPathPort, Path }] of items(`${prefix}Expose.Paths`, Expose.Paths)) {
+  for (const [at, { ListenerPort, LocalPathPort, Path }] of itemsWithPaths(`${prefix}Expose.Paths`, Expose.Paths)) {
     const repeated = ports.has(ListenerPort) ? `${ListenerPort} is used by another path` : undefined
-    yield* field(`${at}.ListenerPort`, portProblem(ListenerPort), repeated)
-    yield* field(`${at}.LocalPathPort`, portProblem(LocalPathPort, { optional: true }))
-    yield* field(`${at}.Path`, controlCharacterProblem(Path))
+    yield* fieldProblem(`${at}.ListenerPort`, portProblem(ListenerPort), repeated)
+    yield* fieldProblem(`${at}.LocalPathPort`, portProblem(LocalPathPort, { optional: true }))
+    yield* fieldProblem(`${at}.Path`, controlCharacterProblem(Path))
     ports.add(ListenerPort)
   }
 }
 
 function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): Problems {
   if (!Enabled) return
-  yield* field(`${name}.TextFormat`, formatStringProblem(TextFormat))
-  yield* field(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(formatStringProblem).find(Boolean))
+  yield* fieldProblem(`${name}.TextFormat`, formatStringProblem(TextFormat))
+  yield* fieldProblem(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(formatStringProblem).find(Boolean))
 }
 
 function jsonStrings(text: string): string[] {
@@ -153,29 +158,32 @@ export function* proxyDefaultsProblems(entry: ProxyDefaults): Problems {
 export function* serviceDefaultsProblems(entry: ServiceDefaults, check: EntryCheck): Problems {
   yield* numberProblems('', entry, PROXY_BOUNDS)
   yield* listenerProblems('', entry)
-  yield* field('ExternalSNI', serverNameProblem(entry.ExternalSNI))
+  yield* fieldProblem('ExternalSNI', serverNameProblem(entry.ExternalSNI))
   yield* upstreamConfigProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)
-  for (const [at, override] of items('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
+  for (const [at, override] of itemsWithPaths('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
     yield* upstreamConfigProblems(at, override)
   }
-  for (const [at, { PathRegex }] of items('RateLimits.InstanceLevel.Routes', entry.RateLimits?.InstanceLevel.Routes)) {
+  for (const [at, { PathRegex }] of itemsWithPaths(
+    'RateLimits.InstanceLevel.Routes',
+    entry.RateLimits?.InstanceLevel.Routes,
+  )) {
     yield* check.regex(`${at}.PathRegex`, PathRegex)
   }
   const seen = new Map<string, string>()
-  for (const [at, address] of items('Destination.Addresses', entry.Destination?.Addresses)) {
+  for (const [at, address] of itemsWithPaths('Destination.Addresses', entry.Destination?.Addresses)) {
     const sni = destinationSni(PLACEHOLDER_TRUST_DOMAIN, entry.Name, check.datacenter, address)
     const keys = [canonicalHost(address), sni.toLowerCase()]
     const other = keys.map((key) => seen.get(key)).find(Boolean)
     const collision =
       other && `${JSON.stringify(address)} has the same address or TLS server name as ${JSON.stringify(other)}`
-    yield* field(at, addressProblem(address), serverNameProblem(sni), collision)
+    yield* fieldProblem(at, addressProblem(address), serverNameProblem(sni), collision)
     for (const key of keys) seen.set(key, address)
   }
 }
 
 export function* meshProblems({ TLS }: Mesh): Problems {
   for (const direction of ['Incoming', 'Outgoing'] as const) {
-    yield* field(`TLS.${direction}.CipherSuites`, cipherSuitesProblem(TLS?.[direction]?.CipherSuites ?? null))
+    yield* fieldProblem(`TLS.${direction}.CipherSuites`, cipherSuitesProblem(TLS?.[direction]?.CipherSuites ?? null))
   }
 }
 
@@ -187,7 +195,7 @@ export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
  */
 export function* registrationProblems(service: ProxyRegistration, datacenter: string): Problems {
   if (service.Kind === '') return
-  yield* field('Port', portProblem(service.Port, { optional: true }))
+  yield* fieldProblem('Port', portProblem(service.Port, { optional: true }))
   const proxy = service.Proxy
   const check = new EntryCheck(datacenter)
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
@@ -195,17 +203,17 @@ export function* registrationProblems(service: ProxyRegistration, datacenter: st
   if (service.Kind !== 'connect-proxy') return
   yield* check.service('Proxy.DestinationServiceName', proxy.DestinationServiceName)
   if (proxy.LocalServiceAddress !== '') {
-    yield* field('Proxy.LocalServiceAddress', addressProblem(proxy.LocalServiceAddress))
+    yield* fieldProblem('Proxy.LocalServiceAddress', addressProblem(proxy.LocalServiceAddress))
   }
-  yield* field('Proxy.LocalServicePort', portProblem(proxy.LocalServicePort, { optional: true }))
-  yield* field('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
+  yield* fieldProblem('Proxy.LocalServicePort', portProblem(proxy.LocalServicePort, { optional: true }))
+  yield* fieldProblem('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
   yield* listenerProblems('Proxy.', proxy)
   const publicPort = Number(proxy.Config?.['bind_port']) || service.Port
-  for (const [at, { ListenerPort }] of items('Proxy.Expose.Paths', proxy.Expose.Paths)) {
+  for (const [at, { ListenerPort }] of itemsWithPaths('Proxy.Expose.Paths', proxy.Expose.Paths)) {
     if (ListenerPort === publicPort) yield `${at}.ListenerPort ${ListenerPort} is the port of the proxy itself`
   }
   const binds = new Set<string>()
-  for (const [at, upstream] of items('Proxy.Upstreams', proxy.Upstreams)) {
+  for (const [at, upstream] of itemsWithPaths('Proxy.Upstreams', proxy.Upstreams)) {
     yield* upstreamProblems(at, upstream, check)
     const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = upstream
     if (LocalBindSocketPath === '' && LocalBindPort === 0) continue
@@ -221,9 +229,9 @@ function* upstreamProblems(name: string, upstream: Upstream, check: EntryCheck):
     const subset = DestinationPort === '' ? '' : `${DestinationPort}.port`
     yield* check.service(`${name}.DestinationName`, DestinationName, { subset, datacenter: Datacenter })
   }
-  if (LocalBindAddress !== '') yield* field(`${name}.LocalBindAddress`, addressProblem(LocalBindAddress))
-  yield* field(`${name}.LocalBindPort`, portProblem(upstream.LocalBindPort, { optional: true }))
-  yield* field(`${name}.LocalBindSocketPath`, socketPathProblem(upstream.LocalBindSocketPath))
+  if (LocalBindAddress !== '') yield* fieldProblem(`${name}.LocalBindAddress`, addressProblem(LocalBindAddress))
+  yield* fieldProblem(`${name}.LocalBindPort`, portProblem(upstream.LocalBindPort, { optional: true }))
+  yield* fieldProblem(`${name}.LocalBindSocketPath`, socketPathProblem(upstream.LocalBindSocketPath))
   if (upstream.LocalBindSocketPath !== '' && !/^0*[0-7]{0,3}$/.test(LocalBindSocketMode)) {
     yield `${name}.LocalBindSocketMode must be an octal mode from 0 to 0777, not ${JSON.stringify(LocalBindSocketMode)}`
   }

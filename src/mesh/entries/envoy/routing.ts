@@ -19,10 +19,10 @@ import {
   addedHeaderCountProblems,
   durationProblem,
   type EntryCheck,
-  field,
-  items,
+  fieldProblem,
+  itemsWithPaths,
   type Problems,
-  required,
+  requiredProblem,
   uint32Problem,
   validateHeaderModifiers,
   validateRequestAndResponseHeaders,
@@ -39,8 +39,8 @@ const MAX_CHOICE_COUNT = 10_000
 
 export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck): Problems {
   yield* claimProblems('JWT', entry.JWT)
-  for (const [source, { Permissions }] of items('Sources', entry.Sources)) {
-    for (const [at, { HTTP, JWT }] of items(`${source}.Permissions`, Permissions)) {
+  for (const [source, { Permissions }] of itemsWithPaths('Sources', entry.Sources)) {
+    for (const [at, { HTTP, JWT }] of itemsWithPaths(`${source}.Permissions`, Permissions)) {
       if (HTTP) yield* requestMatchProblems(`${at}.HTTP`, HTTP, check)
       yield* claimProblems(`${at}.JWT`, JWT)
     }
@@ -48,9 +48,9 @@ export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck):
 }
 
 function* claimProblems(name: string, requirement: JwtRequirement | null): Problems {
-  for (const [provider, { VerifyClaims }] of items(`${name}.Providers`, requirement?.Providers)) {
-    for (const [claim, { Path }] of items(`${provider}.VerifyClaims`, VerifyClaims)) {
-      for (const [at, key] of items(`${claim}.Path`, Path)) yield* field(at, required(key))
+  for (const [provider, { VerifyClaims }] of itemsWithPaths(`${name}.Providers`, requirement?.Providers)) {
+    for (const [claim, { Path }] of itemsWithPaths(`${provider}.VerifyClaims`, VerifyClaims)) {
+      for (const [at, key] of itemsWithPaths(`${claim}.Path`, Path)) yield* fieldProblem(at, requiredProblem(key))
     }
   }
 }
@@ -58,45 +58,46 @@ function* claimProblems(name: string, requirement: JwtRequirement | null): Probl
 function* requestMatchProblems(name: string, match: HttpPermission | RouteHttpMatch, check: EntryCheck): Problems {
   const ignoresCase = 'CaseInsensitive' in match && match.CaseInsensitive && match.PathRegex !== ''
   yield* check.regex(`${name}.PathRegex`, `${ignoresCase ? '(?i)' : ''}${match.PathRegex}`)
-  for (const [at, { Name, Regex }] of items<{ Name: string; Regex: string }>(`${name}.Header`, match.Header)) {
-    yield* field(`${at}.Name`, headerNameProblem(Name))
+  for (const [at, { Name, Regex }] of itemsWithPaths<{ Name: string; Regex: string }>(`${name}.Header`, match.Header)) {
+    yield* fieldProblem(`${at}.Name`, headerNameProblem(Name))
     yield* check.regex(`${at}.Regex`, Regex)
   }
-  for (const [at, method] of items(`${name}.Methods`, match.Methods)) yield* field(at, methodProblem(method))
+  for (const [at, method] of itemsWithPaths(`${name}.Methods`, match.Methods))
+    yield* fieldProblem(at, methodProblem(method))
   yield* check.regex(`${name}.Methods`, (match.Methods ?? []).filter((each) => !methodProblem(each)).join('|'))
 }
 
 function queryNameProblem(name: string): string | undefined {
   return Buffer.byteLength(name) > MAX_QUERY_NAME_BYTES
     ? `must be ${MAX_QUERY_NAME_BYTES} bytes or fewer`
-    : required(name)
+    : requiredProblem(name)
 }
 
 function* retryProblems(name: string, retry: Pick<RouteDestination, 'NumRetries' | 'RetryOnStatusCodes'>): Problems {
-  yield* field(`${name}.NumRetries`, uint32Problem(retry.NumRetries))
-  for (const [at, code] of items(`${name}.RetryOnStatusCodes`, retry.RetryOnStatusCodes)) {
-    yield* field(at, uint32Problem(code))
+  yield* fieldProblem(`${name}.NumRetries`, uint32Problem(retry.NumRetries))
+  for (const [at, code] of itemsWithPaths(`${name}.RetryOnStatusCodes`, retry.RetryOnStatusCodes)) {
+    yield* fieldProblem(at, uint32Problem(code))
   }
 }
 
 export function* routerProblems(entry: ServiceRouter, check: EntryCheck): Problems {
-  for (const [route, { Match, Destination }] of items('Routes', entry.Routes)) {
+  for (const [route, { Match, Destination }] of itemsWithPaths('Routes', entry.Routes)) {
     if (Match?.HTTP) yield* requestMatchProblems(`${route}.Match.HTTP`, Match.HTTP, check)
-    for (const [at, { Name, Regex }] of items(`${route}.Match.HTTP.QueryParam`, Match?.HTTP?.QueryParam)) {
-      yield* field(`${at}.Name`, queryNameProblem(Name))
+    for (const [at, { Name, Regex }] of itemsWithPaths(`${route}.Match.HTTP.QueryParam`, Match?.HTTP?.QueryParam)) {
+      yield* fieldProblem(`${at}.Name`, queryNameProblem(Name))
       yield* check.regex(`${at}.Regex`, Regex)
     }
     if (Destination === null) continue
     const at = `${route}.Destination`
     yield* check.service(`${at}.Service`, Destination.Service || entry.Name, { subset: Destination.ServiceSubset })
-    yield* field(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
+    yield* fieldProblem(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
     yield* retryProblems(at, Destination)
     yield* validateRequestAndResponseHeaders(at, Destination)
   }
 }
 
 export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Problems {
-  for (const [at, split] of items('Splits', entry.Splits)) {
+  for (const [at, split] of itemsWithPaths('Splits', entry.Splits)) {
     yield* check.service(`${at}.Service`, split.Service || entry.Name, { subset: split.ServiceSubset })
     yield* validateRequestAndResponseHeaders(at, split)
   }
@@ -105,7 +106,7 @@ export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Pr
 export function* resolverProblems(entry: ServiceResolver, check: EntryCheck): Problems {
   const target = (at: string, to: { Service: string; ServiceSubset: string; Datacenter: string }) =>
     check.service(at, to.Service || entry.Name, { subset: to.ServiceSubset, datacenter: to.Datacenter })
-  yield* field('ConnectTimeout', durationProblem(entry.ConnectTimeout))
+  yield* fieldProblem('ConnectTimeout', durationProblem(entry.ConnectTimeout))
   for (const subset of Object.keys(entry.Subsets ?? {})) {
     yield* check.service(`Subsets[${JSON.stringify(subset)}]`, entry.Name, { subset })
   }
@@ -113,23 +114,29 @@ export function* resolverProblems(entry: ServiceResolver, check: EntryCheck): Pr
   for (const [key, failover] of Object.entries(entry.Failover ?? {})) {
     const name = `Failover[${JSON.stringify(key)}]`
     for (const Datacenter of failover.Datacenters ?? ['']) yield* target(name, { ...failover, Datacenter })
-    for (const [at, to] of items(`${name}.Targets`, failover.Targets)) yield* target(at, to)
+    for (const [at, to] of itemsWithPaths(`${name}.Targets`, failover.Targets)) yield* target(at, to)
   }
   if (entry.LoadBalancer) yield* balancerProblems(entry.LoadBalancer)
 }
 
 function* balancerProblems({ RingHashConfig: ring, LeastRequestConfig: least, HashPolicies }: LoadBalancer): Problems {
   const [min, max] = [ring?.MinimumRingSize || RING_SIZE.min, ring?.MaximumRingSize || RING_SIZE.max]
-  yield* field('LoadBalancer.RingHashConfig.MinimumRingSize', rangeProblem(min, 1, RING_SIZE.max))
-  yield* field('LoadBalancer.RingHashConfig.MaximumRingSize', rangeProblem(max, min, RING_SIZE.max))
+  yield* fieldProblem('LoadBalancer.RingHashConfig.MinimumRingSize', rangeProblem(min, 1, RING_SIZE.max))
+  yield* fieldProblem('LoadBalancer.RingHashConfig.MaximumRingSize', rangeProblem(max, min, RING_SIZE.max))
   if (least?.ChoiceCount) {
-    yield* field('LoadBalancer.LeastRequestConfig.ChoiceCount', rangeProblem(least.ChoiceCount, 2, MAX_CHOICE_COUNT))
+    yield* fieldProblem(
+      'LoadBalancer.LeastRequestConfig.ChoiceCount',
+      rangeProblem(least.ChoiceCount, 2, MAX_CHOICE_COUNT),
+    )
   }
-  for (const [at, { Field, FieldValue, CookieConfig }] of items('LoadBalancer.HashPolicies', HashPolicies)) {
-    yield* field(`${at}.FieldValue`, (Field === 'header' ? headerNameProblem : controlCharacterProblem)(FieldValue))
+  for (const [at, { Field, FieldValue, CookieConfig }] of itemsWithPaths('LoadBalancer.HashPolicies', HashPolicies)) {
+    yield* fieldProblem(
+      `${at}.FieldValue`,
+      (Field === 'header' ? headerNameProblem : controlCharacterProblem)(FieldValue),
+    )
     if (!CookieConfig) continue
-    yield* field(`${at}.CookieConfig.Path`, controlCharacterProblem(CookieConfig.Path))
-    if (CookieConfig.TTL > 0) yield* field(`${at}.CookieConfig.TTL`, durationProblem(CookieConfig.TTL))
+    yield* fieldProblem(`${at}.CookieConfig.Path`, controlCharacterProblem(CookieConfig.Path))
+    if (CookieConfig.TTL > 0) yield* fieldProblem(`${at}.CookieConfig.TTL`, durationProblem(CookieConfig.TTL))
   }
 }
 
@@ -137,14 +144,15 @@ type Rule = NonNullable<HttpRoute['Rules']>[number]
 type Filtered = Pick<Rule, 'Filters' | 'ResponseFilters'>
 
 export function* httpRouteProblems(entry: HttpRoute, check: EntryCheck): Problems {
-  for (const [at, host] of items('Hostnames', entry.Hostnames)) yield* field(at, domainProblem(host))
-  for (const [name, rule] of items('Rules', entry.Rules)) {
-    for (const [at, match] of items(`${name}.Matches`, rule.Matches)) yield* ruleMatchProblems(at, match, check)
+  for (const [at, host] of itemsWithPaths('Hostnames', entry.Hostnames)) yield* fieldProblem(at, domainProblem(host))
+  for (const [name, rule] of itemsWithPaths('Rules', entry.Rules)) {
+    for (const [at, match] of itemsWithPaths(`${name}.Matches`, rule.Matches))
+      yield* ruleMatchProblems(at, match, check)
     yield* filterProblems(name, rule)
-    for (const [at, service] of items(`${name}.Services`, rule.Services)) {
-      yield* field(`${at}.Name`, required(service.Name))
+    for (const [at, service] of itemsWithPaths(`${name}.Services`, rule.Services)) {
+      yield* fieldProblem(`${at}.Name`, requiredProblem(service.Name))
       yield* check.service(`${at}.Name`, service.Name)
-      yield* field(`${at}.Weight`, uint32Problem(service.Weight))
+      yield* fieldProblem(`${at}.Weight`, uint32Problem(service.Weight))
       yield* filterProblems(at, service)
     }
     for (const side of ['Filters', 'ResponseFilters'] as const) {
@@ -156,13 +164,13 @@ export function* httpRouteProblems(entry: HttpRoute, check: EntryCheck): Problem
 
 function* ruleMatchProblems(name: string, match: NonNullable<Rule['Matches']>[number], check: EntryCheck): Problems {
   if (match.Path.Match === 'regex') yield* check.regex(`${name}.Path.Value`, match.Path.Value)
-  if (match.Method !== '') yield* field(`${name}.Method`, methodProblem(match.Method))
+  if (match.Method !== '') yield* fieldProblem(`${name}.Method`, methodProblem(match.Method))
   for (const [list, nameProblem] of [
     ['Headers', headerNameProblem],
     ['Query', queryNameProblem],
   ] as const) {
-    for (const [at, { Match, Name, Value }] of items(`${name}.${list}`, match[list])) {
-      yield* field(`${at}.Name`, nameProblem(Name))
+    for (const [at, { Match, Name, Value }] of itemsWithPaths(`${name}.${list}`, match[list])) {
+      yield* fieldProblem(`${at}.Name`, nameProblem(Name))
       if (Match === 'regex') yield* check.regex(`${at}.Value`, Value)
     }
   }
@@ -170,10 +178,10 @@ function* ruleMatchProblems(name: string, match: NonNullable<Rule['Matches']>[nu
 
 function* filterProblems(name: string, { Filters, ResponseFilters }: Filtered): Problems {
   const modifiers = [
-    ...items(`${name}.Filters.Headers`, Filters.Headers),
-    ...items(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
+    ...itemsWithPaths(`${name}.Filters.Headers`, Filters.Headers),
+    ...itemsWithPaths(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
   ]
   for (const [at, changes] of modifiers) yield* validateHeaderModifiers(at, changes)
-  yield* field(`${name}.Filters.URLRewrite.Path`, controlCharacterProblem(Filters.URLRewrite?.Path ?? ''))
+  yield* fieldProblem(`${name}.Filters.URLRewrite.Path`, controlCharacterProblem(Filters.URLRewrite?.Path ?? ''))
   if (Filters.RetryFilter) yield* retryProblems(`${name}.Filters.RetryFilter`, Filters.RetryFilter)
 }

@@ -13,7 +13,7 @@ import {
   rangeProblem,
   regexProblem,
 } from '../field-checks.ts'
-import { disclosureProblem, formatStringProblem } from '../format-string.ts'
+import { formatStringProblem, secretLeakProblem } from '../format-string.ts'
 
 /** Validation messages, each starting with the field name. */
 export type Problems = Generator<string>
@@ -45,27 +45,33 @@ export class EntryCheck {
   *regex(name: string, pattern: string): Problems {
     if (pattern === '') return
     if (!this.#patterns.has(pattern)) this.#patterns.set(pattern, regexProblem(pattern, this.#work))
-    yield* field(`${name} ${JSON.stringify(pattern.slice(0, MAX_SHOWN_CHARACTERS))}`, this.#patterns.get(pattern))
+    yield* fieldProblem(
+      `${name} ${JSON.stringify(pattern.slice(0, MAX_SHOWN_CHARACTERS))}`,
+      this.#patterns.get(pattern),
+    )
   }
 
   /** Checks a reference to a service. */
   *service(name: string, service: string, { subset = '', datacenter = '' } = {}): Problems {
-    yield* field(name, serviceNameProblem(service, datacenter || this.datacenter, subset))
+    yield* fieldProblem(name, serviceNameProblem(service, datacenter || this.datacenter, subset))
   }
 }
 
 /** Yields the field's first problem, if there is one. */
-export function* field(name: string, ...problems: readonly (string | undefined)[]): Problems {
+export function* fieldProblem(name: string, ...problems: readonly (string | undefined)[]): Problems {
   const problem = problems.find((each) => each !== undefined)
   if (problem !== undefined) yield `${name} ${problem}`
 }
 
 /** Pairs each non-null item of a list with its field name. */
-export function items<T>(name: string, list: readonly (T | null)[] | null | undefined): (readonly [string, T])[] {
+export function itemsWithPaths<T>(
+  name: string,
+  list: readonly (T | null)[] | null | undefined,
+): (readonly [string, T])[] {
   return (list ?? []).flatMap((item, index) => (item === null ? [] : [[`${name}[${index}]`, item] as const]))
 }
 
-export const required = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
+export const requiredProblem = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
 export const uint32Problem = (value: number): string | undefined => rangeProblem(value, 0, MAX_UINT32)
 
 /** Checks a duration; 0 means not set. Envoy uses whole milliseconds. */
@@ -98,12 +104,13 @@ export function* validateHeaderModifiers(name: string, changes: HeaderModifiers 
   if (changes === null) return
   for (const action of ['Add', 'Set'] as const) {
     for (const [header, value] of Object.entries(changes[action] ?? {})) {
-      yield* field(`${name}.${action} key`, modifiedHeaderProblem(header))
+      yield* fieldProblem(`${name}.${action} key`, modifiedHeaderProblem(header))
       const at = `${name}.${action}[${JSON.stringify(header)}]`
-      yield* field(at, headerValueProblem(value), disclosureProblem(value), formatStringProblem(value))
+      yield* fieldProblem(at, headerValueProblem(value), secretLeakProblem(value), formatStringProblem(value))
     }
   }
-  for (const [at, header] of items(`${name}.Remove`, changes.Remove)) yield* field(at, modifiedHeaderProblem(header))
+  for (const [at, header] of itemsWithPaths(`${name}.Remove`, changes.Remove))
+    yield* fieldProblem(at, modifiedHeaderProblem(header))
   yield* addedHeaderCountProblems(name, [changes])
 }
 

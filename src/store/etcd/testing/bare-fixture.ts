@@ -6,7 +6,7 @@ import type { EtcdWatchReply } from '#codec'
 import { EtcdClient } from '../client.ts'
 import { Keyspace } from '../keyspace.ts'
 import { txn, watch } from '../methods.ts'
-import { putOf } from '../operations.ts'
+import { etcdPutOp } from '../operations.ts'
 import { encodeBatch } from '../write-batch.ts'
 
 const CALL_TIMEOUT_MS = 10_000
@@ -16,7 +16,7 @@ export function bareClient(endpoints: readonly string[]): EtcdClient {
 }
 
 export async function barePut(client: EtcdClient, key: string, value: Buffer): Promise<void> {
-  await client.call(txn, { compare: [], success: [putOf(key, value)], failure: [] }, { timeoutMs: CALL_TIMEOUT_MS })
+  await client.call(txn, { compare: [], success: [etcdPutOp(key, value)], failure: [] }, { timeoutMs: CALL_TIMEOUT_MS })
 }
 
 /** Calls `onChange` whenever the key changes. @returns a function that cancels the watch */

@@ -4,11 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Permission } from '../request-conditions.ts'
-import { REQUEST_READER } from '../request-reader.ts'
+import { INTENTION_LUA_FILTER_NAME } from '../request-reader.ts'
 
 export const withoutReadings = (resource: unknown): unknown =>
   JSON.parse(JSON.stringify(resource), (key, value) => {
-    if (key === 'http_filters') return value.filter(({ name }: { name: string }) => name !== REQUEST_READER)
+    if (key === 'http_filters') return value.filter(({ name }: { name: string }) => name !== INTENTION_LUA_FILTER_NAME)
     return key === 'permissions' ? value.map(reduced).filter((each: Reduced) => each !== false) : value
   })
 
@@ -17,7 +17,7 @@ type Reduced = Permission | boolean
 
 function reduced(permission: Permission): Reduced {
   const { sourced_metadata: sourced, not_rule: negated, and_rules: all, or_rules: some } = permission
-  if (sourced?.metadata_matcher?.filter === REQUEST_READER) return false
+  if (sourced?.metadata_matcher?.filter === INTENTION_LUA_FILTER_NAME) return false
   if (negated) {
     const inner = reduced(negated)
     if (typeof inner === 'boolean') return !inner

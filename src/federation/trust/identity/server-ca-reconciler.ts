@@ -6,17 +6,17 @@
  * or when a generated CA nears expiry. As in a rotation, the new CA is then activated and the old CAs are removed.
  */
 import { activeMembers } from '#ca'
-import type { FederationTrust, RotationWait, ServerCA } from '#codec'
+import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
-import { type JoinContext, problemOf, read, recordProblem } from '../join/context.ts'
+import { errorToProblem, type JoinContext, readState, recordProblem } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
 import { runningRotation, unfinishedTargets } from '../rotation/rotation-record.ts'
-import type { WaitOptions } from '../waits.ts'
+import type { MemberWaitOptions } from '../waits.ts'
 import {
   activateServerCa,
+  chainsToTlsCa,
   generateServerCa,
-  isUnderTlsCa,
   type SigningCa,
   stagedServerCa,
   stageServerCa,
@@ -24,7 +24,7 @@ import {
   updateServerCas,
 } from './server-cas.ts'
 import { DAY_MS, firstCertificate } from './server-certificates.ts'
-import { activeServerCa, CA_KEY_PREFIX, issuedIdentity, serverSigner } from './stored-identity.ts'
+import { activeServerCa, CA_KEY_PREFIX, readIssuedIdentity, serverSigner } from './stored-identity.ts'
 
 /** A generated CA gets a successor this long before it expires. */
 const SUCCESSOR_LEAD_MS = 180 * DAY_MS
@@ -32,7 +32,7 @@ const SUCCESSOR_LEAD_MS = 180 * DAY_MS
  * If the primary lacks the active CA's key, it cannot renew certificates. It then stops waiting for unreachable members
  * and activates the staged CA once a member's certificate has less than this time left.
  */
-const LAST_RESORT_MS = 7 * DAY_MS
+const FORCED_ACTIVATION_MARGIN_MS = 7 * DAY_MS
 const TASK = 'reading federation.server_ca'
 
 /**
@@ -40,7 +40,11 @@ const TASK = 'reading federation.server_ca'
  * unreachable (`Lost`). If the other members switched to a CA that it does not trust, it could never connect to them
  * and learn of its replacement.
  */
-export function waitingToTrust({ core }: JoinContext, id: string, includeLost = true): readonly RotationWait[] {
+export function membersNotTrustingCa(
+  { core }: JoinContext,
+  id: string,
+  includeLost = true,
+): readonly BlockingDatacenter[] {
   return core.waitingFor(
     (server) => (server.TrustedServerCAs?.includes(id) ? undefined : 'does not trust the new CA of the servers yet'),
     { includeLost },
@@ -48,7 +52,11 @@ export function waitingToTrust({ core }: JoinContext, id: string, includeLost = 
 }
 
 /** Returns the members whose servers do not yet present a primary-issued certificate from the CA with this ID. */
-export function waitingToPresent({ core }: JoinContext, id: string, options?: WaitOptions): readonly RotationWait[] {
+export function membersNotUsingCa(
+  { core }: JoinContext,
+  id: string,
+  options?: MemberWaitOptions,
+): readonly BlockingDatacenter[] {
   return core.waitingFor(
     ({ ServerCAID, CertificateMemberID }) =>
       ServerCAID === id && CertificateMemberID !== '' ? undefined : 'has no certificate from the new CA yet',
@@ -63,12 +71,12 @@ export function waitingToPresent({ core }: JoinContext, id: string, options?: Wa
 export function pendingCaProblems(context: JoinContext): readonly FederationProblem[] {
   const trust = context.core.record()
   const staged = context.core.isPrimary && !runningRotation(trust) ? stagedServerCa(trust) : undefined
-  return (staged ? waitingToTrust(context, staged.ID) : []).map(({ Datacenter: datacenter, Reason: reason }) =>
-    problemOf(joinError('SERVER_CA_PENDING', { datacenter, reason })),
+  return (staged ? membersNotTrustingCa(context, staged.ID) : []).map(({ Datacenter: datacenter, Reason: reason }) =>
+    errorToProblem(joinError('SERVER_CA_PENDING', { datacenter, reason })),
   )
 }
 
-export class ServerCaKeeper {
+export class ServerCaReconciler {
   readonly #context: JoinContext
   #last: Promise<unknown> = Promise.resolve()
 
@@ -86,7 +94,7 @@ export class ServerCaKeeper {
   }
 
   /** Clears any reported problem with the `federation.server_ca` files, which a former primary no longer reads. */
-  forgetFiles(): Promise<void> {
+  clearFileProblem(): Promise<void> {
     return recordProblem(this.#context, TASK, undefined)
   }
 
@@ -98,10 +106,10 @@ export class ServerCaKeeper {
     if (unfinishedTargets(runningRotation(core.record())).includes('server-ca')) {
       // Leave the CA list to the pending rotation, unless the primary cannot sign at all. The rotation may spend a long
       // time on its other targets, and members must be able to renew their certificates meanwhile.
-      if (read(this.#context, serverSigner)) return
+      if (readState(this.#context, serverSigner)) return
     }
     if (!this.#context.caFiles && this.#needsSuccessor()) await this.#stage(generateServerCa(core.dependencies))
-    await this.#followTlsCas()
+    await this.#syncTlsCas()
     await this.#activate()
     await this.#withdraw()
   }
@@ -149,7 +157,7 @@ export class ServerCaKeeper {
   }
 
   async #stage(ca: SigningCa): Promise<void> {
-    const isCurrent = read(this.#context, (tx) => {
+    const isCurrent = readState(this.#context, (tx) => {
       const last = tx.federationTrust()?.ServerCAs?.at(-1)
       const hasKey = tx.trustSecrets.get(CA_KEY_PREFIX + ca.id) !== undefined
       return hasKey && last?.CertPEM === ca.certPem && last.Source === ca.source
@@ -161,7 +169,7 @@ export class ServerCaKeeper {
 
   #needsSuccessor(): boolean {
     const nowMs = this.#context.core.dependencies.clock.wallMs()
-    return read(this.#context, (tx) => {
+    return readState(this.#context, (tx) => {
       const last = tx.federationTrust()?.ServerCAs?.at(-1)
       if (!last) return false
       if (tx.trustSecrets.get(CA_KEY_PREFIX + last.ID) === undefined) return true
@@ -173,9 +181,14 @@ export class ServerCaKeeper {
    * Copies changes of the CA in the primary's `tls` settings to the trust record. Operators can replace that CA
    * manually as long as the primary's WAN certificate comes from it.
    */
-  async #followTlsCas(): Promise<void> {
+  async #syncTlsCas(): Promise<void> {
     const listed = this.#context.core.record()?.ServerCAs ?? []
-    if (listed.length === 0 || listed.some(({ Exclusive }) => Exclusive) || read(this.#context, issuedIdentity)) return
+    if (
+      listed.length === 0 ||
+      listed.some(({ Exclusive }) => Exclusive) ||
+      readState(this.#context, readIssuedIdentity)
+    )
+      return
     const others = listed.filter(({ Source }) => Source !== 'tls')
     const wanted = tlsServerCas(this.#tlsCaPem).filter((ca) => !others.some(({ ID }) => ID === ca.ID))
     const pemOf = (cas: readonly ServerCA[]) => cas.map(({ CertPEM }) => CertPEM).join()
@@ -186,24 +199,24 @@ export class ServerCaKeeper {
   async #activate(): Promise<void> {
     const { core } = this.#context
     const staged = stagedServerCa(core.record())
-    const next = staged ?? read(this.#context, activeServerCa)
+    const next = staged ?? readState(this.#context, activeServerCa)
     if (!next || (!staged && (next.Exclusive || next.Source !== 'files'))) return
-    if (read(this.#context, (tx) => tx.trustSecrets.get(CA_KEY_PREFIX + next.ID)) === undefined) return
-    const waits = waitingToTrust(this.#context, next.ID)
+    if (readState(this.#context, (tx) => tx.trustSecrets.get(CA_KEY_PREFIX + next.ID)) === undefined) return
+    const waits = membersNotTrustingCa(this.#context, next.ID)
     // An operator-supplied CA becomes exclusive (mandatory for all members) as soon as all members trust it.
     const exclusive = next.Source === 'files' && waits.length === 0
     if (staged ? !this.#mayActivate(staged, waits) : !exclusive) return
     await this.#write((tx) => activateServerCa(tx, next.ID, exclusive))
   }
 
-  #mayActivate(staged: ServerCA, waits: readonly RotationWait[]): boolean {
+  #mayActivate(staged: ServerCA, waits: readonly BlockingDatacenter[]): boolean {
     const { core } = this.#context
-    const signer = read(this.#context, serverSigner)
+    const signer = readState(this.#context, serverSigner)
     // The first CA can be activated immediately: no member has a primary-issued certificate to replace yet, so
     // unreachable members can still verify their peers.
-    if (!read(this.#context, activeServerCa)) return true
+    if (!readState(this.#context, activeServerCa)) return true
     const unsupported = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
-    const isCovered = isUnderTlsCa(staged.CertPEM, this.#tlsCaPem)
+    const isCovered = chainsToTlsCa(staged.CertPEM, this.#tlsCaPem)
     if (waits.every(({ Datacenter }) => isCovered && unsupported.has(Datacenter))) return true
     const waited = new Set(waits.map(({ Datacenter }) => Datacenter))
     const expiries = signer
@@ -213,11 +226,12 @@ export class ServerCaKeeper {
           .flatMap(({ Datacenter }) => core.reportOf(Datacenter)?.Servers ?? [])
           .filter(({ CertificateMemberID }) => CertificateMemberID !== '')
           .map(({ CertificateNotAfter }) => Date.parse(CertificateNotAfter))
-    const marginMs = signer ? DAY_MS : LAST_RESORT_MS
+    const marginMs = signer ? DAY_MS : FORCED_ACTIVATION_MARGIN_MS
     const nowMs = core.dependencies.clock.wallMs()
     // If the expiry times come from members' reports, also require a minimum age of the staged CA. Otherwise one false
     // report could force the activation and lock out the unreachable members.
-    const isOverdue = signer || nowMs - firstCertificate(staged.CertPEM).validFromDate.getTime() > LAST_RESORT_MS
+    const isOverdue =
+      signer || nowMs - firstCertificate(staged.CertPEM).validFromDate.getTime() > FORCED_ACTIVATION_MARGIN_MS
     return Boolean(isOverdue) && expiries.some((notAfterMs) => notAfterMs - nowMs < marginMs)
   }
 

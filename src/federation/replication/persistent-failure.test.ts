@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { PersistentFailureTracker, WARN_AFTER_MS } from './lasting-failure.ts'
+import { PersistentFailureTracker, WARN_AFTER_MS } from './persistent-failure.ts'
 
 test('PersistentFailureTracker warns once when a failure persists, and again only after a success', () => {
   const clock = new ManualClock()

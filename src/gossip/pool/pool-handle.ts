@@ -27,7 +27,7 @@ import type { CoreEvent } from './effects.ts'
 
 type Call = (request: PoolRequest) => Promise<PoolReply>
 
-export class PoolMirror implements GossipPool {
+export class GossipPoolHandle implements GossipPool {
   readonly name: PoolName
   readonly localName: string
   readonly bindAddress: string

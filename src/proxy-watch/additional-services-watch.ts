@@ -3,7 +3,7 @@
  */
 import type { NodeService } from '#codec'
 import { entrySource } from '#endpoints'
-import { type AdditionalInputs, matchIntentions, type ProxyLeaf, resolveServiceConfig } from '#mesh'
+import { type AdditionalServiceInputs, matchIntentions, type ProxyLeaf, resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
 import { LeafWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
@@ -21,14 +21,14 @@ const LEAF_WAIT_MS = 2_000
  */
 const NO_LEAF: ProxyLeaf = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
 
-type Entries = Omit<AdditionalInputs, 'leaf'>
+type Entries = Omit<AdditionalServiceInputs, 'leaf'>
 
 /** The protocol in a service's own service-defaults entry; empty if there is none. */
 export const serviceProtocolOf = (tx: ReadTx, { Proxy: own }: NodeService): string =>
   tx.configEntries.get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
 
 /** The watches for the additional registrations of one sidecar. */
-export class AdditionalWatch implements WatchHandle {
+export class AdditionalServicesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #entries = new WatchMap<StateWatch<Entries>>()
   readonly #leafs: LeafWatch
@@ -44,14 +44,14 @@ export class AdditionalWatch implements WatchHandle {
    */
   async get(
     proxies: readonly NodeService[],
-  ): Promise<{ readonly inputs: readonly AdditionalInputs[]; readonly key: readonly unknown[] }> {
+  ): Promise<{ readonly inputs: readonly AdditionalServiceInputs[]; readonly key: readonly unknown[] }> {
     const services = proxies.map(({ Proxy: own }) => own.DestinationServiceName)
     this.#entries.keepOnly(services)
     this.#leafs.keepOnly(services)
-    const leafs = await Promise.all(services.map((service) => this.#leafs.soon(service, LEAF_WAIT_MS)))
+    const leafs = await Promise.all(services.map((service) => this.#leafs.getWithTimeout(service, LEAF_WAIT_MS)))
     const entries = proxies.map((proxy) =>
       this.#entries
-        .of(proxy.Proxy.DestinationServiceName, () => this.#factory.table())
+        .of(proxy.Proxy.DestinationServiceName, () => this.#factory.stateWatch())
         .get([proxy], (tx) => entriesOf(tx, proxy)),
     )
     const inputs = entries.map((each, index) => ({ ...each, leaf: leafs[index] ?? NO_LEAF }))

@@ -7,11 +7,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { SidecarConfig } from '#mesh'
-import { extendedGroup, withExtensions } from './extensions/apply.ts'
+import { inboundGroupExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withDualStack } from './resources/dual-stack.ts'
 import { portClusters, publicListener } from './resources/inbound.ts'
-import { type InboundGroup, inboundGroups, overriddenServices } from './resources/inbound-groups.ts'
-import { CLOSED_CHAIN, chainSelection } from './resources/inbound-selection.ts'
+import { type InboundGroup, inboundGroups, servicesDisabledByEscapeHatch } from './resources/inbound-groups.ts'
+import { CLOSE_CONNECTION_CHAIN, inboundFilterChainMatching } from './resources/inbound-selection.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import type { RenderContext } from './resources/render-context.ts'
@@ -20,7 +20,7 @@ import type { RenderContext } from './resources/render-context.ts'
  * Merges the additional port groups into the public listener.
  * @param resources - the sidecar's resources, with the extensions of its primary service already applied
  */
-export function withFurtherGroups(
+export function withAdditionalInboundGroups(
   proxyConfig: SidecarConfig,
   resources: ProxyResources,
   settings: ListenerSettings,
@@ -29,7 +29,7 @@ export function withFurtherGroups(
   const { Name } = proxyConfig.Public
   const report = ({ Service }: InboundGroup['service'], reason: string) =>
     context.onProblem({ kind: 'listeners', names: [Name], reason: `service "${Service}": ${reason}` })
-  for (const service of overriddenServices(proxyConfig)) {
+  for (const service of servicesDisabledByEscapeHatch(proxyConfig)) {
     report(service, 'not served: escape hatches for inbound traffic support only one service per sidecar')
   }
   const [first, ...further] = inboundGroups(proxyConfig)
@@ -42,7 +42,7 @@ export function withFurtherGroups(
     const { service, ports } = group
     const plain = listenerOf(ports)
     const { listeners, clusters } = withExtensions(
-      extendedGroup(proxyConfig, group),
+      inboundGroupExtensionContext(proxyConfig, group),
       { secrets: [], clusters: portClusters(ports), endpoints: [], listeners: [plain], routes: [] },
       { ...context, onProblem: ({ reason }) => report(service, reason) },
     )
@@ -53,14 +53,18 @@ export function withFurtherGroups(
       if (service.Extensions.some(({ Name, Required }) => Required && Name === 'builtin/property-override')) return []
     }
     return [
-      { ports, clusters, chains: (listener.filter_chains ?? []).filter(({ name }) => name !== CLOSED_CHAIN.name) },
+      {
+        ports,
+        clusters,
+        chains: (listener.filter_chains ?? []).filter(({ name }) => name !== CLOSE_CONNECTION_CHAIN.name),
+      },
     ]
   })
   if (served.length === 0) return resources
   const listener: Listener = {
     ...frame,
     filter_chains: [...(frame.filter_chains ?? []), ...served.flatMap(({ chains }) => chains)],
-    ...chainSelection(proxyConfig, [...(own ? first.ports : []), ...served.flatMap(({ ports }) => ports)]),
+    ...inboundFilterChainMatching(proxyConfig, [...(own ? first.ports : []), ...served.flatMap(({ ports }) => ports)]),
   }
   const clusters = [...resources.clusters, ...served.flatMap((each) => each.clusters)]
   return {
