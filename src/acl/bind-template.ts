@@ -24,7 +24,9 @@ const VARIABLE = /^[A-Za-z_][A-Za-z0-9_.-]*$/
  */
 export function fillTemplate(template: string, variables: ReadonlyMap<string, string>): string {
   if (template.length > MAX_TEMPLATE_CHARACTERS) {
-    throw new BindTemplateError(`${template.length} characters, the limit is ${MAX_TEMPLATE_CHARACTERS}`)
+    throw new BindTemplateError(
+      `the template has ${template.length} characters, but the limit is ${MAX_TEMPLATE_CHARACTERS}`,
+    )
   }
   let filled = ''
   let at = 0

@@ -49,7 +49,7 @@ export const aclError = errorTable({
     status: 500,
     message: (_: { primaryDatacenter: string }) => 'ACL support disabled',
     hint: ({ primaryDatacenter }: { primaryDatacenter: string }) =>
-      `ACLs are bootstrapped in the primary datacenter "${primaryDatacenter}"`,
+      `ACLs can be bootstrapped only in the primary datacenter "${primaryDatacenter}"`,
   },
   BOOTSTRAP_DONE: {
     status: 403,
@@ -71,7 +71,7 @@ export const aclError = errorTable({
   RULES_TOO_LARGE: {
     status: 413,
     message: ({ size, limit }: { size: number; limit: number }) =>
-      `Failed to parse ACL rules: ${size} characters, the limit is ${limit}`,
+      `Failed to parse ACL rules: they have ${size} characters, but the limit is ${limit}`,
   },
   RESOURCE_UNKNOWN: {
     status: 400,

@@ -53,7 +53,7 @@ const UNKNOWN_CA_CODES = new Set([
 function explainUnknownCa(error: Error, caPem: string | undefined): Error {
   if (!UNKNOWN_CA_CODES.has(codeOf(error) ?? '')) return error
   const trusted = caPem === undefined ? 'a CA that this system trusts' : "the auth method's CA"
-  return new Error(`its certificate is not signed by ${trusted}`, { cause: error })
+  return new Error(`the endpoint's TLS certificate is not signed by ${trusted}`, { cause: error })
 }
 
 /** The real network transport. Tests use other transports. */

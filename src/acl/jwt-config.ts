@@ -119,7 +119,9 @@ function keyLocation(reader: ConfigReader): JwtKeyLocation {
     return { type: 'discovery', url, caPem: reader.certificates('OIDCDiscoveryCACert') }
   }
   if (pems.length > MAX_CONFIGURED_PUBLIC_KEYS) {
-    throw invalidConfigError(`${pems.length} JWTValidationPubKeys, the limit is ${MAX_CONFIGURED_PUBLIC_KEYS}`)
+    throw invalidConfigError(
+      `JWTValidationPubKeys has ${pems.length} keys, but the limit is ${MAX_CONFIGURED_PUBLIC_KEYS}`,
+    )
   }
   const keys = pems.map((pem, index) => {
     const key = parsePublicKeyPem(pem)

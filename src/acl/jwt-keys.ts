@@ -176,10 +176,11 @@ export class KeySource {
     const document = jsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
     if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
     const issuer = stringAtPath(document, ['issuer'])
-    if (issuer.replace(/\/+$/, '') !== base) throw new Error(`"${url}" specifies a different issuer: "${issuer}"`)
+    if (issuer.replace(/\/+$/, '') !== base)
+      throw new Error(`the discovery document of "${url}" specifies a different issuer: "${issuer}"`)
     const jwksUrl = stringAtPath(document, ['jwks_uri'])
     if (!jwksUrl.startsWith('https://'))
-      throw new Error(`"${url}" does not specify a jwks_uri that begins with https://`)
+      throw new Error(`the discovery document of "${url}" does not specify a jwks_uri that begins with https://`)
     return { jwksUrl, issuer }
   }
 

@@ -89,10 +89,10 @@ function parseText(text: string): RuleObject {
 function blocks(resource: NamedResource, value: RuleValue): [name: string, body: RuleObject][] {
   const found: [string, RuleObject][] = []
   for (const holder of listed(value)) {
-    if (!isObject(holder)) throw invalid(resource, `it needs a name and a block, such as ${resource} "x" {…}`)
+    if (!isObject(holder)) throw invalid(resource, `the rule needs a name and a block, such as ${resource} "x" {…}`)
     for (const [name, bodies] of Object.entries(holder)) {
       for (const body of listed(bodies)) {
-        if (!isObject(body)) throw invalid(resource, `it needs a name and a block, such as ${resource} "x" {…}`)
+        if (!isObject(body)) throw invalid(resource, `the rule needs a name and a block, such as ${resource} "x" {…}`)
         found.push([name, body])
       }
     }

@@ -22,7 +22,7 @@ export const agentError = errorTable({
   ETCD_CERTIFICATE: {
     status: 500,
     message: ({ host, reason }: { host: string; reason: string }) =>
-      `Cannot run an etcd member advertised at "${host}" (a datacenter with multiple servers stores its data in a managed etcd): ${reason}`,
+      `Cannot run an etcd member advertised at "${host}": ${reason}. In a datacenter with multiple servers, each server runs an etcd member to store the data`,
     hint: ({ host }: { host: string; reason: string }) =>
       `create a CA with \`hanse tls ca create\`, then create this server's certificate with \`hanse tls cert create -server -additional-ipaddress=${host}\` (or -additional-dnsname). To advertise another address, set store.etcd.advertise_host`,
   },
@@ -38,7 +38,7 @@ export const agentError = errorTable({
     message: ({ name, peerUrl }: { name: string; peerUrl: string }) =>
       `Cannot join etcd as "${name}": a live server at "${peerUrl}" has the same name`,
     hint: () =>
-      'give each server a unique node_name; if this server replaces the other one, first stop that server and its etcd member',
+      'give each server a unique node_name; if you are replacing a server, first stop the old server and its etcd member',
   },
   ETCD_REMOVED: {
     status: 500,
@@ -56,7 +56,7 @@ export const agentError = errorTable({
     message: ({ kept, configured }: { kept: string; configured: string }) =>
       `Cannot start with an empty store in "${configured}": this server has existing data in "${kept}", which would be abandoned`,
     hint: ({ kept }: { kept: string; configured: string }) =>
-      `to migrate the data, start with the previous settings, run "hanse snapshot save data.snap", move "${kept}" away, start with the new settings, and run "hanse snapshot restore data.snap"; to start empty, just move the old data away`,
+      `to migrate the data: (1) start with the previous settings, (2) run "hanse snapshot save data.snap", (3) move "${kept}" away, (4) start with the new settings, (5) run "hanse snapshot restore data.snap". To start with an empty store, just move the old data away`,
   },
   DATA_OF_CONSUL: {
     status: 500,
@@ -78,10 +78,10 @@ export const agentError = errorTable({
         facts.ownSince === undefined
           ? 'this server would start with an empty store'
           : `this server's store was created at ${facts.ownSince}`
-      return `Cannot serve datacenter "${facts.datacenter}": server "${facts.server}" (${facts.address}) has a store created at ${facts.since}, and ${own}: the two servers do not share a store`
+      return `Cannot serve datacenter "${facts.datacenter}": server "${facts.server}" (${facts.address}) has a store created at ${facts.since}, but ${own}. All servers of a datacenter must share one store`
     },
     hint: () =>
-      'multiple servers must share an etcd cluster: set bootstrap_expect = 3 on each server. First restart the server that has the data (that server migrates the data to etcd), then restart the others. Alternatively, configure an external etcd in store.etcd.endpoints. This server’s existing data is not modified',
+      'multiple servers must share an etcd cluster: set bootstrap_expect = 3 on each server. First restart the server that has the data, so that it migrates the data to etcd. Then restart the other servers. Alternatively, configure an external etcd in store.etcd.endpoints. This server’s existing data is not modified',
   },
   UNKNOWN_USER: {
     status: 500,
@@ -99,7 +99,7 @@ export const agentError = errorTable({
     message: ({ setting, path, reason }: { setting: string; path: string; reason: string }) =>
       `Failed to read ${setting} "${path}": ${reason}`,
     hint: ({ setting }: { setting: string; path: string; reason: string }) =>
-      `check that ${setting} points to the file`,
+      `check that ${setting} is the path of a readable file`,
   },
   JOIN_FAILED: {
     status: 500,

@@ -63,7 +63,9 @@ export class ServerCertificate {
         if (index !== minIndex) this.#leaf = { caPem: '', certPem, keyPem }
         minIndex = index
       } catch (error) {
-        this.#dependencies.log.debug('no certificate for gRPC yet', { error: messageOf(error) })
+        this.#dependencies.log.debug('the TLS certificate for the gRPC port is not available yet', {
+          error: messageOf(error),
+        })
         await sleep(this.#dependencies.clock, RETRY_MS, signal).catch(() => undefined)
       }
     }

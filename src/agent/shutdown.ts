@@ -108,7 +108,7 @@ export class Shutdown {
         await step()
       } catch (error) {
         if (this.#stopping !== undefined) break
-        log.error('graceful leave failed, other members will see this server as failed', {
+        log.error('graceful leave failed, so other members will see this server as failed', {
           step: what,
           error: messageOf(error),
         })

@@ -128,7 +128,7 @@ function namedPortProblems(where: string, ports: readonly ServicePort[]): string
   const wrong = names.find((name) => !isPortName(name))
   if (wrong !== undefined) {
     problems.push(
-      `${where}: the name ${JSON.stringify(wrong)} must be at most 63 characters of a-z, 0-9 and inner hyphens`,
+      `${where}: the name ${JSON.stringify(wrong)} must be at most 63 characters of a-z, 0-9 and hyphens, and must not start or end with a hyphen`,
     )
   }
   const twice = names.find((name, index) => names.indexOf(name) !== index)

@@ -121,7 +121,9 @@ export class BackupSchedule {
       .filter((progress) => this.#isLate(progress))
       .map(({ destination, newestWallMs, failure }) => {
         const newest =
-          newestWallMs === undefined ? 'none is known' : `the newest is from ${new Date(newestWallMs).toISOString()}`
+          newestWallMs === undefined
+            ? 'no backup is known to exist'
+            : `the newest backup is from ${new Date(newestWallMs).toISOString()}`
         return {
           Code: 'BACKUP_LATE',
           Message: `backups to ${destination.location} are late: ${newest}${failure === '' ? '' : ` (${failure})`}`,

@@ -343,7 +343,10 @@ function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string
   const foreign = id.partition !== 'default' || (id.kind === 'service' && id.namespace !== 'default')
   if (foreign) throw caError('CA_CSR_NAMESPACE', { uri })
   if ([id.datacenter, id.kind === 'service' ? id.service : ''].some((name) => name.includes(KELVIN_SIGN))) {
-    throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'it has the Kelvin sign in place of the letter K' })
+    throw caError('CA_BAD_SPIFFE_ID', {
+      uri,
+      reason: 'it contains the Unicode Kelvin sign (U+212A) in place of the letter K',
+    })
   }
 }
 

@@ -322,7 +322,7 @@ export class CADriver {
    */
   async #storeIfMissing(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== SERIALIZED_EMPTY_CA) return
-    this.#dependencies.log.warn('the restored snapshot has no CA: storing the current CA again')
+    this.#dependencies.log.warn('the restored snapshot has no CA, so the current CA is being written back to the store')
     await this.#save([storeEffect(this.#ca)])
   }
 

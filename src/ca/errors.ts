@@ -16,12 +16,12 @@ export const caError = errorTable({
   CA_CSR_NAMES: {
     status: 500,
     message: ({ reason }: { reason: string }) =>
-      `cannot sign CSR: it must request exactly one name, a URI, but ${reason}`,
+      `cannot sign CSR: it must request exactly one name (a URI SAN), but ${reason}`,
   },
   CA_CSR_DNS_NAME: {
     status: 500,
     message: ({ name, reason }: { name: string; reason: string }) =>
-      `cannot sign CSR: an agent may not have the DNS name "${name}": ${reason}`,
+      `cannot sign CSR: an agent may not have the DNS name "${name}", because ${reason}`,
     hint: () => 'remove the name from "auto_encrypt.dns_san" in the configuration of the agent',
   },
   CA_CSR_TRUST_DOMAIN: {
@@ -33,7 +33,7 @@ export const caError = errorTable({
     status: 500,
     message: ({ asked, ours }: { asked: string; ours: string }) =>
       `SPIFFE ID in CSR from a different datacenter: ${asked}, we are ${ours}`,
-    hint: () => 'leaf certificates are signed in the datacenter of the service',
+    hint: () => 'request the leaf certificate from the datacenter in which the service runs',
   },
   CA_CSR_NAMESPACE: {
     status: 500,
@@ -53,7 +53,7 @@ export const caError = errorTable({
     status: 500,
     message: (_facts: None) => 'CA has not finished initializing',
     hint: () =>
-      'run `hanse federation status`: a secondary needs a connection to the primary and a replication token with operator:write',
+      'run `hanse federation status`. To initialize its CA, a secondary datacenter needs a connection to the primary and a replication token with operator:write',
   },
   CA_NOT_PRIMARY: { status: 500, message: (_facts: None) => 'not the primary datacenter' },
   CA_UNKNOWN_PROVIDER: {
@@ -75,14 +75,16 @@ export const caError = errorTable({
   },
   CA_TOO_MANY_ROOTS: {
     status: 500,
-    message: ({ limit }: { limit: number }) => `cannot rotate the root certificate: ${limit} roots are still trusted`,
-    hint: () => 'an old root is removed once twice the leaf TTL has passed since it was rotated out: try again then',
+    message: ({ limit }: { limit: number }) =>
+      `cannot rotate the root certificate: ${limit} roots are still trusted, which is the maximum`,
+    hint: () =>
+      'try again after an old root has been removed. A replaced root is retained for twice the leaf certificate TTL',
   },
   CA_TOO_MANY_ISSUERS: {
     status: 429,
     message: ({ datacenter, limit, minutes }: { datacenter: string; limit: number; minutes: number }) =>
-      `cannot sign an intermediate for datacenter "${datacenter}": it already got ${limit} in the last ${minutes} minutes`,
-    hint: () => 'the datacenter retries by itself, and signs with its current intermediate until then',
+      `cannot sign an intermediate for datacenter "${datacenter}": the datacenter has reached the limit of ${limit} intermediates in ${minutes} minutes`,
+    hint: () => 'the datacenter retries automatically, and meanwhile keeps signing with its current intermediate',
   },
   CA_ISSUER_REFUSED: {
     status: 500,

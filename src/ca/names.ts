@@ -113,7 +113,7 @@ export function parseSpiffeId(uri: string): SpiffeId {
         found.slice(1).map((segment) => decoded(uri, segment)),
       )
   }
-  throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'its path names no service, agent, server or gateway' })
+  throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'its path does not identify a service, agent, server or gateway' })
 }
 
 /** Formats a SPIFFE ID as a URI. */

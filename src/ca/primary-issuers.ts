@@ -101,7 +101,8 @@ export function signIntermediate<S extends CACore>(
   const { authority } = state
   if (!authority) throw caError('CA_NOT_READY', {})
   const refusal = (reason: string) => caError('CA_ISSUER_REFUSED', { reason })
-  if (!signsWithRoot(state)) throw refusal("the promoted primary's root is not trusted by all datacenters yet")
+  if (!signsWithRoot(state))
+    throw refusal('this datacenter was promoted to primary, and not all datacenters trust its root CA yet')
   const request = checkedRequest(call.csr, authority)
   const own = writableTrustRecord(state, context)
   // Never issue an intermediate with the primary's name to a caller: the primary creates its intermediate locally.
@@ -120,7 +121,7 @@ export function signIntermediate<S extends CACore>(
     return { state: issued.state, effects: [...issued.stored, issued.recorded, replyOk(requestId, issued.certPem)] }
   }
   if (context.trust?.IssuerBinding && !isMember)
-    throw refusal('the caller has no server certificate of a secondary datacenter')
+    throw refusal('the caller did not present the server certificate of a secondary datacenter')
   const { state: next, serial, stored } = allocateSerialNumber(state)
   const ttlMs = state.configuration.settings.intermediateTtlMs
   const pem = makeIntermediate(request, authority.signer, serial, context.nowMs, ttlMs)

@@ -144,7 +144,10 @@ export function rootFilesProblem(state: Primary, signer: Signer, context: CAStep
     nowMs: context.nowMs,
   })
   return (
-    problem ?? (hasRoomForRoot(state, context) ? undefined : `has to wait, because ${MAX_ROOTS} roots are still in use`)
+    problem ??
+    (hasRoomForRoot(state, context)
+      ? undefined
+      : `cannot be added yet, because ${MAX_ROOTS} roots (the maximum) are still in use`)
   )
 }
 

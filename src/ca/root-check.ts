@@ -63,7 +63,7 @@ export function rootProblem(root: Signer, use: RootCheckContext): string | undef
     [trialLeaf(intermediate, use), new X509Certificate(intermediate.certPem)],
     certificate,
   )
-  return inSecondary === undefined ? undefined : `cannot sign for secondary datacenters: ${inSecondary}`
+  return inSecondary === undefined ? undefined : `cannot sign intermediates for secondary datacenters: ${inSecondary}`
 }
 
 /**

@@ -39,7 +39,8 @@ function idOfAuthority(pem: string): string {
  */
 export function validateRoots(roots: RootsResponse): readonly CARoot[] {
   const rows = roots.Roots ?? []
-  const bad = (reason: string) => caError('CA_BAD_STATE', { reason: `the primary's roots: ${reason}` })
+  const bad = (reason: string) =>
+    caError('CA_BAD_STATE', { reason: `the primary datacenter's roots are invalid (${reason})` })
   if (rows.length > 2 * MAX_ROOTS) throw bad(`there are more than ${2 * MAX_ROOTS} roots`)
   for (const { ID, RootCert, IntermediateCerts } of rows) {
     const id = idOfAuthority(RootCert)

@@ -359,8 +359,8 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
 
 const LATE_INTERMEDIATE_WARNING =
   "the new intermediate certificate was already past half of its lifetime on arrival: the local clock is ahead of the primary's, or the root expires soon"
-const INACTIVE_ROOT_ERROR = 'the primary signed the intermediate certificate with a root that is not its active one'
-const UNLISTED_ERROR = "the federation's trust record does not list the new intermediate certificate"
+const INACTIVE_ROOT_ERROR = 'the primary signed the intermediate certificate with a root other than the active root'
+const UNLISTED_ERROR = "the new intermediate certificate is not on the federation's list of trusted issuers"
 const ROOT_FORBIDS_INTERMEDIATES_ERROR =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set a different root in the primary with "hanse connect ca set-config"'
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }

@@ -7,7 +7,7 @@ export const cacheError = errorTable({
   TOO_MANY_WAITERS: {
     status: 429,
     message: ({ limit }: { limit: number }) =>
-      `Too many blocking queries: the limit of ${limit} is reached, and this client has the largest share`,
+      `Too many blocking queries: the limit of ${limit} is reached, and this client has the most queries open`,
     hint: () => 'Open fewer watches, close unused watches, or spread them across servers',
   },
   REQUEST_CANCELLED: {

@@ -17,7 +17,7 @@ export const probeUdp: Probe = async (type, dependencies) => {
     try {
       const { address: host } = await lookup(target.host)
       const heard = await udpRequest({ host, port: target.port }, { bytes: Buffer.alloc(0), signal: limit })
-      const how = heard ? 'Success' : `no response within ${timeoutMs} ms, but the port was not refused`
+      const how = heard ? 'Success' : `no response within ${timeoutMs} ms, but no ICMP port unreachable error either`
       return { status: 'passing', output: `UDP connect ${type.UDP}: ${how}` } satisfies ProbeResult
     } catch (error) {
       const reason = codeOf(error) === 'ECONNREFUSED' ? 'connection refused' : messageOf(error)

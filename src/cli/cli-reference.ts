@@ -71,8 +71,9 @@ export async function renderCliReference(): Promise<string> {
 All commands that call an agent accept these flags. If you omit a flag, the environment variable in parentheses is used.
 An address without https:// uses plain HTTP, unless CONSUL_HTTP_SSL=true. CONSUL_HTTP_SSL_VERIFY=false disables certificate
 verification, and CONSUL_HTTP_AUTH=user:password sets basic authentication for a proxy in front of the agent. If CONSUL_NAMESPACE or
-CONSUL_PARTITION is set, the agent rejects the requests: Hanse has no partitions, and a namespace is a part of a service's name,
-as in prod_api. The intention commands, troubleshoot call and config explain also accept prod/api, and some commands have -namespace.
+CONSUL_PARTITION is set, the agent rejects the requests. Hanse has no partitions, and it treats a namespace as part of the service
+name: \`prod_api\` is the service \`api\` in the namespace \`prod\`. The commands \`intention\`, \`troubleshoot call\` and \`config explain\`
+also accept the form \`prod/api\`, and some commands have a -namespace flag.
 
 ${flagTable(API_FLAGS)}`
   return `${[INTRODUCTION.trimEnd(), ...sections, client].join('\n\n')}\n`

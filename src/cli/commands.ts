@@ -190,7 +190,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/evict.ts'),
   },
   'federation exposed': {
-    summary: 'Lists, deletes or keeps tokens and auth methods that may be compromised',
+    summary: 'Lists possibly compromised tokens and auth methods, so that you can delete or keep them',
     load: () => import('./federation/exposed.ts'),
   },
   'federation follow-primary': {
@@ -198,7 +198,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/follow-primary.ts'),
   },
   'federation grant': {
-    summary: 'Grants an invited datacenter write access to the config entries of selected services',
+    summary: 'Lets a datacenter that joined by invitation write the config entries of selected services',
     load: () => import('./federation/grant.ts'),
   },
   'federation import': {
@@ -218,7 +218,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/leave.ts'),
   },
   'federation members': {
-    summary: 'Lists the members of the federation, how they joined, and their certificates',
+    summary: 'Lists the datacenters in the federation, how they joined, and their certificates',
     load: () => import('./federation/members.ts'),
   },
   'federation promote': {
@@ -230,7 +230,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./federation/rotate.ts'),
   },
   'federation secret': {
-    summary: 'Exports the federation secret that secondary datacenters need to join',
+    summary: 'Exports the federation secret, which secondary datacenters use to join the federation',
     load: () => import('./federation/secret.ts'),
   },
   'federation status': {
@@ -286,7 +286,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./k8s/preflight.ts'),
   },
   'k8s redirector': {
-    summary: 'Redirects pod traffic to sidecars; the Helm chart runs it on every node',
+    summary: 'Redirects pod traffic to sidecars; the Helm chart runs this command on every node',
     load: () => import('./k8s/redirector.ts'),
   },
   'k8s status': {

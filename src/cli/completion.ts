@@ -9,7 +9,7 @@ const SHELLS: readonly Shell[] = ['bash', 'zsh', 'fish']
 
 export const command: Command = {
   name: 'completion',
-  usage: 'bash, zsh or fish',
+  usage: 'bash|zsh|fish',
   help: `Prints a shell completion script for hanse commands and flags. To install it:
 
   bash: source <(hanse completion bash)                                    in ~/.bashrc

@@ -64,7 +64,7 @@ export const cliError = errorTable({
   SEVERAL_PROXIES: {
     status: 409,
     message: ({ ids }: { ids: readonly string[] }) =>
-      `Cannot start the proxy: several registered proxies match: ${ids.join(', ')}`,
+      `Cannot start the proxy: several registered proxies match (${ids.join(', ')})`,
     hint: () => 'select one with -proxy-id',
   },
   PROXY_UNKNOWN: {
@@ -93,7 +93,7 @@ export const cliError = errorTable({
     status: 403,
     message: ({ service }: { service: string }) => `The pod's ACL token is not authorized for its service "${service}"`,
     hint: () =>
-      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector, and that all servers have been upgraded",
+      "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector, and that no Hanse server still runs an older release",
   },
   ENVOY_MISSING: {
     status: 400,

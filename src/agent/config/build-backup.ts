@@ -57,7 +57,11 @@ export function validateBackupSettings(reader: TreeReader, problem: (key: string
   const settings = buildBackupSettings(reader)
   if (settings === undefined) {
     const given = ['backup.directory', 'backup.s3.bucket_url'].find((key) => reader.text(key) !== '')
-    if (given) problem(given, 'backups also need backup.recipients; create a key with "hanse snapshot keygen"')
+    if (given)
+      problem(
+        given,
+        'backups also need backup.recipients (the public keys that encrypt them); create a key with "hanse snapshot keygen"',
+      )
     return
   }
   const { recipients, intervalMs, retain, s3 } = settings

@@ -32,11 +32,11 @@ const EXPECTED: Readonly<Record<ConfigValueType, string>> = {
   duration: 'a duration such as "30s"',
   strings: 'a list of strings',
   'string map': 'an object of strings',
-  'lists by name': 'an object of lists of strings',
+  'lists by name': 'an object whose values are lists of strings',
   'durations by name': 'an object of durations',
   object: 'an object',
   objects: 'a list of objects',
-  'objects by name': 'an object of objects',
+  'objects by name': 'an object whose values are objects',
   any: 'any value',
 }
 
@@ -107,7 +107,7 @@ function noteUnused(key: string, place: string, { always }: KeySpec, { problems,
     const why =
       always === undefined
         ? 'it is a Consul setting that Hanse ignores'
-        : `Hanse always behaves as if it were ${always.value}`
+        : `Hanse always behaves as if this key were set to ${always.value}`
     warnings.push(`Key "${key}" at ${place} has no effect: ${why}`)
   }
 }

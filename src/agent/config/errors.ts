@@ -42,7 +42,7 @@ export const configError = errorTable({
   CONFIG_CLIENT_UNSUPPORTED: {
     status: 400,
     message: (facts: { place: string }) =>
-      `Cannot start: "server" at ${facts.place} is false, but Hanse runs only as a server; Consul client agents can join a Hanse datacenter`,
+      `Cannot start: "server" at ${facts.place} is false, but Hanse runs only as a server. If you need a client agent, use Consul's, which can join a Hanse datacenter`,
     hint: () =>
       'Set server = true (or -server). If this host only runs services, register them with a server on another host instead',
   },

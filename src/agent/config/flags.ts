@@ -219,7 +219,7 @@ function strayWordError(word: string, flagBefore: string | undefined): HanseErro
   if (flagBefore === undefined) return configError('CONFIG_FLAG', { flag: word, problem })
   return configError('CONFIG_FLAG', {
     flag: flagBefore,
-    problem: `it is followed by an unexpected argument: ${problem}`,
+    problem: `it is followed by an unexpected argument (${problem})`,
   })
 }
 

@@ -17,7 +17,7 @@ export const ACL_KEYS: KeyTable = {
     }),
     down_policy: supportedKey(
       'string',
-      'What a secondary does when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
+      'Policy that a secondary datacenter applies when it cannot reach the primary datacenter to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
       { default: 'extend-cache' },
     ),
     token_ttl: supportedKey(
@@ -35,7 +35,7 @@ export const ACL_KEYS: KeyTable = {
       'duration',
       'Cache TTL for roles. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',
     ),
-    enable_token_replication: supportedKey('bool', 'Replicate tokens from the primary', { default: false }),
+    enable_token_replication: supportedKey('bool', 'Replicate tokens from the primary datacenter', { default: false }),
     enable_token_persistence: supportedKey('bool', 'Persist agent tokens set through the HTTP API across restarts', {
       default: false,
     }),
@@ -49,7 +49,7 @@ export const ACL_KEYS: KeyTable = {
         'Secret ID of a management token that is valid only in this datacenter. Use the token to administer a secondary datacenter that joins the federation by invitation. Setting this key enables token replication',
         { secret: true },
       ),
-      replication: supportedKey('string', 'Token that a secondary uses to replicate from the primary', {
+      replication: supportedKey('string', 'Token that a secondary datacenter uses to replicate from the primary', {
         secret: true,
       }),
       default: supportedKey('string', 'Token used for requests without a token', { secret: true }),
@@ -57,7 +57,7 @@ export const ACL_KEYS: KeyTable = {
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: supportedKey(
         'string',
-        'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates a recovery token at each start, and writes that token to `recovery.token` in the data directory',
+        'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. At each start, the agent generates an additional recovery token and writes it to `recovery.token` in the data directory',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),

@@ -7,7 +7,7 @@ export const BACKUP_KEYS: KeyTable = {
   backup: section('Scheduled, encrypted snapshots', {
     recipients: supportedKey(
       'strings',
-      'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any matching private key can decrypt them. Backups are enabled if this list is not empty',
+      'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any one of the matching private keys can decrypt a backup. Backups are enabled if this list is not empty',
     ),
     interval: supportedKey('duration', 'Time between backups; at least 1s', { default: 3_600_000 }),
     retain: supportedKey('int', 'Number of backups to keep in each destination; at most 10000', { default: 48 }),
@@ -24,14 +24,17 @@ export const BACKUP_KEYS: KeyTable = {
       ),
     }),
   }),
-  audit_log: section('The audit log: who changed or read ACLs, config entries, the CA, snapshots and membership', {
-    enabled: supportedKey('bool', 'Write the audit log', { default: false }),
-    file: supportedKey('string', 'File to write to; `-` is standard output', {
-      unset: '`audit.log` in the data directory',
-    }),
-    rotate_bytes: supportedKey('int', 'Rotate the file before it exceeds this size; 0 means no limit', {
-      default: 64 * 1024 * 1024,
-    }),
-    rotate_max_files: supportedKey('int', 'Number of rotated files to retain; 0 retains all', { default: 10 }),
-  }),
+  audit_log: section(
+    'Audit log, which records who changed or read ACLs, config entries, the CA, snapshots and membership',
+    {
+      enabled: supportedKey('bool', 'Write the audit log', { default: false }),
+      file: supportedKey('string', 'File to write to; `-` is standard output', {
+        unset: '`audit.log` in the data directory',
+      }),
+      rotate_bytes: supportedKey('int', 'Rotate the file before it exceeds this size; 0 means no limit', {
+        default: 64 * 1024 * 1024,
+      }),
+      rotate_max_files: supportedKey('int', 'Number of rotated files to retain; 0 retains all', { default: 10 }),
+    },
+  ),
 }

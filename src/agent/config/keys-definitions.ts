@@ -28,7 +28,7 @@ export const CHECK_KEYS: KeyTable = {
   tcp_use_tls: supportedKey('bool', 'Use TLS for the TCP check', { default: false }),
   udp: supportedKey(
     'string',
-    '`host:port` to send a datagram to; critical only if the port is refused (ICMP port unreachable) or the datagram cannot be sent',
+    '`host:port` to send a UDP datagram to. The check is critical only if the reply is ICMP port unreachable or the datagram cannot be sent',
   ),
   grpc: supportedKey('string', '`host:port` or `host:port/service` to query with the gRPC health checking protocol'),
   grpc_use_tls: supportedKey('bool', 'Use TLS for the gRPC check', { default: false }),
@@ -42,13 +42,10 @@ export const CHECK_KEYS: KeyTable = {
   docker_container_id: supportedKey('string', 'Run `args` in this container, using the Docker socket or DOCKER_HOST'),
   shell: supportedKey(
     'string',
-    'Shell in the container that runs `args` as a command line; if omitted, no shell is used',
+    'Shell used to run `args` as a command line inside the container; if omitted, no shell is used',
   ),
   os_service: supportedKey('string', 'systemd unit that must be running'),
-  ttl: supportedKey(
-    'duration',
-    'Maximum interval between the status updates that the application must send for this check',
-  ),
+  ttl: supportedKey('duration', 'TTL of the check. The application must report its status at least this often'),
   alias_service: supportedKey('string', 'Mirror the health of this service'),
   alias_node: supportedKey('string', 'Mirror the health of this node'),
   interval: supportedKey('duration', 'Interval between runs'),
@@ -103,7 +100,7 @@ const UPSTREAM_KEYS: KeyTable = {
 const PORTS = {
   name: supportedKey('string', 'Port name, consisting of letters, digits and hyphens'),
   port: supportedKey('int', 'Port'),
-  default: supportedKey('bool', 'Use this port if the downstream service does not name a port', {
+  default: supportedKey('bool', 'Use this port if the downstream service does not select a port', {
     unset: 'the first port',
   }),
 }

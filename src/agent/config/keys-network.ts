@@ -18,7 +18,7 @@ const PORTS: KeyTable = {
     'WAN gossip, UDP and TCP. With federation through mesh gateways, only servers of the same datacenter use this port',
     { default: 8302 },
   ),
-  grpc: supportedKey('int', 'Plaintext gRPC, which serves xDS to Envoy', { unset: '-1, with -dev 8502' }),
+  grpc: supportedKey('int', 'Plaintext gRPC, which serves xDS to Envoy', { unset: '-1 (8502 with -dev)' }),
   grpc_tls: supportedKey('int', 'gRPC over TLS, which serves xDS to Envoy', { unset: '8503, if that port is free' }),
   ...ignoredKeys(
     'sidecar_min_port:i sidecar_max_port:i expose_min_port:i expose_max_port:i ' + 'proxy_min_port:i proxy_max_port:i',
@@ -101,7 +101,7 @@ const DNS: KeyTable = {
   }),
   only_passing: supportedKey(
     'bool',
-    'Exclude instances with status warning from answers, in addition to critical instances',
+    'Also exclude instances in the `warning` state from DNS answers. Critical instances are always excluded',
     {
       default: DNS_DEFAULTS.onlyPassing,
       reload: true,

@@ -10,7 +10,7 @@ export const STORE_KEYS: KeyTable = {
       '`sqlite` (single server) or `etcd` (one or more servers; required for high availability)',
       {
         unset:
-          '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. A data directory with existing data keeps its engine',
+          '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. If the data directory already contains data, the default is the engine that wrote the data',
       },
     ),
     etcd: section(

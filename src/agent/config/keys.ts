@@ -27,7 +27,7 @@ const IDENTITY_KEYS: KeyTable = {
   node_name: supportedKey('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
   node_id: supportedKey('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
   node_meta: supportedKey('string map', 'Node metadata'),
-  locality: section('Region and zone of the node, and of its services that have no `locality` of their own', {
+  locality: section('Region and zone of the node. Services that do not set `locality` inherit it', {
     region: supportedKey('string', 'Region'),
     zone: supportedKey('string', 'Zone'),
   }),
@@ -75,7 +75,7 @@ const AUTOPILOT_KEYS: KeyTable = {
       }),
       server_stabilization_time: supportedKey(
         'duration',
-        'How long a server must be alive, or failed, without interruption before autopilot acts on that status',
+        'How long a server’s status (alive or failed) must stay unchanged before autopilot acts on it',
         { default: 10_000 },
       ),
       ...ignoredKeys('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
@@ -87,11 +87,11 @@ const JOIN_KEYS: KeyTable = {
   start_join: supportedKey('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: supportedKey(
     'strings',
-    'Addresses of LAN members to join. The agent retries until a join succeeds. If no other member is alive one `retry_interval` after that join, the agent resumes retrying',
+    'Addresses of LAN members to join. The agent retries until a join succeeds. It then waits for `retry_interval`, and resumes retrying if no other member is alive',
   ),
   retry_interval: supportedKey(
     'duration',
-    'Maximum backoff between `retry_join` attempts; the first retries come sooner',
+    'Maximum backoff between `retry_join` attempts; the first retries use shorter delays',
     {
       default: 30_000,
     },
@@ -99,14 +99,14 @@ const JOIN_KEYS: KeyTable = {
   retry_max: supportedKey('int', 'Give up joining after `retry_max` × `retry_interval`; 0 retries forever', {
     default: 0,
   }),
-  primary_gateways: supportedKey('strings', 'In a secondary: `host:port` of the primary’s mesh gateways'),
+  primary_gateways: supportedKey('strings', 'In a secondary datacenter: `host:port` of the primary’s mesh gateways'),
   federation: section('Trust between datacenters. This section is specific to Hanse', {
     invitation_file: supportedKey(
       'string',
       'File with the invitation (the output of `hanse federation invite`) that this datacenter uses to join the federation. The invitation replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may be created after the server starts, and is not needed after the join',
     ),
     server_ca: section(
-      'In the primary: your own CA for the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
+      'In the primary datacenter: a CA that you supply to sign the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
       {
         cert_file: supportedKey('string', 'CA certificate (PEM), optionally followed by its chain'),
         key_file: supportedKey('string', 'Private key of the CA certificate (PEM)'),
@@ -141,14 +141,14 @@ const JOIN_KEYS: KeyTable = {
     }),
     ca_config: supportedKey(
       'any',
-      'In the primary: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain',
+      'In the primary datacenter: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` determines the trust domain',
       {
         secret: true,
       },
     ),
     ca_cert_file: supportedKey(
       'string',
-      "In the primary: a PEM file with a CA certificate from your own PKI, to use as the mesh's root CA. The server picks up a renewed file without a restart",
+      "In the primary datacenter: a PEM file with a CA certificate from your own PKI, to use as the mesh's root CA. The server picks up a renewed file without a restart",
     ),
     ca_key_file: supportedKey('string', 'The PEM file with the private key of `ca_cert_file`'),
     ...ignoredKeys('enable_serverless_plugin:b'),
@@ -229,7 +229,7 @@ const LIMIT_KEYS: KeyTable = {
   limits: section('Limits', {
     http_max_conns_per_client: supportedKey(
       'int',
-      'Maximum number of HTTP connections, and separately of gRPC connections, per client address; 0 means no limit',
+      'Maximum number of connections per client address. HTTP and gRPC connections are counted separately; 0 means no limit',
       {
         default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
       },
@@ -264,16 +264,19 @@ const LIMIT_KEYS: KeyTable = {
     reader_threads: supportedKey(
       'int',
       'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables worker threads. If this key is set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer workers start if memory is low',
-      { unset: 'one per CPU core beyond the first, up to 15, running only while cached reads keep the server busy' },
+      {
+        unset:
+          'the number of CPU cores minus one, up to 15; the workers then run only while cached reads keep the server busy',
+      },
     ),
     http_fast_path: supportedKey(
       'bool',
-      "Serve simple, repeated HTTP requests on a fast path that bypasses Node's HTTP parser. If false, or on an untested Node version, Node parses every request and worker threads serve only DNS",
+      "Serve simple, repeated HTTP requests on a fast path that bypasses Node's HTTP parser. If this key is false or the Node version is untested, Node parses every request, and worker threads serve only DNS",
       { default: true },
     ),
     ...ignoredKeys('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),
-  default_query_time: supportedKey('duration', 'Wait time of a blocking query that does not specify one', {
+  default_query_time: supportedKey('duration', 'Default wait time of a blocking query', {
     default: DEFAULT_QUERY_TIMEOUTS.defaultMs,
   }),
   max_query_time: supportedKey('duration', 'Maximum wait time of a blocking query', {
@@ -313,7 +316,7 @@ const CHECK_SETTINGS: KeyTable = {
   ),
   enable_agent_tls_for_checks: supportedKey(
     'bool',
-    'Make health checks that use TLS present the `tls.internal_rpc` certificate and trust the `tls.internal_rpc` CA',
+    'Use the `tls.internal_rpc` certificate (as the client certificate) and CA for health checks over TLS',
     {
       default: false,
     },

@@ -109,7 +109,7 @@ export function renderConfigurationReference(): string {
     '## Services and checks\n\nDefine services with `service { … }` or `services = [ … ]`, and checks with `check { … }` or `checks = [ … ]`. Their keys can also be written in CamelCase.\n',
     `### Keys of a service\n\n${table(rowsOf(SERVICE_KEYS, ''))}\n`,
     `### Keys of a check\n\n${table(rowsOf(CHECK_KEYS, ''))}\n`,
-    `## Keys of Consul without effect\n\n${knownKeys(CONFIG_KEYS, '')
+    `## Consul keys that have no effect\n\n${knownKeys(CONFIG_KEYS, '')
       .map((key) => `\`${key}\``)
       .join(', ')}\n`,
   ]

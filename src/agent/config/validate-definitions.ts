@@ -42,7 +42,7 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
   }
   if (config.scriptChecks === 'all' && !config.acl.enabled && config.httpConfig.allowWriteHttpFrom.length === 0) {
     warnings.push(
-      'enable_script_checks is set without ACLs or http_config.allow_write_http_from, so anyone who can reach the HTTP port can run commands on this host: use enable_local_script_checks instead',
+      'enable_script_checks is set without ACLs or http_config.allow_write_http_from, so anyone who can reach the HTTP port can run commands on this host. Use enable_local_script_checks instead',
     )
   }
 }

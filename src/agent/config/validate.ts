@@ -84,7 +84,7 @@ function validateIdentity(rules: ValidationContext): void {
   }
   validateMeta(rules)
   if (config.dataDir === '' && !config.dev) {
-    conflict(rules, '"data_dir"', 'it is empty; specify a state directory with data_dir or -data-dir')
+    conflict(rules, '"data_dir"', 'the setting is empty; specify a state directory with data_dir or -data-dir')
   }
   if (!config.server) problems.add(configError('CONFIG_CLIENT_UNSUPPORTED', { place: reader.place('server') }))
   for (const key of ['domain', 'alt_domain'] as const) {
@@ -177,7 +177,7 @@ function validateFederation(rules: ValidationContext): void {
     conflict(
       rules,
       '"primary_gateways"',
-      `datacenter "${config.datacenter}" is the primary, and this setting is valid only in a secondary`,
+      `datacenter "${config.datacenter}" is the primary, and this setting is valid only in a secondary datacenter`,
     )
   }
   if (config.nodeName.includes('/')) invalid(rules, 'node_name', `"${config.nodeName}" must not contain "/"`)
@@ -197,7 +197,7 @@ function validateFederation(rules: ValidationContext): void {
     conflict(
       rules,
       `"retry_join_wan" and ${flag}`,
-      'they are mutually exclusive; in a secondary, use "primary_gateways"',
+      'they are mutually exclusive; in a secondary datacenter, use "primary_gateways"',
     )
   }
   if (config.nodeName.includes('.')) {
@@ -250,7 +250,11 @@ function validateAccess(rules: ValidationContext): void {
   const { config, reader } = rules
   if (config.acl.enabled || config.acl.defaultPolicy !== 'deny' || reader.has('acl.enabled')) return
   const key = reader.has('acl.default_policy') ? 'acl.default_policy' : 'acl_default_policy'
-  conflict(rules, `"${key}" = "deny"`, 'ACLs are not enabled: set "acl.enabled" to true, or explicitly to false')
+  conflict(
+    rules,
+    `"${key}" = "deny"`,
+    'ACLs are not enabled. Set "acl.enabled" to true to enforce this policy, or explicitly to false to run without ACLs',
+  )
 }
 
 function validateAddressLists(rules: ValidationContext): void {
@@ -292,7 +296,7 @@ function validateAddressLists(rules: ValidationContext): void {
 function validateConfigEntries({ config, warnings }: ValidationContext): void {
   if (config.configEntries.length === 0 || config.datacenter === config.primaryDatacenter) return
   warnings.push(
-    `"config_entries" has no effect in a secondary, which replicates its config entries from "${config.primaryDatacenter}"`,
+    `"config_entries" has no effect in a secondary datacenter, which replicates its config entries from "${config.primaryDatacenter}"`,
   )
 }
 

@@ -103,7 +103,7 @@ export class EffectivePrimary {
     })
     if (overruled === undefined) return
     this.#log.warn(
-      'primary_datacenter has changed in the configuration, so it replaces the primary recorded in the store',
+      'primary_datacenter has changed in the configuration, so the new value replaces the primary datacenter recorded in the store',
       { stored: overruled, Datacenter },
     )
   }

@@ -52,7 +52,7 @@ export function createMeshCa(
 export function meshCaProblems(ca: CADriver | undefined): readonly FederationProblem[] {
   const problem = ca?.rootFilesProblem()
   if (problem === undefined) return []
-  const effect = ca?.ca.authority ? 'The mesh keeps its current root' : 'The mesh has no root yet'
+  const effect = ca?.ca.authority ? 'The mesh keeps its current root CA' : 'The mesh has no root CA yet'
   return [
     {
       Code: 'MESH_CA_FILES_UNUSABLE',

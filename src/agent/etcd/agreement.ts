@@ -41,15 +41,18 @@ export async function awaitBootstrapDecision(
       lastLoggedMs = clock.nowMs()
       if (gone.length > 0) {
         log.warn(
-          'waiting for servers that may have bootstrapped etcd before they disappeared; restart this server if they will not return',
+          'waiting for missing servers to return, because they may already have bootstrapped etcd; if they are permanently gone, restart this server',
           {
             servers: gone.join(','),
           },
         )
       } else if (expect === 0) {
-        log.info('waiting to join the cluster of an existing etcd member; the first server needs bootstrap_expect', {
-          present,
-        })
+        log.info(
+          'waiting for an existing etcd cluster to join; to create a new cluster, set bootstrap_expect on the first server',
+          {
+            present,
+          },
+        )
       } else log.info('waiting for other servers to bootstrap etcd', { present, expect })
     }
     await peers.changed(POLL_INTERVAL_MS, signal)

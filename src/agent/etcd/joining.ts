@@ -218,7 +218,7 @@ async function promoteAndUpdate(
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }
-    log.info('this server has a new address, updating its etcd member', { was: own.peerUrl })
+    log.info('updating the local etcd member because this server has a new address', { was: own.peerUrl })
     await membership.update(own.id, peerUrl, call)
   }
   if (own?.learner) await membership.promote(own.id, call)

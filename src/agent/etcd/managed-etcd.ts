@@ -166,7 +166,7 @@ export class ManagedEtcd {
       await this.#finishStart(record)
       return true
     }
-    log.warn('this server was removed from etcd while it was down, rejoining as a new member')
+    log.warn('while this server was down, it was removed from etcd; rejoining as a new member')
     this.putAside()
     this.#state = 'starting'
     return false

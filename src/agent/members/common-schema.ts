@@ -47,7 +47,7 @@ export function startSchemaUpgrade(
     try {
       await state.raiseSchema()
       log.info(
-        'upgraded the store schema: all servers run this Hanse release, and earlier releases can no longer open the data',
+        'upgraded the store schema now that all servers run this Hanse release; earlier releases can no longer open the data',
         { schema: STATE_SCHEMA_VERSION },
       )
     } catch (error) {

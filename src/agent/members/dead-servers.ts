@@ -99,14 +99,17 @@ export function startDeadServerCleanup(
       const config = operator.autopilotConfigOf({ state, ports: { servers } })
       const all = found.flatMap(({ server }) => (server.status === 'none' ? [] : server))
       for (const server of findRemovableDeadServers(all, config, expected, clock.wallMs())) {
-        log.info('removing a dead server: enough other servers are alive', { node: server.name, id: server.id })
+        log.info('removing a dead server, now that enough other servers are alive', {
+          node: server.name,
+          id: server.id,
+        })
         await servers.remove(server)
       }
       const voters = ((await members.list()) ?? []).flatMap(({ name, voter }) => (voter && name !== '' ? [name] : []))
       const gone = missing.look(voters, all, clock.nowMs())
       if (!hasEnoughLiveServers(gone.length, all, config, expected, clock.wallMs())) return
       for (const node of gone) {
-        log.info('removing the store member of a missing server: enough other servers are alive', { node })
+        log.info('removing a missing server from the etcd cluster, now that enough other servers are alive', { node })
         await members.remove(node)
       }
     } catch (error) {

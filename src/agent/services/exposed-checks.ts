@@ -121,9 +121,12 @@ export class ExposedChecks {
     const before = this.#dependencies.state.read((tx) => tx.checks.get(this.#node, id)?.ExposedPort ?? 0).value
     if (before >= first && before <= last && !taken.has(before)) return before
     for (let port: number = first; port <= last; port++) if (!taken.has(port)) return port
-    this.#dependencies.log.warn('cannot expose a check through its sidecar: all exposed check ports are in use', {
-      check: id,
-    })
+    this.#dependencies.log.warn(
+      'cannot expose a check through its sidecar: all ports reserved for exposed checks are in use',
+      {
+        check: id,
+      },
+    )
     return undefined
   }
 }

@@ -145,7 +145,7 @@ export class LocalRegistry {
       this.#files.noteAlive(this.#dependencies.clock.wallMs())
     } catch (error) {
       this.#dependencies.log.warn(
-        'failed to write the last-alive timestamp: after the next start, checks may be critical until their first run',
+        'failed to record when this agent was last running; after a restart, checks may be critical until their first run',
         { error: messageOf(error) },
       )
     }

@@ -159,7 +159,10 @@ export class StoreIdGuard {
       const theirs = decode(DataSet, await calls.call({ ...to, method: status.dataSet.name, body }))
       if (theirs.ID !== '') onAnswer(theirs)
     } catch (error) {
-      log.debug('failed to query the data set of a server', { node: member.name, error: messageOf(error) })
+      log.debug('failed to check whether another server uses the same store', {
+        node: member.name,
+        error: messageOf(error),
+      })
     }
   }
 

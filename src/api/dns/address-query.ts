@@ -38,7 +38,7 @@ export function encodeAddressQuery(name: WireName, type: number): Buffer {
 
 /** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
 export function parseAddressResponse(message: Buffer): AddressResponse {
-  if (message.length < HEADER_BYTES) throw malformedDnsError('shorter than a header')
+  if (message.length < HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
   const flags = message.readUInt16BE(2)
   const truncated = (flags & FLAG_TC) !== 0
   if ((flags & 0xf) !== RCODE.NOERROR) return { records: [], truncated }
@@ -77,7 +77,7 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) {
       const to = ((length & ~COMPRESSION_POINTER_BITS) << 8) | (message[at + 1] ?? 0)
       // DNS name compression pointers must point backwards, so that they cannot form a loop.
-      if (to >= at) throw malformedDnsError('a name points forward')
+      if (to >= at) throw malformedDnsError('a name compression pointer does not point backwards')
       end ??= at + 2
       at = to
       continue

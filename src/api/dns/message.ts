@@ -63,11 +63,11 @@ export interface Question {
  * name or OPT record
  */
 export function readQuestion(message: Buffer): Question {
-  if (message.length < HEADER_BYTES) throw malformedDnsError('shorter than a header')
+  if (message.length < HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
   if (message.length > MAX_QUERY_BYTES) throw malformedDnsError(`longer than ${MAX_QUERY_BYTES} bytes`)
   const flags = message.readUInt16BE(2)
-  if ((flags & FLAG_QR) !== 0) throw malformedDnsError('a response, not a query')
-  if (message.readUInt16BE(4) !== 1) throw malformedDnsError('not exactly one question')
+  if ((flags & FLAG_QR) !== 0) throw malformedDnsError('it is a response, not a query')
+  if (message.readUInt16BE(4) !== 1) throw malformedDnsError('it must contain exactly one question')
   const { labels, end } = readName(message, HEADER_BYTES)
   if (end + 4 > message.length) throw malformedDnsError('the question is truncated')
   return {

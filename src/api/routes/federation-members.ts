@@ -46,7 +46,9 @@ function removeHandler({ endpoints }: RouteContext, name: string, byDefault: str
     // `?dc=` does not select the datacenter to remove. Without this check, a leave request with `?dc=dc3` would remove
     // the local datacenter instead of dc3.
     if (request.datacenter !== '' && request.datacenter !== endpoints.datacenter) {
-      throw apiError('BAD_PARAMETER', { text: 'Invalid parameter ?dc: name the datacenter in the request body' })
+      throw apiError('BAD_PARAMETER', {
+        text: 'Invalid parameter ?dc: specify the datacenter to remove in the request body instead',
+      })
     }
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)

@@ -128,7 +128,9 @@ function putExact(context: RouteContext): Handler {
     // Reject the request if the body and the query parameter specify different source datacenters. Using either value
     // could affect different source services than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
-      throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
+      throw apiError('BAD_PARAMETER', {
+        text: 'SourceDatacenter in the body and the ?source-datacenter parameter must be the same',
+      })
     }
     await write(context, request, 'upsert', { ...given, ...pair })
     return jsonResponse(true, request.pretty)

@@ -36,5 +36,7 @@ function isCompromised({ query }: ApiRequest): boolean {
   const text = query.get('compromised')
   const value = text === null ? false : text === '' || parseBool(text)
   if (value !== undefined) return value
-  throw apiError('BAD_PARAMETER', { text: `Error parsing compromised: invalid value ${JSON.stringify(text)}` })
+  throw apiError('BAD_PARAMETER', {
+    text: `Error parsing the ?compromised parameter: invalid value ${JSON.stringify(text)}`,
+  })
 }

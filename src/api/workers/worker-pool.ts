@@ -358,7 +358,7 @@ export class WorkerPool {
     else if (this.#connections * FILES_PER_CONNECTION > fileLimit * MAX_FILE_LIMIT_FRACTION) {
       this.#giveUp(
         'worker threads use too many file descriptors',
-        `half of the limit of ${fileLimit} open files is in use`,
+        `more than half of the open file limit (${fileLimit}) is in use`,
       )
     }
   }

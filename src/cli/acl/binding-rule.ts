@@ -24,12 +24,12 @@ const FIELD_FLAGS: FlagSpecs = {
   'bind-type': {
     kind: 'string',
     value: 'type',
-    help: 'Type of object that the rule attaches to a login token: service, node, role, policy or templated-policy',
+    help: 'Type of object that the rule attaches to the token created at login: service, node, role, policy or templated-policy',
   },
   'bind-name': {
     kind: 'string',
     value: 'name',
-    help: 'Name of the object to attach to a login token; may interpolate identity attributes of the login',
+    help: 'Name of the object to attach to the token created at login; may interpolate attributes of the authenticated identity',
   },
   'bind-vars': { kind: 'list', value: 'name=value', help: 'Variable of a templated policy' },
 }

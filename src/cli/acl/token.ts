@@ -144,7 +144,7 @@ function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLT
 
 export const update: Command = {
   name: 'acl token update',
-  help: 'The given policies, roles or identities replace the token’s existing ones of the same kind. To keep the existing ones too, use the -append-… or -merge-… flags.',
+  help: 'Policies that you pass replace the token’s current policies. The same applies to roles and identities. To add instead of replace, use the -append-… or -merge-… flags.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,

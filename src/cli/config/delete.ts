@@ -25,7 +25,8 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
   }
   if (context.flags.has('namespace')) {
     throw cliError('ARGUMENTS', {
-      message: 'Cannot use -namespace with -filename: put the namespace in the entry’s name in the file',
+      message:
+        'Cannot use -namespace with -filename: instead, include the namespace in the file’s Name field, as in prod_api',
     })
   }
   const entry = await readEntryFile(file, 'Failed to decode config entry input', context)

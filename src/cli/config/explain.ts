@@ -34,7 +34,7 @@ export const command: Command = {
   name: 'config explain',
   usage: 'SERVICE',
   help: `Shows the routes, splits, redirects, failover, subsets and timeouts of a service as a tree. Each line ends with the config
-entry that defines the line's setting. A line without a config entry shows a default.`,
+entry that defines the line's setting. A line without a config entry shows a default value.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
@@ -42,7 +42,7 @@ entry that defines the line's setting. A line without a config entry shows a def
     from: {
       kind: 'string',
       value: 'service',
-      help: 'Downstream service that makes the call; the output then includes the downstream service’s upstream settings',
+      help: 'Calling service; the output then includes that caller’s upstream settings',
     },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },

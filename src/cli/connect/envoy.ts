@@ -75,7 +75,7 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'grpc-addr': {
       kind: 'string',
       value: 'address',
-      help: 'xDS address of the Hanse server (CONSUL_GRPC_ADDR). For TLS, start it with https:// (default: the port that the agent reports)',
+      help: 'xDS address of the Hanse server (CONSUL_GRPC_ADDR). For TLS, prefix the address with https:// (default: the port that the agent reports)',
     },
     'grpc-ca-file': {
       kind: 'string',
@@ -94,7 +94,7 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'prometheus-backend-port': {
       kind: 'number',
       value: 'port',
-      help: 'Local port of a server for merged metrics. Envoy forwards the scrape requests that arrive at envoy_prometheus_bind_addr to this port',
+      help: 'Port of a local HTTP server that serves merged Envoy and application metrics. Envoy forwards the scrape requests that arrive at envoy_prometheus_bind_addr to this port',
     },
     'prometheus-service-metrics-url': {
       kind: 'string',

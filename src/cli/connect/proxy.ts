@@ -56,7 +56,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     'refused-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'How long a sidecar keeps using its last configuration while the agent denies its requests for updates (default: 1m)',
+      help: 'How long a sidecar keeps using its last configuration while the agent denies the sidecar’s requests for updates (default: 1m)',
     },
     'unreachable-grace': {
       kind: 'string',

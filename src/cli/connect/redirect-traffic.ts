@@ -114,7 +114,7 @@ async function redirect(context: CommandContext, known: RegisteredPorts): Promis
 export const command: Command = {
   name: 'connect redirect-traffic',
   help: `Redirects the host's TCP traffic to its sidecar. The sidecar's \`proxy.mode\` must be "transparent". Outbound connections go to
-the sidecar's outbound port, and inbound connections go to its inbound port. Loopback traffic and connections of the sidecar's own user
+the sidecar's outbound port, and inbound connections go to its inbound port. Loopback traffic and connections opened by the -proxy-uid user
 are not redirected. The rules cover IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of
 the first.`,
   flags: {

@@ -31,9 +31,12 @@ function exposedText({ Datacenter, Tokens, AuthMethods }: CompromisedCredentials
 
 export const command: Command = {
   name: 'federation exposed',
-  help: `Lists the tokens and auth methods of one datacenter that existed before \`hanse federation rotate -compromised\` and were not
-revoked by it. An attacker may have read or created them. Global tokens are listed in the primary. To clear a token from the
-list, delete it. To clear an auth method, either delete it or update both the method and its binding rules.
+  help: `Lists a datacenter's exposed (possibly compromised) tokens and auth methods. These existed before you ran
+\`hanse federation rotate -compromised\`, and the rotation did not revoke them. An attacker may have read or created them.
+To see global tokens, run this command in the primary datacenter.
+
+To clear a token from the list, delete the token. To clear an auth method, either delete it or update both the method and
+its binding rules.
 \`hanse federation status\` reports a problem until the list is empty.`,
   flags: {
     ...API_FLAGS,
@@ -42,7 +45,10 @@ list, delete it. To clear an auth method, either delete it or update both the me
       kind: 'bool',
       help: 'Delete all listed auth methods, with their binding rules and the tokens that they have issued',
     },
-    keep: { kind: 'bool', help: 'Keep the remaining tokens and auth methods, and stop listing them as exposed' },
+    keep: {
+      kind: 'bool',
+      help: 'Accept the listed tokens and auth methods that you do not delete, and stop reporting them as possibly compromised',
+    },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation' },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },

@@ -16,11 +16,14 @@ export const command: Command = {
   name: 'federation follow-primary',
   usage: 'CLUSTER-ID',
   help: `If the primary datacenter is replaced by another cluster or loses its state, a secondary keeps its data and stops
-replicating, because the primary may have lost data. To continue with the old data, restore the primary from a snapshot; no
-further step is needed. To continue with the new primary, run this command in the secondary with the cluster ID shown by
-\`hanse federation status\`. The new primary's policies, roles, global tokens, config entries and certificates then replace
-the secondary's, and objects that the primary lacks are deleted. Local tokens are kept. The exception is a local token that
-was restricted by a deleted policy: that token is deleted too, so that it does not gain access.
+replicating, because the primary may have lost data. You then have two options:
+
+- To continue with the old data, restore the primary from a snapshot. No further step is needed.
+- To continue with the new primary, run this command in the secondary with the cluster ID shown by \`hanse federation status\`.
+
+This command replaces the secondary's policies, roles, global tokens, config entries and certificates with the new primary's, and
+deletes objects that the primary lacks. Local tokens are kept, with one exception: if a deleted policy restricted a local token,
+the token is deleted too, because it would gain access without that policy.
 
 A standalone datacenter or former primary that becomes a secondary also waits for this command before replicating. With -keep, the
 objects created in this datacenter are first written to the primary: config entries, intentions, policies, roles and tokens. The
@@ -29,8 +32,10 @@ so use the primary's management tokens afterwards.
 
 With ACLs enabled, use a token with operator:write that this datacenter can resolve locally. Tokens known only to the primary are
 not accepted until this command has run. Alternatively, use the recovery token of the server that you call. That server stores the
-token in its data directory, in the file recovery.token. If you use -keep, or if an earlier run with -keep already wrote objects to the
-primary, -primary-token-file must name a file containing a token with write access in the primary.`,
+token in its data directory, in the file recovery.token.
+
+With -keep, you also need a token with write access in the primary. Pass it with -primary-token-file. The same applies if an
+earlier run with -keep already wrote objects to the primary.`,
   args: [1, 1],
   flags: {
     ...CLIENT_FLAGS,

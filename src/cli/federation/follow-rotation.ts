@@ -16,7 +16,8 @@ const POLL_MS = 250
 const SLOW_STEP_MS = 1_500
 /** How long to keep polling a primary that does not respond. Long enough for a restart or a leader election. */
 const MAX_OUTAGE_MS = 120_000
-const ROTATION_CONTINUES_NOTICE = 'The primary continues the rotation. To see its progress, run this command again.'
+const ROTATION_CONTINUES_NOTICE =
+  'The rotation continues in the primary datacenter. To see its progress, run this command again.'
 
 type Output = Pick<CommandContext, 'print' | 'warn' | 'signal'>
 

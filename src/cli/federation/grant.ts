@@ -9,10 +9,13 @@ import { MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
 
 export const command: Command = {
   name: 'federation grant',
-  help: `Lets a datacenter that joined by invitation write the config entries and intentions of selected services, on behalf of its
-local tokens. Services are selected by name prefix, and the given prefixes replace the previous list. Config entries apply in
-all datacenters. The list also limits which of this datacenter's ServiceExports the other datacenters accept. With ACLs, the
-command needs a global token with acl:write and operator:write.`,
+  help: `Lets a datacenter that joined by invitation write the config entries and intentions of selected services, for requests
+made with that datacenter's local tokens. Note that these config entries take effect in all datacenters.
+
+Services are selected by name prefix, and the prefixes that you pass replace those granted earlier. The prefixes also apply to the
+datacenter's ServiceExports: other datacenters accept an export only if the service matches a prefix.
+
+With ACLs, the command needs a global token with acl:write and operator:write.`,
   flags: {
     ...CLIENT_FLAGS,
     ...MEMBER_FLAGS,

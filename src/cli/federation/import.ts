@@ -102,7 +102,7 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
 async function existingDataWarning(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')
   if (!dataDir || !hasServerData(dataDir)) return undefined
-  return `The data directory "${dataDir}" already contains data. The intentions, other config entries, policies and roles created in this datacenter are kept, and replication from the primary does not start until you confirm the switch. Once the server is running, run \`hanse federation status\` for the next step`
+  return `The data directory "${dataDir}" already contains data. The config entries (including intentions), policies and roles created in this datacenter are kept. Replication from the primary does not start until you approve it. Once the server is running, run \`hanse federation status\` for the next step`
 }
 
 /**

@@ -27,8 +27,8 @@ export function requireDatacenterFlag(flags: Flags): string {
 
 export const command: Command = {
   name: 'federation invite',
-  help: `Prints an invitation to standard output. The invitation can be used once, only by the datacenter in -dc, and replaces any
-unused invitation for that datacenter. Keep it secret until it is used. Redeem it with \`hanse federation join\` or
+  help: `Prints an invitation to standard output. The invitation can be used once, and only by the datacenter given in -dc. It replaces
+any unused invitation for that datacenter. Keep it secret until it is used. Redeem it with \`hanse federation join\` or
 \`federation.invitation_file\`.
 
 A datacenter that joined with the federation secret can redeem an invitation to switch to its own credentials. A datacenter

@@ -44,7 +44,7 @@ function readExistingSettings(path: string, datacenter: string): EarlierSettings
   if (settings.datacenter !== datacenter) throw refused(`it does not configure datacenter "${datacenter}"`)
   if (settings.federation) return settings
   throw refused(
-    'it was generated from the federation secret. To convert the datacenter to an invited member, run this command without -config-dir',
+    'it was generated from the federation secret. To redeem the invitation in this existing datacenter, run this command without -config-dir',
   )
 }
 

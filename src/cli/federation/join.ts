@@ -22,14 +22,18 @@ const { domain: _, ...LOCAL_CERTIFICATE_FLAGS } = CERTIFICATE_FLAGS
 export const command: Command = {
   name: 'federation join',
   help: `With -config-dir, writes the configuration directory of a new datacenter, to be loaded with \`hanse agent -config-dir\`. The server
-joins when it starts, which must be before the invitation expires. The directory contains the invitation, a CA, server certificate and
-gossip key that only this datacenter uses and, with ACLs, its local management token in ${MANAGEMENT_TOKEN_FILE}. For several servers, pass
-their addresses as -additional-ipaddress, and copy the directory to each.
+joins the federation at startup, so start it before the invitation expires. The directory contains:
+
+- the invitation
+- a CA, a server certificate and a gossip key, all used only by this datacenter
+- with ACLs, the datacenter's local management token, in ${MANAGEMENT_TOKEN_FILE}
+
+If the datacenter has several servers, pass their addresses with -additional-ipaddress, and copy the directory to each server.
 Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
 
 Without -config-dir, the running datacenter at -http-addr redeems the invitation. Use this to switch a secondary from the
-federation secret to its own credentials without downtime, or to readmit a member whose certificate has expired. With ACLs,
-it needs a token with acl:write and operator:write.`,
+federation secret to its own credentials without downtime, or to readmit a datacenter whose certificate has expired. With ACLs,
+this form of the command needs a token with acl:write and operator:write.`,
   flags: {
     'invitation-file': {
       kind: 'string',

@@ -70,7 +70,7 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
   if (local.Primary === '') {
     throw cliError('REQUEST_FAILED', {
       doing: ERROR_PREFIX,
-      reason: 'this datacenter has no list of members',
+      reason: 'this datacenter has no list of federation members',
       hint: 'the member list requires federation through mesh gateways, and a primary that runs this release of Hanse; run: hanse federation status',
     })
   }
@@ -81,9 +81,9 @@ async function fetchMembers(agent: AgentApi): Promise<FederationMembers> {
 export const command: Command = {
   name: 'federation members',
   help: `Lists current and former member datacenters. For each, shows how it joined, its server certificate, the issuers of its
-service certificates, and whether it has applied the primary's latest change. Also shows a rotation in progress and the
-protections that are in effect. If the primary cannot be queried, shows the local copy of the list, with "unknown" in the
-Report column.`,
+service certificates, and whether it has applied the primary's latest change. Also shows any key or CA rotation in progress,
+and which security protections are in effect. If the primary cannot be queried, the command shows this datacenter's copy of the
+member list, with "unknown" in the Report column.`,
   flags: {
     ...CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

@@ -21,8 +21,8 @@ function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply,
   ]
   if (From === '') return lines.join('\n')
   lines.push(
-    'The new primary is replacing the CA keys that stayed in the old one. To follow that, run: hanse federation members',
-    `Auth methods are not replicated. Create those that issue global tokens in "${From}" again in "${Primary}".`,
+    'The new primary is replacing the CA keys that remain in the old primary. To see the progress, run: hanse federation members',
+    `Auth methods are not replicated. If "${From}" has auth methods that issue global tokens, recreate them in "${Primary}".`,
   )
   if (isLost) lines.push(`If "${From}" will not return, run: hanse federation evict ${From}`)
   return lines.join('\n')
@@ -31,13 +31,13 @@ function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply,
 export const command: Command = {
   name: 'federation promote',
   usage: 'DATACENTER',
-  help: `The primary stops accepting global writes for a moment, waits until DATACENTER has replicated everything, and becomes a
+  help: `The current primary briefly stops accepting global writes, waits until DATACENTER has replicated everything, and becomes a
 secondary. All datacenters then replicate from the new primary, with no restart or configuration change. Calls between
 services continue. If the command is interrupted, run it again.
 
-With -primary-lost, the promotion proceeds without the old primary, which is fenced if it comes back. The command then fails
-if the old primary still responds, or if DATACENTER lags behind another secondary. Changes that the lost primary had not
-replicated are dropped.
+With -primary-lost, the promotion proceeds without the old primary, which is fenced if it comes back. With this flag, the
+command fails if the old primary still responds, or if DATACENTER lags behind another secondary. Changes that the lost primary
+had not replicated are dropped.
 
 The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write.`,
   args: [1, 1],
@@ -50,7 +50,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     },
     force: {
       kind: 'bool',
-      help: 'With -primary-lost, promote even if the datacenter lags behind, another secondary can still reach the primary, or your token has an expiration time',
+      help: 'With -primary-lost, promote even if the datacenter’s replication lags behind, if another secondary can still reach the primary, or if your token has an expiration time',
     },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
   },

@@ -36,7 +36,7 @@ export async function removeMember(
   Datacenter: string,
 ): Promise<number> {
   const format = context.flags.choice('format', ['pretty', 'json'])
-  const question = `Remove datacenter "${Datacenter}" from the federation? Only an invitation can bring it back.`
+  const question = `Remove datacenter "${Datacenter}" from the federation? It will need a new invitation to rejoin.`
   if (!(await confirm(context, question))) return 1
   const doing = verb === 'evict' ? 'Error evicting datacenter' : 'Error leaving federation'
   const removed = await agent.write(

@@ -17,7 +17,7 @@ const DEFAULT_TOKEN_FILE = 'new-management.token'
 export const command: Command = {
   name: 'federation rotate',
   usage: 'gossip|server-ca|mesh-root|replication|all',
-  help: `Shows the plan, asks for confirmation if it runs in a terminal, and reports progress. The primary runs the rotation, and
+  help: `Shows the rotation plan, asks for confirmation (in a terminal), and reports progress. The primary runs the rotation, and
 waits for datacenters that are unreachable. If the command is interrupted, the rotation continues: run the command again to
 see its progress.
 
@@ -35,7 +35,7 @@ command writes a new management token to a file, and the primary then revokes th
     'new-token-file': {
       kind: 'string',
       value: 'file',
-      help: `File that receives the new management token with -compromised (default: ${DEFAULT_TOKEN_FILE})`,
+      help: `With -compromised: file to write the new management token to (default: ${DEFAULT_TOKEN_FILE})`,
     },
     'dry-run': { kind: 'bool', help: 'Only show the plan' },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
@@ -138,7 +138,7 @@ async function resume(context: CommandContext, connect: Connect, file: Managemen
   // An earlier run already reported this rotation as complete. Fail instead of reporting success again, because the
   // operator may be responding to a new leak and would believe that the keys were just rotated.
   if (!file.isPending) {
-    const message = `Nothing was rotated: "${file.path}" is from the rotation that finished at ${FinishedAt}. To rotate again, name another file with -new-token-file`
+    const message = `Nothing was rotated: "${file.path}" already contains the token from the rotation that finished at ${FinishedAt}. To rotate again, specify another file with -new-token-file`
     throw cliError('ARGUMENTS', { message })
   }
   context.print(`The interrupted rotation finished at ${FinishedAt}.`)
