@@ -13,7 +13,7 @@ export const kubernetesError = errorTable({
     status: 422,
     message: ({ field, value }: { field: string; value: string }) =>
       `${field} is "${value}", but only "default" is supported`,
-    hint: () => 'remove the field; a namespace requires global.enableConsulNamespaces',
+    hint: () => 'remove the field; specifying a namespace requires global.enableConsulNamespaces',
   },
   NAMESPACE_RULE: {
     status: 422,
@@ -77,11 +77,11 @@ export const kubernetesError = errorTable({
   GOSSIP_KEY_DIFFERS: {
     status: 500,
     message: ({ secret, key }: { secret: string; key: string; isReceived: boolean }) =>
-      `Key "${key}" in Secret "${secret}" differs from the gossip key that the servers use: a new server could not join`,
+      `Key "${key}" in Secret "${secret}" differs from the gossip key that the servers use, so a new server would be unable to join`,
     hint: ({ secret, key, isReceived }: { secret: string; key: string; isReceived: boolean }) =>
       isReceived
-        ? 'copy "gossipEncryptionKey" from the federation secret in the primary; if the key is still different, switch the servers to the key in the secret: "hanse keyring -install", then "-use"'
-        : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to use a different key, first rotate the gossip key with "hanse keyring"`,
+        ? 'copy "gossipEncryptionKey" from the federation secret in the primary; if the key is still different, switch the servers to the key in the secret by running "hanse keyring -install", then "hanse keyring -use"'
+        : `run "hanse keyring -list" and store the gossip key it prints under "${key}" in Secret "${secret}"; to use a different key, first rotate the gossip key with "hanse keyring"`,
   },
   GOSSIP_KEY_UNKNOWN: {
     status: 500,
@@ -94,7 +94,7 @@ export const kubernetesError = errorTable({
     message: ({ secret, key }: { secret: string; key: string }) =>
       `The servers do not recognize the token "${key}" in Secret "${secret}"`,
     hint: () =>
-      "copy the token from the primary's federation secret; a new secondary accepts the token once it has reached the primary",
+      "copy the token from the primary's federation secret; a new secondary must connect to the primary before it can accept the token",
   },
   CLUSTERS_UNFIT: {
     status: 400,
@@ -112,13 +112,14 @@ export const kubernetesError = errorTable({
   },
   NAMES_MIGRATING: {
     status: 409,
-    message: () => 'Cannot suggest ServiceIntentions resources: the cluster is migrating to qualified names',
+    message: () =>
+      'Cannot suggest ServiceIntentions resources: the cluster is migrating to namespace-qualified service names',
     hint: () => 'finish the migration first, because each service has two names until then',
   },
   LOGINS_UNCHECKED: {
     status: 500,
     message: ({ primary, secondary, reason }: { primary: string; secondary: string; method: string; reason: string }) =>
-      `Components in datacenter "${secondary}" cannot log in: the servers of primary "${primary}" failed to verify a token with the secondary's Kubernetes API: ${reason}`,
+      `Components in datacenter "${secondary}" cannot log in, because the servers of primary "${primary}" failed to verify a token with the secondary's Kubernetes API: ${reason}`,
     hint: ({ secondary, method }: { secondary: string; method: string }) =>
       `set global.federation.k8sAuthMethodHost in "${secondary}" to a URL of its Kubernetes API that the primary's pods can reach; if "${secondary}" has been decommissioned, delete auth method "${method}"`,
   },
@@ -137,7 +138,7 @@ export const kubernetesError = errorTable({
   GATEWAY_NO_ADDRESS: {
     status: 500,
     message: ({ service, reason }: { service: string; reason: string }) =>
-      `The mesh gateway has no WAN address: Service "${service}": ${reason}`,
+      `The mesh gateway has no WAN address from Service "${service}": ${reason}`,
     hint: () => 'the address is configured by meshGateway.wanAddress and meshGateway.service',
   },
   ENTRY_TAKEN: {
@@ -203,8 +204,8 @@ export const kubernetesError = errorTable({
   POD_SERVICES_LEFT_OUT: {
     status: 422,
     message: ({ names, reason }: { names: string; reason: string }) =>
-      `The pod receives no traffic through the mesh for some of its Services, because ${reason}: ${names}`,
-    hint: () => 'give the Services that the mesh does not need the label consul.hashicorp.com/service-ignore: "true"',
+      `The pod receives no mesh traffic for some of its Services (${names}), because ${reason}`,
+    hint: () => 'add the label consul.hashicorp.com/service-ignore: "true" to Services that the mesh does not need',
   },
   SERVICE_LIMIT: {
     status: 422,
@@ -215,7 +216,7 @@ export const kubernetesError = errorTable({
     status: 422,
     message: ({ reason }: { reason: string }) => `The mesh cannot route the Service's ports: ${reason}`,
     hint: () =>
-      'delete Services, or give those that the mesh does not need the label consul.hashicorp.com/service-ignore: "true"',
+      'delete some Services, or add the label consul.hashicorp.com/service-ignore: "true" to Services that the mesh does not need',
   },
   SERVICE_NAME_CLASH: {
     status: 409,
@@ -226,7 +227,7 @@ export const kubernetesError = errorTable({
   ACL_NAME_TAKEN: {
     status: 409,
     message: ({ kind, names }: { kind: string; names: readonly string[] }) =>
-      `Cannot create an ACL ${kind}: "${names.join('" and "')}" exist, and the controller did not create them`,
+      `Cannot create an ACL ${kind}: the names "${names.join('" and "')}" are taken by objects that the controller did not create`,
     hint: () => 'rename or delete one of them',
   },
   SECRET_NOT_OWNED: {
@@ -265,7 +266,7 @@ export const kubernetesError = errorTable({
     message: ({ domain, reason }: { domain: string; address: string; reason: string }) =>
       `Cannot add "${domain}" to the cluster's DNS safely: ${reason}`,
     hint: ({ address }: { address: string }) =>
-      `fix this, or configure cluster DNS manually to forward the domain to ${address}`,
+      `fix the reported problem, or configure cluster DNS manually to forward the domain to ${address}`,
   },
   DNS_NODE_LOCAL: {
     status: 409,
@@ -277,12 +278,12 @@ export const kubernetesError = errorTable({
   POD_NO_UID_RANGE: {
     status: 422,
     message: ({ namespace, annotation }: { namespace: string; annotation: string }) =>
-      `Cannot choose the sidecar's user: namespace "${namespace}" has no annotation "${annotation}" with two free UIDs, which global.openshift.enabled requires`,
+      `Cannot choose the sidecar's user: with global.openshift.enabled, namespace "${namespace}" needs the annotation "${annotation}" with at least two free UIDs`,
   },
   POD_RUNS_AS_PROXY: {
     status: 422,
     message: ({ container, user, field }: { container: string; user: number; field: string }) =>
-      `Container "${container}" runs as user ${user}, which is Envoy's, and would bypass the proxy: set ${field} to another user`,
+      `Container "${container}" runs as user ${user}, the same user as Envoy, so its traffic would bypass the proxy: set ${field} to another user`,
   },
   DNS_UNKNOWN: {
     status: 500,

@@ -39,7 +39,7 @@ export const localError = errorTable({
     message: ({ path, other }: { path: string; other: string }) =>
       `Cannot resume the primary in "${path}": its data is missing, but "${other}" may still have data`,
     hint: () =>
-      'restore the data, or start over with another -data-dir or by deleting the data directories of all datacenters',
+      'restore the data, or start over: choose another -data-dir, or delete the data directories of all datacenters',
   },
   UP_REVOKED: {
     status: 403,

@@ -253,7 +253,7 @@ export class FederationRun {
       // A revoked replication or DNS token causes only a warning. The servers persist these two tokens, so the user may
       // already have replaced the revoked token through the API.
       if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
-      this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
+      this.#options.progress(`WARNING: cannot use the token in "${path}": ${reason}\nhint: ${remedy}`)
     }
   }
 

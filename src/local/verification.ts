@@ -151,7 +151,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   // and delete the user's intention.
   rmSync(denial, { force: true })
   if (known.code === 0 && !leftOver) {
-    options.print(`\nSkipping the call from ${pair.join(' to ')}: you have an intention for it.`)
+    options.print(`\nSkipping the call from ${pair.join(' to ')}: you created an intention for these services.`)
     return true
   }
   const checked = await command(at, ['intention', 'check', ...pair], options)

@@ -43,7 +43,8 @@ export function parseClientHello(bytes: Buffer): ClientHello {
   if (handshake.length > 0 && handshake[0] !== TYPE.clientHello) invalid('the first message is not a ClientHello')
   if (handshake.length >= HANDSHAKE_HEADER_BYTES) {
     const length = handshake.readUIntBE(1, 3)
-    if (length > MAX_CLIENT_HELLO_BYTES) invalid(`it announces ${length} bytes, the limit is ${MAX_CLIENT_HELLO_BYTES}`)
+    if (length > MAX_CLIENT_HELLO_BYTES)
+      invalid(`its declared length is ${length} bytes, but the limit is ${MAX_CLIENT_HELLO_BYTES}`)
     const end = HANDSHAKE_HEADER_BYTES + length
     if (handshake.length >= end) return readHello(handshake.subarray(HANDSHAKE_HEADER_BYTES, end))
   }
@@ -104,7 +105,7 @@ class Fields {
   }
 
   skip(bytes: number): void {
-    if (this.#at + bytes > this.#bytes.length) invalid('a field is longer than the hello')
+    if (this.#at + bytes > this.#bytes.length) invalid('a field extends past the end of the ClientHello')
     this.#at += bytes
   }
 

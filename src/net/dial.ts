@@ -260,7 +260,7 @@ function toDialError(error: Error, step: string, where: DialTarget, socket: Sock
     return netError('DIAL_ALPN', { ...where, alpn: 'the protocol offered' }, error)
   const disagreement = rejection && MISMATCHED_SETTING_BY_ALERT.get(rejection)
   if (disagreement)
-    return netError('DIAL_TLS', { ...where, reason: `no ${disagreement} is allowed on both sides` }, error)
+    return netError('DIAL_TLS', { ...where, reason: `the two sides have no ${disagreement} in common` }, error)
   if (rejection !== undefined) return netError('DIAL_REJECTED', { ...where, reason: rejection }, error)
   if (CLOSED_CODES.has(code)) return netError('DIAL_CLOSED', where, error)
   return netError(

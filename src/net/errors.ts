@@ -80,7 +80,8 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial) => `cannot connect to ${to(facts)}: closed during the TLS handshake`,
-    hint: () => 'this happens when a gateway has no route for the name, or when the server does not use TLS',
+    hint: () =>
+      'this happens when a gateway has no route for the TLS server name (SNI), or when the server does not use TLS',
   },
   DIAL_UNKNOWN_CA: {
     status: 500,

@@ -166,7 +166,7 @@ export class GrpcPorts {
     else if (this.#tlsServer(services)?.emit('connection', socket) !== true) {
       this.#log.warn(
         'no certificate',
-        'gRPC TLS connection refused: there is no certificate yet, or no CA to verify clients',
+        'gRPC TLS connection refused: this agent has no certificate yet, or has no CA to verify clients with',
       )
       socket.once('data', () => socket.end(NO_CERTIFICATE_ALERT))
     }

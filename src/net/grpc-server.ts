@@ -251,7 +251,7 @@ class GrpcConnection {
       if (this.#incompleteBytes <= incompleteBytes) return
       throw new GrpcError(
         GRPC_STATUS.resourceExhausted,
-        `Incomplete requests are above the limit of ${incompleteBytes} bytes`,
+        `Partially received requests together exceed the limit of ${incompleteBytes} bytes`,
       )
     }
     const received = new ByteAccumulator()

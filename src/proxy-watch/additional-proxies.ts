@@ -51,7 +51,7 @@ export function authorizeAdditionalProxies(
       return 'no such sidecar is registered on the node, or the token lacks service:write on its service'
     }
     if (other.Address !== service.Address || other.Port !== service.Port)
-      return "its address or port differs from the sidecar's"
+      return 'the additional proxy must have the same address and port as the sidecar'
     if (names.has(foldCase(name))) return `service "${name}" is already served`
     names.add(foldCase(name))
     return undefined

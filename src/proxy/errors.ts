@@ -8,7 +8,7 @@ export const proxyError = errorTable({
   GATEWAY_TOO_MANY_ROUTES: {
     status: 500,
     message: ({ routes, limit }: { routes: number; limit: number }) =>
-      `cannot use route table: ${routes} routes, the limit is ${limit}`,
+      `cannot use route table: it has ${routes} routes, but the limit is ${limit}`,
   },
   GATEWAY_NO_ENDPOINT: {
     status: 502,
@@ -45,7 +45,7 @@ export const proxyError = errorTable({
   SIDECAR_WRONG_IDENTITY: {
     status: 502,
     message: ({ address, identity, wanted }: { address: string; identity: string; wanted: readonly string[] }) =>
-      `Failed to connect to "${address}": its certificate is for "${identity}": expected ${wanted.join(' or ')}`,
+      `Failed to connect to "${address}": its certificate is for "${identity}" instead of ${wanted.join(' or ')}`,
   },
   SIDECAR_WRONG_ISSUER: {
     status: 502,

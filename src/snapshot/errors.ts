@@ -13,12 +13,12 @@ export const snapshotError = errorTable({
   },
   SNAPSHOT_DAMAGED: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Cannot read snapshot: it is damaged, ${reason}`,
+    message: ({ reason }: { reason: string }) => `Cannot read snapshot: it is damaged (${reason})`,
     hint: () => 'Nothing was changed; use another snapshot, or copy this one again',
   },
   SNAPSHOT_FOREIGN: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Cannot read snapshot: it was not created by Hanse, ${reason}`,
+    message: ({ reason }: { reason: string }) => `Cannot read snapshot: it was not created by Hanse (${reason})`,
     hint: () => 'To migrate a Consul datacenter, see docs/moving-from-consul.md',
   },
   SNAPSHOT_NEWER: {

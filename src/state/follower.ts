@@ -224,7 +224,7 @@ export class StoreFollower {
     }
     for (const { what, from, to } of renamed) {
       log.warn(
-        'two names are now treated as equal, so one was given a numeric suffix: remove or rename the object with the suffix',
+        'two stored objects have names that this release treats as equal, so one name was given a numeric suffix: remove or rename the object with the suffix',
         {
           what,
           from,

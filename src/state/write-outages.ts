@@ -13,7 +13,7 @@ const OUTAGE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   STORE_UNREACHABLE: 'etcd is not responding',
   STORE_REFUSED: 'etcd is rejecting requests',
   STORE_OTHER_ETCD: 'a different etcd cluster is responding',
-  STORE_WRITER_CLASH: 'another process is writing as this server',
+  STORE_WRITER_CLASH: 'another process is writing with the identity of this server',
 } satisfies Partial<Record<ErrorCode<typeof storeError>, string>>
 
 /** Whether an error indicates a store outage, so that the next write would probably fail too. */
@@ -34,7 +34,7 @@ export class WriteOutageLogger {
     const outage = isStoreOutage(error) ? OUTAGE_DESCRIPTIONS[codeOf(error) ?? ''] : undefined
     if (outage === undefined || outage === this.#current) return
     this.#current = outage
-    this.#log.error(`writes are failing, reads continue: ${outage}`, { error: messageOf(error) })
+    this.#log.error(`writes are failing (reads continue): ${outage}`, { error: messageOf(error) })
   }
 
   succeeded(): void {

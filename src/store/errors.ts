@@ -21,8 +21,8 @@ export const storeError = errorTable({
   STORE_CONTENDED: {
     status: 429,
     message: (facts: { seconds: number }) =>
-      `Cannot commit transaction: it has too many keys for per-key comparison, and other servers wrote continuously for ${facts.seconds} s`,
-    hint: () => 'Nothing was written: try again, or split it into transactions of at most 127 keys',
+      `Cannot commit transaction: it conflicted with writes from other servers for ${facts.seconds} s. A transaction with this many keys cannot be checked key by key, so any concurrent write is a conflict`,
+    hint: () => 'Nothing was written: try again, or split the write into transactions of at most 127 keys',
   },
   STORE_TRANSACTION_TOO_LARGE: {
     status: 413,
@@ -70,17 +70,17 @@ export const storeError = errorTable({
   },
   STORE_CORRUPT: {
     status: 500,
-    message: (facts: PathErrorFacts) => `Cannot read store "${facts.path}": it is damaged, ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot read store "${facts.path}": it is damaged (${facts.reason})`,
     hint: () => RESTORE_HINT,
   },
   STORE_VERSION: {
     status: 500,
     message: (facts: PathErrorFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
-    hint: () => 'Start the version of Hanse that wrote it, or a newer one',
+    hint: () => 'Start the version of Hanse that wrote the store, or a newer one',
   },
   STORE_FULL: {
     status: 500,
-    message: (facts: PathErrorFacts) => `Cannot write store "${facts.path}": no space is left, ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot write store "${facts.path}": no space is left (${facts.reason})`,
     hint: () => 'Free disk space or raise the size limit; reads continue, and writes resume once there is space',
   },
   STORE_FAILED: {
@@ -104,7 +104,7 @@ export const storeError = errorTable({
   STORE_OTHER_ETCD: {
     status: 500,
     message: (facts: PathErrorFacts) =>
-      `Cannot use etcd "${facts.path}": it is not the cluster that this server loaded its data from: ${facts.reason}`,
+      `Cannot use etcd "${facts.path}": it is not the cluster that this server loaded its data from (${facts.reason})`,
     hint: () =>
       'Point the server at its original etcd; if etcd was emptied or rolled back on purpose, restart the servers. Reads continue from memory',
   },
@@ -123,7 +123,7 @@ export const storeError = errorTable({
   ETCD_TOO_OLD: {
     status: 500,
     message: (facts: { binary: string; version: string; least: string }) =>
-      `Cannot use etcd "${facts.binary}": it is version ${facts.version}, at least ${facts.least} is needed`,
+      `Cannot use etcd "${facts.binary}": it is version ${facts.version}, but at least ${facts.least} is needed`,
     hint: () => 'Install a newer etcd, or set store.etcd.binary to the path of a newer version',
   },
   ETCD_ENDS: {

@@ -49,7 +49,9 @@ export function validateReplacementRecords(records: readonly KeyValueRecord[], c
     checkLimit('bytes', size, MAX_TRANSACTION_BYTES)
     const encoded = Buffer.from(key)
     if (Buffer.compare(encoded, cursor.last) <= 0) {
-      throw storeError('STORE_TRANSACTION_INVALID', { reason: 'the keys of a replacement are not in ascending order' })
+      throw storeError('STORE_TRANSACTION_INVALID', {
+        reason: 'the keys of the records to restore are not in ascending order',
+      })
     }
     cursor.last = encoded
     bytes += size

@@ -187,7 +187,7 @@ export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
     'hanse_traffic_errors_total',
     COUNTER_INDEX.Errors,
     isHttp,
-    'Requests that got a 5xx response, a gRPC server error or no response, or timed out.',
+    'Failed requests: a 5xx response, a gRPC server error, no response, or a timeout.',
   ),
   {
     name: 'hanse_traffic_request_duration_seconds',

@@ -40,7 +40,7 @@ export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllo
   const { intention } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow: false })
   if (!intention) {
     if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
-      const text = `${source} has no route to itself: the default policy does not make a service its own upstream`
+      const text = `${source} has no route to itself: a service needs an intention to call itself, even if the default policy allows the call`
       return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
     }
     if (isAllowed.value)

@@ -27,7 +27,7 @@ export function diagnoseIssuerTrust(verifier: DatacenterRoots, signer: Datacente
   if (policy.RevokedDatacenters?.some(isNamed(signer.name))) {
     return brokenHop(
       'certificate',
-      `${verifier.name} rejects ${signer.name}, which has left the federation or was evicted`,
+      `${verifier.name} rejects certificates from ${signer.name}, which has left the federation or was evicted`,
       REMEDY,
     )
   }
@@ -36,6 +36,6 @@ export function diagnoseIssuerTrust(verifier: DatacenterRoots, signer: Datacente
   if (!policy.Enforced || keyId === undefined) return undefined
   if (issuers.some(({ CertPEM }) => keyIdOf(new X509Certificate(CertPEM)) === keyId)) return undefined
   const accepted = issuers.map(({ Subject }) => Subject).join(', ') || 'none'
-  const text = `${signer.name} signs with the key ${keyId}, which is not one of the issuers that ${verifier.name} accepts for it: ${accepted}`
+  const text = `${signer.name} signs with the key ${keyId}, which ${verifier.name} does not accept. Accepted issuers for ${signer.name}: ${accepted}`
   return brokenHop('certificate', text, { ...REMEDY, Hint: 'both datacenters must be able to reach the primary' })
 }

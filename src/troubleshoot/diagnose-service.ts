@@ -183,7 +183,7 @@ function nackHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: stri
     const names = Names ?? []
     const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()
     const text = `Envoy "${ID}" on node ${Node} rejected its ${what} (NACK): ${Reason}`
-    const Hint = 'Envoy keeps running without this update; fix the setting that the error names'
+    const Hint = 'Envoy keeps running without this update; fix the setting mentioned in the error'
     if (!names.some(concerns)) return warningHop('sidecar', `${text} (this call is not affected)`, { Hint })
     return brokenHop('sidecar', text, { Hint, Command: 'hanse connect status' })
   })

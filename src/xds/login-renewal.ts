@@ -100,14 +100,18 @@ export class LoginRenewal {
         Meta: { ...map(string).fromJson(json, 'Meta', { unknownKeys: 'refuse' }), [RENEWAL_LOGIN_META]: 'true' },
       }
       const token = await endpoints.call(acl.login, ACLLoginRequest.of({ Auth }), { remoteAddress })
-      log.info("logged a pod in again, because its Envoy's ACL token is unknown", {
+      log.info("repeated a pod's ACL login, because the token that its Envoy sent is not recognized", {
         from: remoteAddress,
         accessor: token.AccessorID,
       })
       return token.SecretID
     } catch (error) {
       const facts = { from: remoteAddress, error: messageOf(error) }
-      this.#warnings.warn(remoteAddress, "failed to log a pod in again after its Envoy's ACL token was lost", facts)
+      this.#warnings.warn(
+        remoteAddress,
+        "failed to repeat a pod's ACL login after its Envoy sent an unrecognized token",
+        facts,
+      )
       return undefined
     }
   }

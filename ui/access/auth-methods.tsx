@@ -33,8 +33,8 @@ export function AuthMethodsPage({ datacenter }: { readonly datacenter: string })
         empty={
           <Notice title="No auth methods yet">
             <p>
-              An auth method lets applications and users get a token by logging in, such as pods with their service
-              account.
+              An auth method lets applications and users get a token by logging in. For example, pods can log in with
+              their service account.
             </p>
           </Notice>
         }

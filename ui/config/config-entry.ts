@@ -9,7 +9,7 @@ import type { ConfigEntry } from '../server/responses.ts'
 
 export const CONFIG_ENTRIES_PATH = '/v1/config'
 /** The permissions needed to read config entries. */
-export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateways and the mesh)'
+export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateway and mesh entries)'
 
 /** The permission needed to write an entry, and the resource name that it applies to. */
 export function writePermission(kind: string, name: string): { readonly right: string; readonly on: string } {

@@ -25,7 +25,7 @@ export function Members({ live: { value, error } }: { readonly live: Live<Member
     return (
       <section aria-labelledby="members-heading">
         <h2 id="members-heading">Members</h2>
-        <p class="soft">{error.status === 403 ? 'The list of members requires operator:read.' : error.message}</p>
+        <p class="soft">{error.status === 403 ? 'Viewing the members requires operator:read.' : error.message}</p>
       </section>
     )
   }
@@ -70,7 +70,7 @@ function MemberRow({ member }: { readonly member: Member }) {
         {JOINED_BY[JoinedBy] ?? JoinedBy}
         <div class="soft">
           <RelativeTime at={JoinedAt} />
-          {JoinedBy === 'invitation' && HeldSecret && ', held the federation secret before'}
+          {JoinedBy === 'invitation' && HeldSecret && ', previously held the federation secret'}
         </div>
       </td>
       <td data-label="Status">

@@ -46,7 +46,7 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
         </ol>
       )}
       <p class="soft">
-        {changes.length === 0 && 'No changes. '}Servers hold this history in memory; it starts{' '}
+        {changes.length === 0 && 'No changes. '}Servers hold this history in memory. Recording started{' '}
         <RelativeTime at={since} />.
       </p>
       {changes.length > INITIAL_CHANGE_COUNT && (

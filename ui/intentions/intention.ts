@@ -84,7 +84,8 @@ export async function createIntention(datacenter: string, draft: IntentionDraft)
  */
 export function intentionRequestBody(draft: IntentionDraft): object {
   const { action, permissions, description: Description, sourceDatacenter } = draft
-  if (action === 'requests' && permissions.length === 0) throw new Error('Add a permission, or allow or deny all calls')
+  if (action === 'requests' && permissions.length === 0)
+    throw new Error('Add at least one permission, or change the action to allow or deny all calls')
   const what = action === 'requests' ? { Permissions: permissions } : { Action: action }
   const where = sourceDatacenter === '' ? {} : { SourceDatacenter: sourceDatacenter }
   return { ...what, ...where, Description, SourceType: 'consul' }

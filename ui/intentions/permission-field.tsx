@@ -27,7 +27,9 @@ export function PermissionsField({ permissions, onChange }: PermissionsProps) {
   return (
     <fieldset class="permissions">
       <legend>Permissions</legend>
-      <p class="soft">The first matching permission decides a request. If none matches, the default policy applies.</p>
+      <p class="soft">
+        The first matching permission allows or denies the request. If none matches, the default policy applies.
+      </p>
       <ol>
         {permissions.map((permission, index) => (
           <li key={index} class="card">

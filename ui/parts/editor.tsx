@@ -18,7 +18,7 @@ export function ConflictBanner({ onMerge }: { readonly onMerge: () => Promise<vo
         <button type="button" onClick={take}>
           Merge their changes
         </button>
-        <span class="soft">Where you both changed a field, their value wins.</span>
+        <span class="soft">If you both changed the same field, their value replaces yours.</span>
       </p>
       {problem !== '' && <p class="wrong">{problem}</p>}
     </div>

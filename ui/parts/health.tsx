@@ -80,7 +80,7 @@ interface ChecksProps {
 /** Lists the health checks of an instance or node with their latest output. */
 export function Checks({ checks, hrefOf }: ChecksProps) {
   const [isAll, setAll] = useState(false)
-  if (checks.length === 0) return <p class="soft">No health checks are defined, so it counts as healthy.</p>
+  if (checks.length === 0) return <p class="soft">No health checks are defined, so the status is healthy by default.</p>
   const sorted = checks.toSorted(
     (left, right) =>
       worstFirst(healthOfStatus(left.Status), healthOfStatus(right.Status)) || left.Name.localeCompare(right.Name),

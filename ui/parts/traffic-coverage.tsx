@@ -8,7 +8,7 @@ import { pluralize } from './parts.tsx'
 const GAPS: Readonly<Record<string, string>> = {
   partial: 'responded only in part, so some calls from there are missing',
   unreachable: 'is unreachable, so calls from there are missing',
-  unsupported: 'does not collect traffic, so calls from there are missing',
+  unsupported: 'does not collect traffic data, so calls from there are missing',
   disabled: 'has traffic collection turned off, so calls from there are missing',
   forbidden: 'does not accept your token, so calls from there are missing',
 }
@@ -46,8 +46,8 @@ export function NonReportingServicesNotice({ datacenters }: CoverageProps) {
   const more = silent.length - MAX_NAMED_SERVICES
   return (
     <p class="soft said">
-      Calls from {pluralize(silent.length, 'service')} may be missing, because a proxy does not report:{' '}
-      <bdi>{silent.slice(0, MAX_NAMED_SERVICES).join(', ')}</bdi>
+      Calls from {pluralize(silent.length, 'service')} may be missing, because a proxy is not reporting traffic.
+      Affected: <bdi>{silent.slice(0, MAX_NAMED_SERVICES).join(', ')}</bdi>
       {more > 0 && ` and ${more} more`}. If a proxy was started by an earlier Hanse release, restart it to enable
       reporting.
     </p>

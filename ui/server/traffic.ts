@@ -103,7 +103,7 @@ export type TrafficQuery = {
 
 const TRAFFIC_UNSUPPORTED_ERROR = new RequestError(
   404,
-  'The server that responded runs an earlier release of Hanse, which does not collect traffic.',
+  'The server that responded runs an earlier release of Hanse, which does not collect traffic data.',
 )
 
 /**

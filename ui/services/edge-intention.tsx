@@ -163,7 +163,7 @@ function Fields({
 
 function reasonOf({ verdict, intention }: Decision): string {
   if (verdict === 'unknown' || verdict === 'asking')
-    return 'Cannot determine whether this call is allowed: that requires intentions:read.'
+    return 'Cannot determine whether this call is allowed: your token needs intentions:read.'
   if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'

@@ -170,7 +170,7 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
       <Notice title="No upstreams are registered">
         {proxy.Mode === 'transparent' && (
           <p>
-            A transparent proxy needs none.{' '}
+            A transparent proxy does not need explicit upstreams.{' '}
             <a href={pathTo(datacenter, 'services', proxy.DestinationServiceName ?? '', 'topology')}>
               The topology shows the calls that the service makes
             </a>

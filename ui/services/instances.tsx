@@ -51,7 +51,7 @@ export function OtherDatacenters({ datacenter, service }: InstancesProps) {
   const unknown = all.filter(({ reach }) => reach === undefined)
   const shown = running.length > 0 ? running : unknown
   if (others.length === 0) return null
-  if (shown.length === 0) return <p>It does not run in any other datacenter either.</p>
+  if (shown.length === 0) return <p>The service does not run in any other datacenter either.</p>
   return (
     <p>
       {running.length > 0 ? 'It runs in ' : 'Check for instances in '}

@@ -48,8 +48,8 @@ function Unrouted({ datacenter, service }: RoutingProps) {
     >
       {isLost && <OtherDatacenters datacenter={datacenter} service={service} />}
       <p>
-        A <a href={pathTo(datacenter, 'config')}>config entry</a> can route them by path, split them between versions,
-        or fail over to another datacenter when no local instance is healthy.
+        A <a href={pathTo(datacenter, 'config')}>config entry</a> can route requests by path, split them between
+        versions, or fail over to another datacenter when no local instance is healthy.
       </p>
     </Notice>
   )

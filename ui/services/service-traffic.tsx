@@ -146,7 +146,7 @@ function PeerTable({ heading, datacenter, peers, namespaceOf }: PeerTableProps) 
               <tr key={`${where}/${name}`}>
                 <th scope="row">
                   {name === '' ? (
-                    <span class="soft">services that your token may not read</span>
+                    <span class="soft">services that your token cannot read</span>
                   ) : (
                     <a href={pathTo(where, 'services', name, 'traffic')}>
                       <ServiceName name={name} namespace={namespaceOf(name)} />

@@ -147,7 +147,9 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
           decide={decide}
         />
       )}
-      {observed.hasHiddenCalls && <p class="soft">Calls of services that your token may not read are not shown.</p>}
+      {observed.hasHiddenCalls && (
+        <p class="soft">Some calls are hidden, because your token cannot read the services involved.</p>
+      )}
       {observed.error !== undefined && (
         <p class="soft said">Failed to load the observed calls: {observed.error.message}</p>
       )}

@@ -46,7 +46,7 @@ function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDi
     <EdgeIntentionDialog datacenter={datacenter} pair={pair} decision={decision} proposesAllow onClose={onClose}>
       {decision.managed !== undefined && decision.verdict === 'denied' && <ResourceSource from={from} to={to} />}
       {figures.Requests === 0 && decision.verdict === 'denied' && (
-        <p>The caller’s identity on a denied TCP connection may be forged. Allow it only if you expect this call.</p>
+        <p>The caller’s identity on a denied TCP connection may be forged. Allow this call only if you expect it.</p>
       )}
       <Figures figures={figures} />
     </EdgeIntentionDialog>

@@ -155,7 +155,7 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
   const common = { style: { ...styleOf(box), ...atTop }, title: label, ...events }
   if (end.service === '') {
     return (
-      <span {...common} class="node hidden-callers" title="Services that your token may not read">
+      <span {...common} class="node hidden-callers" title="Services that your token cannot read">
         {label}
       </span>
     )

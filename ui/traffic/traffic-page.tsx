@@ -127,7 +127,7 @@ function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }
     <Notice title={`No traffic in the ${TRAFFIC_WINDOW_FILTER.options[selectedFilterValue(TRAFFIC_WINDOW_FILTER)]}`}>
       <p>
         {isReported ? '' : 'No proxy is reporting. '}A call through the mesh appears here within a few seconds
-        {isFiltered ? ', if your token may read the service that it calls' : ''}.
+        {isFiltered ? ', if your token can read the destination service' : ''}.
       </p>
     </Notice>
   )
@@ -193,7 +193,7 @@ function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
 
 function captionOf({ nodes, edges, omitted }: Graph): string {
   const hint = nodes.some(({ isGroup }) => isGroup)
-    ? 'Services are grouped by namespace: select a namespace to see them.'
+    ? 'Services are grouped by namespace: select a namespace to see its services.'
     : 'Select a service to see only its calls.'
   if (omitted === 0) return hint
   return `${hint} The graph shows ${edges.length} of ${edges.length + omitted} edges: problems first, then the busiest.`

@@ -62,7 +62,8 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
     ])
   if (pod.metadata.annotations?.[INJECTION_KEYS.status] !== INJECTED_STATUS)
     return stopped(await missingSidecar(pod, settings, tools))
-  if (!isPodActive(pod)) return stopped({ text: 'the pod has finished or is terminating', hint: 'name a running pod' })
+  if (!isPodActive(pod))
+    return stopped({ text: 'the pod has finished or is terminating', hint: 'specify a running pod' })
 
   const address = parseDialedAddress(call.service, namespace)
   const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
@@ -122,7 +123,7 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
 function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: Destination): CallHop {
   if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
   if (appProtocol !== undefined && hop.Text.endsWith('uses protocol tcp')) {
-    const Text = `the intention to "${service}" has L7 permissions, which decide on each ${appProtocol} request`
+    const Text = `the intention to "${service}" has L7 permissions, which allow or deny each ${appProtocol} request`
     return {
       ...hop,
       State: 'unknown',

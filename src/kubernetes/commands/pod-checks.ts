@@ -138,7 +138,7 @@ function serviceFindings(model: ClusterModel): readonly Finding[] {
   const clashes = [...model.namespaces.keys()].sort().flatMap((name): readonly Finding[] => {
     const namespaces = [...(model.namespaces.get(name) ?? [])].sort()
     if (namespaces.length < 2) return []
-    const text = `the name "${name}" is used in the namespaces ${namespaces.join(', ')}, whose pods share one certificate, intentions, config entries and .consul names`
+    const text = `the name "${name}" is used in the namespaces ${namespaces.join(', ')}; the pods with this service name share the same certificate, intentions, config entries and .consul names`
     const { hint = '' } = kubernetesError('SERVICE_NAME_CLASH', { name, namespaces: '' })
     return [{ level: 'warning', what: `service ${name}`, text, hint }]
   })
@@ -161,9 +161,9 @@ function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSett
     .map((pod) => {
       const isDefault = pod.metadata.namespace === DEFAULT_NAMESPACE
       const effect = isDefault
-        ? 'it has only one service'
+        ? 'the pod can belong to only one service'
         : "its namespace's intentions and config entries do not apply"
-      const text = `has a flat name, because it was injected without global.enableConsulNamespaces: ${effect}`
+      const text = `has a flat name (no namespace), because it was injected without global.enableConsulNamespaces; as a result, ${effect}`
       return { level: isDefault ? 'warning' : 'problem', what: nameOf(pod), text, hint: RESTART_HINT }
     })
 }

@@ -279,7 +279,9 @@ async function checkUpgrade(
   if (before.settings.injection.enabled && !next.settings.injection.enabled) {
     const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
     const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
-    losses.push(warning('upgrade', loss, pods ? `keep the value, or after the upgrade ${RECREATE_PODS_HINT}` : hint))
+    losses.push(
+      warning('upgrade', loss, pods ? `keep the current Helm value, or after the upgrade ${RECREATE_PODS_HINT}` : hint),
+    )
   }
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
@@ -319,7 +321,10 @@ async function checkSecondary(
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'untrusted') {
       const isCaLocal = hasIssuedServerCA(await listFederationMembers({ settings, tools }).catch(() => undefined))
-      const rotated = ok(what, 'its CA has been rotated out, and now serves only inside this datacenter')
+      const rotated = ok(
+        what,
+        'the CA in the secret has been rotated out of the federation, and is now used only inside this datacenter',
+      )
       findings.push(isCaLocal ? rotated : problem(what, answer.text, answer.hint))
     } else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {

@@ -59,11 +59,11 @@ function unusableToken(settings: ControllerSettings, { secretName, secretKey }: 
       level: 'problem',
       what: 'ACLs',
       text,
-      hint: 'restart the servers, which create the token from that Secret',
+      hint: 'restart the servers, so that they create the token from that Secret',
     }
   }
   const hint = isSecondary(settings)
-    ? "copy the token from the primary's federation secret; a new secondary accepts the token once it has reached the primary"
+    ? "copy the token from the primary's federation secret; a new secondary must connect to the primary before it can accept the token"
     : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`
   return { level: 'problem', what: 'ACLs', text, hint }
 }

@@ -27,10 +27,10 @@ export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, 
   const [old, next] = [before.settings, after.settings]
   if (old.servers.port !== next.servers.port) {
     const protocol = next.tls.enabled ? 'HTTPS' : 'HTTP'
-    effects.push(`clients must then use ${protocol} on port ${next.servers.port}`)
+    effects.push(`after the upgrade, clients must use ${protocol} on port ${next.servers.port}`)
   }
   if (next.acls.manage && !old.acls.manage)
-    effects.push('everything except service discovery then requires an ACL token')
+    effects.push('after the upgrade, everything except service discovery requires an ACL token')
   return effects.join('; ')
 }
 

@@ -210,6 +210,6 @@ export class GatewayWorkloads {
     // down.
     const sameName = this.#objects.foreignService(toUniqueDnsLabel(name), namespace)
     if (sameName === undefined || byAge(gateway, sameName) < 0) return reservedNameReason(service, [])
-    return `the identity "${service}" belongs to the older Service "${namespace}/${toUniqueDnsLabel(name)}": rename the Gateway`
+    return `the mesh identity "${service}" belongs to the older Service "${namespace}/${toUniqueDnsLabel(name)}": rename the Gateway`
   }
 }

@@ -66,7 +66,7 @@ export class ReferencedObjects {
     const watch = this.#watches.get(key) ?? this.#start(namespace, name)
     if (watch === undefined) {
       const { perNamespace, total } = REFERENCED_OBJECT_LIMITS
-      return `${what} exceeds the limit of ${perNamespace} referenced ${resource.kind}s in a namespace and ${total} in the cluster`
+      return `${what} cannot be read: the controller reads at most ${perNamespace} referenced ${resource.kind}s per namespace and ${total} per cluster`
     }
     this.#used.add(key)
     return watch.informer.get(name) ?? `${what} does not exist`

@@ -36,5 +36,5 @@ export async function reasonToRetainFlatEntry(
       if ((await client.get(serviceInstancesResource(each), { query: { dc } })).length > 0) return undefined
     }
   }
-  return `it configures a service of namespace "${DEFAULT_NAMESPACE}" in datacenter "${unqualifiedIn}", and the new name has no instances: apply the resource in "${DEFAULT_NAMESPACE}"`
+  return `the entry still configures a service in namespace "${DEFAULT_NAMESPACE}" of datacenter "${unqualifiedIn}", and no instance has the new, namespace-qualified name. Apply the resource in namespace "${DEFAULT_NAMESPACE}"`
 }

@@ -101,7 +101,7 @@ export class SecretRotationReconciler {
     this.#staleSinceMs.set(name, sinceMs)
     if (Compromised || nowMs - sinceMs >= USER_WAIT_MINUTES * 60_000) return []
     return [
-      `${shown} (update it yourself, see \`hanse k8s status\`; the rotation waits up to ${USER_WAIT_MINUTES} minutes)`,
+      `${shown} (update this Secret yourself as described by \`hanse k8s status\`; the rotation waits up to ${USER_WAIT_MINUTES} minutes)`,
     ]
   }
 

@@ -142,7 +142,7 @@ export class Webhook {
     let length = 0
     for await (const chunk of request) {
       length += chunk.length
-      if (length > MAX_REVIEW_BYTES) throw new Error(`the review is larger than ${MAX_REVIEW_BYTES} bytes`)
+      if (length > MAX_REVIEW_BYTES) throw new Error(`the admission review is larger than ${MAX_REVIEW_BYTES} bytes`)
       this.#reviews.add(request, chunk.length)
       chunks.push(chunk)
     }
@@ -151,7 +151,7 @@ export class Webhook {
 
   #review(text: string): object {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
-    if (request === undefined) throw new Error('the review has no request')
+    if (request === undefined) throw new Error('the admission review has no request')
     const { uid, kind, namespace, object, oldObject } = request
     const { datacenter, naming = FLAT_NAMING } = this.#options
     const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
@@ -165,7 +165,7 @@ export class Webhook {
 
 async function podReview(text: string, admitPod: PodAdmission): Promise<object> {
   const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<InjectablePod> = JSON.parse(text)
-  if (!request?.object) throw new Error('the review has no pod')
+  if (!request?.object) throw new Error('the admission review has no pod')
   const { uid, namespace, subResource, object, oldObject } = request
   const result =
     subResource === 'ephemeralcontainers'
@@ -176,7 +176,7 @@ async function podReview(text: string, admitPod: PodAdmission): Promise<object> 
 
 async function workloadReview(text: string, admitWorkload: WorkloadAdmission): Promise<object> {
   const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<Workload> = JSON.parse(text)
-  if (!request?.object) throw new Error('the review has no workload')
+  if (!request?.object) throw new Error('the admission review has no workload')
   const { uid, namespace, object } = request
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...(await admitWorkload(object, namespace)) } }
 }

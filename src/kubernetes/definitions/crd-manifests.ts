@@ -149,7 +149,7 @@ export function crdManifest(kind: CustomResourceKind): object {
             {
               name: 'Last Synced',
               type: 'date',
-              description: 'When it was last written there',
+              description: 'When the config entry was last written to the primary datacenter',
               jsonPath: '.status.lastSyncedTime',
             },
             { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' },

@@ -112,8 +112,12 @@ function bothForms(flat: Form, qualified: Form, { mode }: ServiceNaming, warning
       : [...desired(flat, mode === 'switch'), ...desired(qualified)],
     rejection: flat.entry || qualified.entry ? undefined : inUse.problem,
     warnings: [
-      ...(qualified.problem === undefined ? [] : [`this resource applies only to flat names: ${qualified.problem}`]),
-      ...(flat.problem === undefined ? [] : [`this resource applies only to qualified names: ${flat.problem}`]),
+      ...(qualified.problem === undefined
+        ? []
+        : [`this resource applies only to flat names (service names without a namespace): ${qualified.problem}`]),
+      ...(flat.problem === undefined
+        ? []
+        : [`this resource applies only to namespace-qualified service names: ${flat.problem}`]),
       ...warnings,
     ],
   }
@@ -212,10 +216,10 @@ function referenceWarnings(resource: CustomResource, naming: ServiceNaming): rea
   return findServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
     const { field, name, namespace } = reference
     if (namespace === '' && !impliesGateways && isReservedName(name, naming)) {
-      return `${field} is the service "${name}" of namespace "${implied}": for the chart's gateway, add namespace: default`
+      return `${field} refers to the service "${name}" in namespace "${implied}"; to refer to the chart's gateway instead, add "namespace: default"`
     }
     return naming.mode === 'prepare' && isIntentions(resource.kind) && !hasFlatForm(reference)
-      ? `${field} matches the callers of namespace "${namespace}" only from the migration step "switch" on`
+      ? `${field} does not match callers in namespace "${namespace}" until the namespace migration reaches the step "switch"`
       : []
   })
 }

@@ -107,8 +107,8 @@ function referenceFindings(
   const places = locate(name)
   if (places.includes(implied)) return []
   const text = `${field} will mean "${name}" in namespace "${implied}", but`
-  if (places.length > 0) return problem(`${text} it is in ${listed(places)}: set ${field}.namespace`)
-  const fix = `set ${field}.namespace, to "default" for a service outside Kubernetes`
+  if (places.length > 0) return problem(`${text} that service is in ${listed(places)}: set ${field}.namespace`)
+  const fix = `set ${field}.namespace (use "default" for a service outside Kubernetes)`
   return [{ level: 'warning', text: `${text} no pod of that service was found: ${fix}` }]
 }
 

@@ -54,7 +54,10 @@ export const defaultReferenceNamespace = (resource: CustomResource): string =>
 function qualify(field: string, namespace: string, name: string, naming: ServiceNaming): string {
   if (namespace === '*') {
     if (name === '*') return name
-    throw violation(`${field} names "${name}" in all namespaces`, `set ${field}.namespace to the service's namespace`)
+    throw violation(
+      `${field} cannot refer to "${name}" in all namespaces`,
+      `set ${field}.namespace to the service's namespace`,
+    )
   }
   if (!isNamespaceName(namespace)) {
     throw violation(`${field}.namespace is ${JSON.stringify(namespace)}`, 'set it to the name of a namespace')
@@ -75,7 +78,7 @@ export function qualifiedEntryName(resource: CustomResource, naming: ServiceNami
   if (isMeshWide(kind)) {
     if (!isTenant) return name
     throw violation(
-      `${kind.kind} affects all namespaces, so namespace "${own}" cannot have one`,
+      `${kind.kind} affects all namespaces, so it is not allowed in namespace "${own}"`,
       `apply it in ${release} (kubectl apply --namespace ${naming.releaseNamespace})`,
     )
   }
@@ -92,11 +95,14 @@ export function qualifiedEntryName(resource: CustomResource, naming: ServiceNami
   if (name.includes(NAMESPACE_SEPARATOR)) {
     throw violation(
       `${field}.name ${JSON.stringify(name)} contains "${NAMESPACE_SEPARATOR}", which separates a namespace from a service`,
-      `use the name of the Kubernetes Service, or for a service outside Kubernetes, apply it in ${release} with ${field}.namespace "default"`,
+      `use the name of the Kubernetes Service; for a service outside Kubernetes, apply this resource in ${release} with ${field}.namespace "default"`,
     )
   }
   if (isReservedName(qualified, naming)) {
-    throw violation(`"${name}" is the name of the servers or of one of the chart's gateways`, `apply it in ${release}`)
+    throw violation(
+      `"${name}" is reserved for the servers or for one of the chart's gateways`,
+      `apply this resource in ${release}`,
+    )
   }
   return qualified
 }

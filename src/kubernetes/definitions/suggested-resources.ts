@@ -143,7 +143,7 @@ class ResourceWriter {
       return this.#amended(existing, suggested, known.naming)
     if (existing) {
       this.warnings.push(
-        `the output omits ${entry.Name}, whose resource ${resourceKey({ object: existing })} has not taken over the entry that was written through the API: merge the two first`,
+        `the output omits ${entry.Name}, because its config entry was written through the API and is not managed by the resource ${resourceKey({ object: existing })}: merge the entry and the resource first`,
       )
       return []
     }
@@ -155,7 +155,7 @@ class ResourceWriter {
       )
     } else if (!name && !known && this.#hasUnnamedResources) {
       this.warnings.push(
-        `the servers do not know the names of the existing ServiceIntentions resources, so the new ${place.namespace}/${place.name} may replace one: pass -context to look them up`,
+        `the servers do not know the names of the existing ServiceIntentions resources, so the new ${place.namespace}/${place.name} may overwrite an existing resource: pass -context to look up the names`,
       )
     }
     // The controller does not overwrite an entry that was written through the API, unless the resource adopts it.

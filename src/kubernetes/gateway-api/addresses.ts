@@ -77,7 +77,7 @@ export function planAddresses(
   const invalid = ips.find((ip) => !isAddress(ip))
   if (invalid !== undefined) return { rejection: `"${invalid}" is not an IP address` }
   if (ips.length > 1 && missingIps.length > 0) {
-    const unusable = `a Service can request only one address, and it does not have ${missingIps.join(' and ')}`
+    const unusable = `a Service can request only one address, and the gateway's Service does not have ${missingIps.join(' and ')}`
     return { unusable, withholds: 'all' }
   }
   const requested = ips[0] === undefined ? {} : { requested: ips[0] }

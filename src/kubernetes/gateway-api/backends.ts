@@ -94,7 +94,7 @@ const portFields = (port: BackendPort | undefined) =>
  */
 export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }: ServiceNaming): string | undefined {
   if (namespace === releaseNamespace || namespace === DEFAULT_NAMESPACE) return undefined
-  return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway: create it in the release's namespace "${releaseNamespace}", and admit routes with allowedRoutes; or set connectInject.apiGateway.allNamespaces`
+  return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway. Create the Gateway in the release's namespace "${releaseNamespace}" and admit routes with allowedRoutes. Alternatively, set connectInject.apiGateway.allNamespaces`
 }
 
 export function backendResolver(objects: BackendObjects): BackendResolver {

@@ -35,7 +35,8 @@ export class MeshRouteBudget {
     const added = new Set(backendsOf(route).filter((backend) => !used.backends.has(backend)))
     const exceeded = (what: string) =>
       condition('Accepted', false, 'LimitExceeded', `the mesh routes of namespace "${route.Namespace}" would ${what}`)
-    if (bytes > MAX_BYTES) return exceeded(`take ${bytes} bytes in a sidecar; the limit is ${MAX_BYTES}`)
+    if (bytes > MAX_BYTES)
+      return exceeded(`take up ${bytes} bytes of a sidecar's configuration; the limit is ${MAX_BYTES}`)
     if (used.backends.size + added.size > MAX_BACKENDS) return exceeded(`have more than ${MAX_BACKENDS} backends`)
     for (const backend of added) used.backends.add(backend)
     this.#used.set(route.Namespace, { ...used, bytes })

@@ -36,7 +36,7 @@ import {
 } from './served-listeners.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
-const REPLACED = 'an operator or another cluster wrote the config entry of this name'
+const REPLACED = 'the api-gateway config entry for this Gateway was written by an operator or another cluster'
 
 /** All inputs of planGateways(). */
 export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
@@ -130,7 +130,7 @@ class NameClaims {
   ): string | undefined {
     if (this.#services.has(service) || this.#objects.has(`${place}/${objectName}`)) {
       return isNamespaced
-        ? `an older Gateway already has the identity "${service}" or the objects "${objectName}"`
+        ? `an older Gateway already uses the mesh identity "${service}" or the Kubernetes object name "${objectName}"`
         : `an older Gateway in another namespace is already named "${service}"`
     }
     const { gateways, gatewaysPerNamespace } = GATEWAY_API_LIMITS
@@ -184,7 +184,8 @@ function gatewayPlan(
   const { service: name, isNamespaced } = placement
   const from = { kind: 'Gateway', namespace: gateway.metadata.namespace ?? '', mountsSecrets: !isNamespaced } as const
   // A Gateway that is rejected outright must not make the controller read Secrets.
-  const unread = (namespace: string, name: string) => `"${namespace}/${name}" is not read for a rejected Gateway`
+  const unread = (namespace: string, name: string) =>
+    `"${namespace}/${name}" was not read, because the Gateway is rejected`
   const readable = rejection === undefined ? objects : { ...objects, secretOf: unread, configMapOf: unread }
   const own = planListeners(gateway, from, readable)
   const fields = unsupportedGatewayFields(gateway, isNamespaced)

@@ -14,7 +14,7 @@ import { markParentNotAccepted } from './route-status.ts'
 const MAX_NAMESPACE_BYTES = 4 * MAX_GATEWAY_ROUTE_BYTES
 
 const tooLarge = (what: string, limit: number): string =>
-  `${what} would take more than ${limit / 1024 ** 2} MiB when repeated for each listener, hostname, match and backend`
+  `${what} would take more than ${limit / 1024 ** 2} MiB of configuration once expanded for each listener, hostname, match and backend`
 
 const gatewaysOf = ({ Gateways }: KubernetesRoute) => new Set(Gateways?.map(({ Gateway }) => Gateway))
 

@@ -43,7 +43,7 @@ export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSuppor
     const { gateway, isInEntry } = parent
     if (isInEntry && plan.entry !== undefined && gaps.writesEntries) return parent
     if (gateway !== undefined && gaps.foreignEntries.has(entryKey('api-gateway', gateway))) {
-      const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only config entries, and this route has none of its own`
+      const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only routes that are stored as config entries. This route has no config entry of its own`
       return markParentNotAccepted(parent, 'UnsupportedValue', message)
     }
     return gaps.areServersOld

@@ -116,11 +116,11 @@ function parentResolver({ services = [], imports, recordsOf }: ServiceParentObje
     const { type, clusterIP } = object.spec ?? {}
     if (type === 'ExternalName' || type === 'Headless' || clusterIP === 'None') {
       const has = type === 'ExternalName' ? 'has the type ExternalName' : 'is headless'
-      return refused('UnsupportedValue', `${what} ${has}, so it has no IP whose calls could be routed`)
+      return refused('UnsupportedValue', `${what} ${has}, so it has no virtual IP for the route to apply to`)
     }
     const record = ClusterSet ? undefined : recordsOf(key).find(({ ClusterIPs }) => ClusterIPs?.length)
     if (!ClusterSet && record === undefined) {
-      const reason = 'none of its ready pods is injected with a transparent proxy, or it has the label service-ignore'
+      const reason = 'it has the label service-ignore, or none of its ready pods is injected with a transparent proxy'
       return refused('NoMatchingParent', `${what} is not in the mesh: ${reason}`)
     }
     const ports = httpPortsOf(object, parent, what)
@@ -159,7 +159,7 @@ function httpPortsOf(
     'UnsupportedProtocol',
     selected.length === 1
       ? `port ${first.port} of ${what} has the appProtocol "${first.appProtocol}", which is not HTTP`
-      : `no port of ${what} is known to be HTTP: set appProtocol on the port, or name the port in the parentRef`,
+      : `no port of ${what} is known to be HTTP: set appProtocol on the port, or specify the port in the parentRef`,
   )
 }
 

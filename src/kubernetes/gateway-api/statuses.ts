@@ -72,7 +72,14 @@ export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: strin
         ? condition('ResolvedRefs', false, 'ListenersNotResolved', `see listener "${invalid.listener.name}"`)
         : condition('ResolvedRefs', true, 'ResolvedRefs')),
     ...(hasInsecureFallback(gateway)
-      ? [condition('InsecureFrontendValidationMode', true, 'ConfigurationChanged', 'clients need no valid certificate')]
+      ? [
+          condition(
+            'InsecureFrontendValidationMode',
+            true,
+            'ConfigurationChanged',
+            'clients can connect without a valid certificate',
+          ),
+        ]
       : []),
     ...ignoredFieldsConditions(plan.ignored),
   ]
@@ -179,7 +186,7 @@ function programmedOf(plan: GatewayPlan, { service, readyPods, isPublished, fail
   if (plan.addresses.unusable !== undefined) return notProgrammed('AddressNotUsable', plan.addresses.unusable)
   if (readyPods.length === 0) return notProgrammed('Pending', 'no pod of the gateway is ready yet')
   if (gatewayServiceAddresses(service).length === 0)
-    return notProgrammed('AddressNotAssigned', 'its Service has no address yet')
+    return notProgrammed('AddressNotAssigned', "the gateway's Service has no address yet")
   return isPublished ? condition('Programmed', true, 'Programmed') : UNPUBLISHED
 }
 

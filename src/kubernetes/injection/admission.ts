@@ -93,7 +93,9 @@ export function podTemplateWarnings(
 ): readonly string[] {
   const pod = { metadata: { name: '', ...metadata, namespace }, spec }
   if (metadata?.annotations?.[INJECTION_KEYS.status])
-    return [`the pod gets no sidecar, because its template has the annotation "${INJECTION_KEYS.status}": remove it`]
+    return [
+      `the pod gets no sidecar, because its template has the annotation "${INJECTION_KEYS.status}": remove the annotation`,
+    ]
   try {
     return isSelectedForInjection(pod, namespace, context)
       ? inject(pod, { ...context, servers: () => NO_SERVERS }).warnings

@@ -202,7 +202,11 @@ function isNetwork(text: string): boolean {
 function assertValidNames(services: readonly PodService[], isNamespaced: boolean): void {
   const forged = isNamespaced ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
   if (forged !== undefined)
-    throw invalidAnnotation('connect-service', forged.name, `a name without "_": the pod's namespace is added to it`)
+    throw invalidAnnotation(
+      'connect-service',
+      forged.name,
+      `a name without "_" (the pod's namespace is added automatically)`,
+    )
 }
 
 type PlaintextAccess = Pick<PodOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers'>

@@ -36,7 +36,7 @@ function* startupWarnings({ metadata, spec }: InjectablePod, options: PodOptions
   const logsInByAccount = !options.isNamespaced || settings.nameMigration === 'prepare'
   const isDefaultExcluded = /^\s*serviceaccount\.name\s*!=\s*"?default"?\s*(?:$|and\s)/.test(bindingRuleSelector)
   if (logsInByAccount && isDefaultExcluded && (spec.serviceAccountName || 'default') === 'default') {
-    yield 'the ServiceAccount "default" may not log in, so the pod will not start: set serviceAccountName to an account named like the Service, or use global.enableConsulNamespaces'
+    yield 'the ServiceAccount "default" is not allowed to log in, so the pod will not start: set serviceAccountName to an account with the same name as the Service, or use global.enableConsulNamespaces'
   }
   for (const { name } of options.services) {
     const isReserved = !options.isNamespaced && ['consul', 'mesh-gateway'].includes(foldCase(name))
@@ -68,7 +68,7 @@ function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
     yield `the sidecar already uses port ${metrics.port}, so the pod will not start: choose another prometheus-scrape-port`
   for (const port of used) {
     if (own.has(port) || (served.includes(port) && metricsPorts.includes(port)))
-      yield `port ${port} is the sidecar's, so the application cannot listen on it: use another port`
+      yield `port ${port} is used by the sidecar, so the application cannot listen on it: use another port`
   }
   const taken = new Set([...own, ...metricsPorts, ...used])
   for (const { shortName, port } of upstreams) {
@@ -107,9 +107,9 @@ function* handlerWarnings(pod: InjectablePod, options: PodOptions, settings: Inj
     const isHeld = options.rewrittenHandlers.some((each) => each.container === name && each.field === 'preStop')
     const { httpGet } = container.lifecycle?.preStop ?? {}
     if (!isHeld && httpGet !== undefined && !httpGet.host && needsMtls(options, portOf([container], httpGet.port)))
-      yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or let any client call it with transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes`
+      yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or set transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes, which lets any client call the hook`
     else if (!isHeld && !canDelayShutdown(container, seconds))
-      yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod terminates: run it with "sh -c", or keep serving for ${seconds} seconds`
+      yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod terminates: run the hook with "sh -c", or make the application keep serving for ${seconds} seconds`
   }
 }
 
@@ -119,14 +119,14 @@ const needsMtls = ({ transparentProxy, excluded }: PodOptions, port: number): bo
 function* metricsWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
   const own = annotatedMetrics(pod)
   if (own?.isTls && options.metrics.enabled)
-    yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape them'
+    yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape the application directly'
   else if (own?.isTls && needsMtls(options, own.port))
     yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
   const { enabled, port, program } = options.metrics
   if (own?.isTls !== false || exposesMetrics(pod, settings)) return
   const isHidden = enabled ? program === undefined && own.port !== port : needsMtls(options, own.port)
   if (isHidden && new Annotations(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
-    yield 'Prometheus does not get the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'
+    yield 'Prometheus cannot scrape the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'
 }
 
 /** Explains why a pod gets no sidecar although its annotation, its label or its namespace's label asks for one. */
@@ -146,7 +146,10 @@ export function uninjectedPodWarnings(
   }
   if (!isNamespaceAllowed(namespace, settings))
     return none('its namespace is excluded: see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
-  if (isChartPod) return annotation ? none('the label "app: consul" marks the pods of the chart: change the label') : []
+  if (isChartPod)
+    return annotation
+      ? none('the label "app: consul" is reserved for the pods of the Helm chart: change the label')
+      : []
   if (spec.hostNetwork)
     return none(`it uses hostNetwork: turn that off, or set the annotation "${INJECT_KEY}" to "false"`)
   if (!annotation && !usesNamespaceLabel(settings))

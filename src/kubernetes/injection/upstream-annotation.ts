@@ -56,7 +56,8 @@ function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstre
   if (shortName === '' || location === undefined) throw bad()
   const { namespace, datacenter } = location
   if (namespace !== undefined && !isNamespaceName(namespace)) throw bad()
-  if (namespace !== undefined && !naming) throw bad(`${FORM}; a namespace requires global.enableConsulNamespaces`)
+  if (namespace !== undefined && !naming)
+    throw bad(`${FORM}; specifying a namespace requires global.enableConsulNamespaces`)
   const name = !naming || naming.usesFlatNames ? shortName : qualifiedName(namespace ?? naming.namespace, shortName)
   return { kind: 'service', name, shortName, datacenter, port }
 }

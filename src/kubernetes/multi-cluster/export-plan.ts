@@ -143,9 +143,13 @@ export function planExports(objects: readonly ServiceExportObject[], context: Ex
     if (plan.record === undefined) return plan
     const refused = (message: string) => ({ object, refusal: [VALID, condition('Ready', false, 'Failed', message)] })
     if (!count.take(plan.record.Namespace, 1))
-      return refused(`A cluster can export ${limit} Services, and a namespace ${exportsPerNamespace}.`)
+      return refused(
+        `At most ${limit} Services can be exported per cluster, and at most ${exportsPerNamespace} per namespace.`,
+      )
     if (!bytes.take(plan.record.Namespace, serializeExport(withoutEndpoints(plan.record)).length))
-      return refused(`A cluster's exports can have ${totalBytes} bytes, and a namespace's ${bytesPerNamespace}.`)
+      return refused(
+        `Exports are limited to ${totalBytes} bytes per cluster and ${bytesPerNamespace} bytes per namespace.`,
+      )
     return plan
   })
   // Give headless Services the remaining space first, because they cannot be called without their endpoints.
@@ -175,7 +179,7 @@ export function isEqualIgnoringEndpoints(a: ServiceExport, b: ServiceExport | un
 const NOT_SHARED =
   'Only this cluster imports the Service so far. If this persists, the possible causes are: this datacenter has left the federation; the primary datacenter is unreachable; the primary runs Consul or an earlier Hanse release; or the exports exceed the size limit of the federation state.'
 const NOT_GRANTED =
-  'Only this cluster imports the Service. This datacenter has joined by invitation, so other datacenters ignore the export. To allow the export, run `hanse federation grant` for this service in the primary datacenter.'
+  'Only this cluster imports the Service. This datacenter joined the federation by invitation, so other datacenters ignore the export until it is granted. To allow the export, run `hanse federation grant` for this service in the primary datacenter.'
 
 /**
  * Returns a function that gives an export's conditions.
@@ -200,7 +204,7 @@ export function exportConditions(
     }
     const conflicts = merged.Conflicts ?? []
     const omitted = partial.has(id)
-      ? ' Because of a size limit, its EndpointSlices and DNS records lack endpoints.'
+      ? ' Because of a size limit, endpoints are omitted from its EndpointSlices and DNS records.'
       : ''
     return [
       VALID,

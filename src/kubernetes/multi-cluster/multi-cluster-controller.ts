@@ -226,7 +226,10 @@ export class MultiClusterController {
   #reportForeign(keys: readonly string[]): void {
     for (const serviceImport of keys.filter((key) => !this.#foreign.has(key))) {
       const remedy = 'delete the ServiceImport, so that the controller can recreate and manage it'
-      this.#dependencies.log.warn('left a ServiceImport unchanged that Hanse did not create', { serviceImport, remedy })
+      this.#dependencies.log.warn('skipped updating a ServiceImport, because Hanse did not create it', {
+        serviceImport,
+        remedy,
+      })
     }
     this.#foreign = new Set(keys)
   }

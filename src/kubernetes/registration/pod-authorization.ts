@@ -135,7 +135,7 @@ export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNa
       const foreign = services.find(isForeign)
       return denied(
         foreign &&
-          `it was injected without global.enableConsulNamespaces, and "${foreign}" is a name of another namespace`,
+          `it was injected without global.enableConsulNamespaces, and the service name "${foreign}" belongs to another namespace`,
         'recreate the pod',
       )
     },
@@ -154,7 +154,7 @@ export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNa
         denied(reservedNameReason(qualifiedName(namespace, name), reservedNames), "rename the pod's service") ??
         denied(
           logins?.rights.allowsPodLogin(own) === false
-            ? `its ServiceAccount "${accountName}" may not log in`
+            ? `its ServiceAccount "${accountName}" is not allowed to log in`
             : undefined,
           'use a ServiceAccount that matches connectInject.aclBindingRuleSelector',
         ) ??

@@ -127,7 +127,7 @@ function* providerProblems(source: EntrySource, entry: ServiceIntentions | undef
   const requirements = [entry?.JWT, ...permissions.map((permission) => permission?.JWT)]
   for (const provider of requirements.flatMap((requirement) => requirement?.Providers ?? [])) {
     if (provider === null || source.get('jwt-provider', provider.Name) !== undefined) continue
-    yield `JWT provider ${JSON.stringify(provider.Name)} is not defined: write its jwt-provider first`
+    yield `JWT provider ${JSON.stringify(provider.Name)} is not defined: write its jwt-provider config entry first`
   }
 }
 

@@ -61,7 +61,7 @@ function* rateLimitProblems({ InstanceLevel }: NonNullable<ServiceDefaults['Rate
   for (const [index, route] of routes.entries()) {
     const at = `Routes[${index}]`
     const paths = [route.PathExact, route.PathPrefix, route.PathRegex].filter((path) => path !== '')
-    if (paths.length !== 1) yield `${at} needs one of PathExact, PathPrefix and PathRegex`
+    if (paths.length !== 1) yield `${at} needs exactly one of PathExact, PathPrefix and PathRegex`
     for (const problem of rateProblems(route)) yield `${at}: ${problem}`
   }
 }
@@ -75,7 +75,7 @@ function* rateProblems({
 }): Generator<string> {
   if (rate < 1 || rate > MAX_RATE) yield `RequestsPerSecond must be from 1 to ${MAX_RATE}`
   else if (burst !== 0 && (burst < rate || burst > MAX_RATE)) {
-    yield `RequestsMaxBurst must be from RequestsPerSecond to ${MAX_RATE}`
+    yield `RequestsMaxBurst must be between RequestsPerSecond and ${MAX_RATE}`
   }
 }
 

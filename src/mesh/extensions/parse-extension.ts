@@ -79,7 +79,8 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
       const { GrpcService, HttpService, StatusOnError } = extension.arguments.Config
       yield* listenerProblems(extension.arguments.ListenerType, false)
       yield* locationProblems(extension.arguments.InsertOptions)
-      if ((GrpcService === null) === (HttpService === null)) yield 'Config needs one of GrpcService and HttpService'
+      if ((GrpcService === null) === (HttpService === null))
+        yield 'Config needs exactly one of GrpcService and HttpService'
       const target = GrpcService?.Target ?? HttpService?.Target
       if (target) yield* targetProblems(target)
       if (StatusOnError !== 0 && (StatusOnError < 100 || StatusOnError > 599))
@@ -100,7 +101,8 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
       const { Local, Remote } = PluginConfig.VmConfig.Code
       yield* listenerProblems(ListenerType, true)
       if (!['', 'http', 'tcp'].includes(Protocol)) yield `Protocol: ${quoted(Protocol)} must be tcp or http`
-      if ((Local === null) === (Remote === null)) yield 'PluginConfig.VmConfig.Code needs one of Local and Remote'
+      if ((Local === null) === (Remote === null))
+        yield 'PluginConfig.VmConfig.Code needs exactly one of Local and Remote'
       if (Local?.Filename === '') yield 'PluginConfig.VmConfig.Code.Local.Filename is missing'
       if (Remote?.SHA256 === '') yield 'PluginConfig.VmConfig.Code.Remote.SHA256 is missing'
       // The URI is required even if the module is fetched from an upstream.
@@ -159,7 +161,8 @@ function* locationProblems({ Location, FilterName }: ExtAuthzArguments['InsertOp
 }
 
 function* targetProblems({ Service, URI }: ExtensionTarget): Generator<string> {
-  if ((Service === null || Service.Name === '') === (URI === '')) yield 'Target needs one of Service.Name and URI'
+  if ((Service === null || Service.Name === '') === (URI === ''))
+    yield 'Target needs exactly one of Service.Name and URI'
   if (URI !== '' && !LOCAL_URI.test(URI)) yield `Target.URI: ${quoted(URI)} must be localhost:port or 127.0.0.1:port`
 }
 

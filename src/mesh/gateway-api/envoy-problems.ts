@@ -106,7 +106,7 @@ function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: Kubern
     } else for (const problem of inlineCertificateProblems(InlineCertificate.of(pair))) yield `${at}.${problem}`
   }
   if (ClientCertificate !== '' && !Certificates?.some(({ Name }) => Name === ClientCertificate)) {
-    yield 'ClientCertificate is not one of Certificates'
+    yield 'ClientCertificate does not match the name of any entry in Certificates'
   }
 }
 
@@ -208,7 +208,8 @@ function* filterProblems(name: string, filters: GatewayFilters, rule: GatewayRul
 
 function* headerProblems(name: string, { Add, Set: set, Remove }: GatewayHeaderFilter): Problems {
   const added = [...itemsWithPaths(`${name}.Add`, Add), ...itemsWithPaths(`${name}.Set`, set)]
-  if (added.length > MAX_ADDED_HEADERS) yield `${name} must add and set at most ${MAX_ADDED_HEADERS} headers`
+  if (added.length > MAX_ADDED_HEADERS)
+    yield `${name} must have at most ${MAX_ADDED_HEADERS} headers in Add and Set combined`
   for (const [at, { Name, Value }] of added) {
     const escaped = Value.replaceAll('%', '%%')
     yield* fieldProblem(`${at}.Name`, modifiedHeaderProblem(Name))

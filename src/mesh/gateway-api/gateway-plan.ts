@@ -103,7 +103,7 @@ class Planner {
     })
     if (this.#budget.left < 0) {
       const limit = `more than ${MAX_INHERITED_ROUTES} route matches inherited from wildcard hostnames`
-      this.#unsupported.push(`${limit}: some hostnames get only their own routes`)
+      this.#unsupported.push(`${limit}: some hostnames do not inherit the wildcard routes`)
     }
     const rules = [...this.#entryRoutes.values()].flatMap((route) => [...route.rules])
     return {

@@ -116,7 +116,7 @@ function sliceProblem({ AddressType, Ports, Endpoints }: ExportedSlice): string 
     firstProblem(Endpoints, ({ Address, Hostname, Zone }) => {
       if (!isEndpointAddress(Address, AddressType)) return `${quoted(Address)} cannot be an ${AddressType} endpoint`
       if (Hostname !== '' && !isLabel(Hostname)) return `the host name ${quoted(Hostname)} is not a DNS label`
-      return LABEL_VALUE.test(Zone) ? undefined : `the zone ${quoted(Zone)} is not a label value`
+      return LABEL_VALUE.test(Zone) ? undefined : `the zone ${quoted(Zone)} is not a valid Kubernetes label value`
     })
   )
 }
@@ -140,9 +140,9 @@ function propertiesProblem(record: ServiceExport): string | undefined {
   const families = record.IPFamilies ?? []
   if (CreatedAt < 0) return 'its creation time is negative'
   if (families.length !== IP_FAMILIES.filter((family) => families.includes(family)).length)
-    return 'its IP families are not IPv4, IPv6 or both'
+    return 'its IP families must be IPv4, IPv6 or both'
   if (seconds < 0 || seconds > MAX_AFFINITY_SECONDS)
-    return `its session affinity is not between 0 and ${MAX_AFFINITY_SECONDS} seconds`
+    return `its session affinity timeout is not between 0 and ${MAX_AFFINITY_SECONDS} seconds`
   if (!['', 'Cluster', 'Local'].includes(policy)) return `the internalTrafficPolicy ${quoted(policy)} is unknown`
   if (TrafficDistribution !== '' && !isQualifiedKey(TrafficDistribution))
     return `the trafficDistribution ${quoted(TrafficDistribution)} is invalid`
@@ -155,7 +155,7 @@ export function serviceExportProblem(record: ServiceExport): string | undefined 
   const slices = record.Slices ?? []
   const endpoints = slices.reduce((sum, { Endpoints }) => sum + (Endpoints?.length ?? 0), 0)
   return (
-    (isExportId(exportIdOf(record)) ? undefined : 'its namespace and name are not both DNS labels') ??
+    (isExportId(exportIdOf(record)) ? undefined : 'its namespace or its name is not a valid DNS label') ??
     propertiesProblem(record) ??
     portsProblem(record.Ports) ??
     metadataProblem(record) ??

@@ -45,9 +45,11 @@ function conflictsOf(oldest: ExportWithDatacenter, all: readonly ExportWithDatac
     const winning = read(oldest.record)
     const differing = all.filter(({ record }) => ![undefined, winning].includes(read(record)))
     if (winning === undefined || differing.length === 0) return []
-    const outcome = ['ports', 'ipFamilies'].includes(property) ? 'The import has their union' : 'The oldest applies'
+    const outcome = ['ports', 'ipFamilies'].includes(property)
+      ? 'The import uses the union of their values'
+      : 'The oldest export takes precedence'
     const others = differing.map(({ datacenter }) => datacenter).join(', ')
-    const Message = `The oldest export (${oldest.datacenter}) differs in ${property} from that of ${others}. ${outcome}.`
+    const Message = `The oldest export (${oldest.datacenter}) differs in ${property} from the export in ${others}. ${outcome}.`
     return [{ Reason, Message }]
   })
 }

@@ -35,7 +35,7 @@ export async function listenWhenAvailable(
       if (reason !== logged) {
         if (isAbsent)
           log.info(
-            'this host does not have the address; the gateway binds it once the address is assigned to the host',
+            'the listen address is not assigned to this host; the gateway will bind to the address once it is assigned',
             { address },
           )
         else log.warn('cannot listen on the address, retrying', { address, error: reason })

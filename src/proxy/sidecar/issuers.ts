@@ -42,7 +42,7 @@ export function checkPeerIssuer(peer: TlsPeerIdentity, policy: ProxyIssuerPolicy
   const mismatch =
     !policy?.Enforced || (isBound && isPlain)
       ? undefined
-      : `the certificate of ${JSON.stringify(uri)} was issued by ${JSON.stringify(subject)}, which is not an issuer of the datacenter in that SPIFFE ID`
+      : `the certificate of ${JSON.stringify(uri)} was issued by ${JSON.stringify(subject)}, which is not an accepted issuer for the datacenter in the certificate's SPIFFE ID`
   return { subject: canonical(subject), datacenter, isBound, mismatch }
 }
 

@@ -193,7 +193,7 @@ export async function publishDraftGeneration(
   }
   throw storeError('STORE_FAILED', {
     path: client.endpointList,
-    reason: 'concurrent restores kept replacing the data first',
+    reason: 'every attempt to replace the data conflicted with a concurrent restore',
   })
 }
 

@@ -59,7 +59,8 @@ export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }:
     const [calls, names] = [describeCalls(port), routeNames(port)]
     const why = port.overriddenBy === '' ? whyRoutesAreIgnored(caller) : `${port.overriddenBy} takes precedence`
     if (why !== undefined) return warningHop('chain', `${calls} ignore ${names}: ${why}`, remedy)
-    if (port !== routed?.port) return workingHop('chain', `${calls} follow ${names}, which is not checked here`, remedy)
+    if (port !== routed?.port)
+      return workingHop('chain', `${calls} follow ${names}; these calls were not checked`, remedy)
     const { rule, backends } = routed
     const call = `${request.method} ${request.target}`
     if (!rule)
@@ -74,7 +75,7 @@ export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }:
     }
     const text = `${which} sends ${call} to ${backends.map(describeTarget).join(', ')}`
     return backends.some(({ ClusterSet }) => ClusterSet)
-      ? unknownHop('chain', `${text}; a ServiceImport is not checked here`, remedy)
+      ? unknownHop('chain', `${text}; ServiceImport backends were not checked`, remedy)
       : workingHop('chain', text, remedy)
   })
 }

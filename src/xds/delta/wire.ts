@@ -89,7 +89,7 @@ export function readRequest(bytes: Uint8Array): DecodedRequest {
   let names = 0
   const counted = (reader: BinaryReader) => {
     if (++names > MAX_NAMES_PER_REQUEST)
-      throw new Error(`the request names more than ${MAX_NAMES_PER_REQUEST} resources`)
+      throw new Error(`the request lists more than ${MAX_NAMES_PER_REQUEST} resources`)
     return reader
   }
   readFields(bytes, {

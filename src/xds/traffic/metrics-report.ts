@@ -108,7 +108,7 @@ class Cursor {
       value += (byte & 0x7f) * scale
       if (byte < 0x80) return value
     }
-    throw new Error('a number is truncated or too long')
+    throw new Error('a protobuf varint is truncated or too long')
   }
 
   /** Reads a length, and returns where the field ends. */

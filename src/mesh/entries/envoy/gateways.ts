@@ -71,7 +71,7 @@ function* hostProblems(name: string, { Port, Services }: IngressListener): Probl
   for (const [service, { Name, Hosts }] of itemsWithPaths(`${name}.Services`, Services)) {
     for (const [at, host] of itemsWithPaths(`${service}.Hosts`, Hosts)) {
       yield* fieldProblem(at, domainProblem(host))
-      if (Name === '*') yield `${at} cannot be set for "*": all services would have the same host`
+      if (Name === '*') yield `${at} cannot be set for the wildcard service "*": all services would have the same host`
       // A gateway serves each host both with and without the listener's port, so the port is ignored when comparing
       // hosts.
       const domain = host.toLowerCase().replace(new RegExp(`:${Port}$`), '')
