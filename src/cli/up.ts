@@ -38,9 +38,9 @@ gateways route by SNI.`,
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
     'demo-traffic': {
       kind: 'bool',
-      help: 'After the verification, generate a few calls per second. Unless -data-dir is set, also run a demo shop whose services call each other. "npm start" sets this flag',
+      help: 'After verifying the federation, generate a few calls per second. Unless -data-dir is set, also run a demo shop whose services call each other. "npm start" sets this flag',
     },
-    check: { kind: 'bool', help: 'Exit after the verification, with status 0 if it succeeded' },
+    check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },
   async run({ flags, env, print, signal }) {
     const { up } = await import('#local')

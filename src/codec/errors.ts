@@ -11,7 +11,7 @@ export const codecError = errorTable({
   MSGPACK_TYPE: {
     status: 400,
     message: ({ wanted, got, offset }: { wanted: string; got: string; offset: number }) =>
-      `Failed to decode msgpack: expected ${wanted} at byte ${offset}: found 0x${got}`,
+      `Failed to decode msgpack: expected ${wanted} at byte ${offset}, found 0x${got}`,
   },
   MSGPACK_LIMIT: {
     status: 400,

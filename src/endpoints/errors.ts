@@ -31,14 +31,14 @@ export const endpointError = errorTable({
     message: ({ callers, servers }: { callers: string; servers: readonly string[] }) =>
       `Cannot write an intention with source ${callers}, because these servers in the federation cannot enforce it: ${someOf(servers)}`,
     hint: () =>
-      'upgrade these servers, or omit the source datacenter. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
+      'upgrade these servers, or omit the source datacenter. If the servers of a datacenter have not been discovered yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   NAMESPACE_WILDCARD_UNSUPPORTED: {
     status: 409,
     message: ({ intention, servers }: { intention: string; servers: readonly string[] }) =>
       `Cannot write the intention ${intention}, because these servers in the federation cannot enforce a namespace wildcard: ${someOf(servers)}`,
     hint: () =>
-      'upgrade these servers, or write one intention per service instead of using the wildcard. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
+      'upgrade these servers, or write one intention per service instead of using the wildcard. If the servers of a datacenter have not been discovered yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   GATEWAY_API_INVALID: {
@@ -61,7 +61,7 @@ export const endpointError = errorTable({
   DATACENTER_NAME_TAKEN: {
     status: 409,
     message: ({ datacenter, holder, refused }: { datacenter: string; holder: string; refused: string }) =>
-      `Datacenter name "${datacenter}" is taken: it belongs to ${holder}; rejected: ${refused}`,
+      `Datacenter name "${datacenter}" is taken: it belongs to ${holder}, so the claim by ${refused} was rejected`,
     hint: () => 'give each datacenter of the federation its own name (setting "datacenter")',
   },
   PRIMARY_NOT_OFFERED: {
@@ -80,7 +80,7 @@ export const endpointError = errorTable({
   PRIMARY_REFUSES: {
     status: 403,
     message: ({ primary, reason }: { primary: string; reason: string }) =>
-      `Cannot copy the local data, because primary "${primary}" denied the token; pass one of the primary's tokens with -primary-token-file: ${reason}`,
+      `Cannot copy the local data, because primary "${primary}" denied the token (${reason}). Pass one of the primary's tokens with -primary-token-file`,
     hint: () =>
       'repeat the command with -primary-token-file FILE, where FILE contains a management token of the primary',
   },
@@ -94,7 +94,7 @@ export const endpointError = errorTable({
   KEEP_UNFINISHED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>
-      `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished, and local tokens depend on the objects that -keep preserves`,
+      `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished copying the ACL objects that local tokens depend on`,
     hint: () =>
       'repeat the command with -keep. If you repeat it without -keep, local tokens lose the policies and roles that exist only in this datacenter, and tokens that would lose a deny rule are deleted',
   },
@@ -150,7 +150,7 @@ export const endpointError = errorTable({
   NOT_PRIMARY: {
     status: 500,
     message: (facts: { operation: string; datacenter: string; primaryDatacenter: string }) =>
-      `Cannot run ${facts.operation} in "${facts.datacenter}": not the primary datacenter, which is "${facts.primaryDatacenter}"`,
+      `Cannot run ${facts.operation} in "${facts.datacenter}": not the primary datacenter. The primary is "${facts.primaryDatacenter}"`,
     hint: () => 'Give all datacenters the same primary_datacenter',
   },
   PRIMARY_CHANGING: {

@@ -332,10 +332,13 @@ export class TokenResolver {
     if (this.#isDown) return
     this.#isDown = true
     const policy = acl.downPolicy
-    log.warn('the primary datacenter is unreachable, applying acl.down_policy to its tokens', {
-      policy,
-      error: messageOf(error),
-    })
+    log.warn(
+      'the primary datacenter is unreachable, so acl.down_policy applies to tokens that the primary must resolve',
+      {
+        policy,
+        error: messageOf(error),
+      },
+    )
   }
 
   #rejectExpired(token: ACLToken): void {

@@ -7,7 +7,7 @@ import { errorTable } from '#base'
  * Warning for the operator about what happens to local tokens when this datacenter starts to replicate from a newly
  * accepted primary.
  */
-export const TOKEN_DELETION_NOTE = 'local tokens that would lose a deny rule are deleted'
+export const TOKEN_DELETION_NOTE = 'local tokens are deleted if the change would remove one of their deny rules'
 
 /**
  * Hint about which ACL token an operator must use to accept a new primary. Tokens issued by that primary are not valid
@@ -19,7 +19,8 @@ export const OPERATOR_TOKEN_NOTE =
 export const federationError = errorTable({
   REPLICATION_TOKEN_TOO_WEAK: {
     status: 500,
-    message: () => 'Cannot replicate tokens: the primary redacts their secret IDs for the replication token',
+    message: () =>
+      'Cannot replicate tokens: the primary redacts their secret IDs, because the replication token lacks permission to read them',
     hint: () => 'the replication token needs acl = "write"',
   },
   ACCESSOR_TAKEN_HERE: {
@@ -43,7 +44,7 @@ export const federationError = errorTable({
     /** `known` is empty if the primary has the same cluster ID but different data. */
     message: ({ datacenter, known, found }: { datacenter: string; known: string; found: string }) =>
       known === ''
-        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that`
+        ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before the reinitialization`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
       `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
@@ -65,8 +66,8 @@ export const federationError = errorTable({
       `Cannot replicate from primary "${datacenter}" yet: replication would delete data created in this datacenter: ${amount}`,
     hint: ({ found }: { found: string }) =>
       found === ''
-        ? 'the primary has no CA yet, which is needed to identify it: set connect.enabled in the primary'
-        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found}; to discard it (${TOKEN_DELETION_NOTE}), run the same command without -keep ${OPERATOR_TOKEN_NOTE}`,
+        ? 'set connect.enabled in the primary. The primary is identified by its CA, and has no CA yet'
+        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found} ${OPERATOR_TOKEN_NOTE}. To discard the data, run the same command without -keep. In that case, ${TOKEN_DELETION_NOTE}`,
   },
   REPLICATION_FILTERED: {
     status: 500,
@@ -114,7 +115,7 @@ export const federationError = errorTable({
   SECRET_NOT_PRIMARY: {
     status: 400,
     message: ({ datacenter, primaryDatacenter }: { datacenter: string; primaryDatacenter: string }) =>
-      `Cannot export the federation secret: datacenter "${datacenter}" is not the primary, which is "${primaryDatacenter}"`,
+      `Cannot export the federation secret: datacenter "${datacenter}" is not the primary. The primary is "${primaryDatacenter}"`,
     hint: () => 'point -http-addr at a server in the primary datacenter',
   },
   SECRET_NO_GATEWAY: {

@@ -24,8 +24,8 @@ const STEP_DESCRIPTIONS: Readonly<Record<string, string>> = {
 }
 
 const ACTIONS: Readonly<Record<string, string>> = {
-  queue: 'Another rotation is in progress. The new steps run after its steps.',
-  supersede: 'This rotation replaces the one that is in progress, and starts its unfinished targets again.',
+  queue: 'Another rotation is in progress. This rotation starts when that rotation has finished.',
+  supersede: 'This rotation replaces the rotation in progress. Any target that is not fully rotated yet starts over.',
 }
 
 /**
@@ -49,7 +49,7 @@ export function formatRotationPlan(plan: RotationPlan, tokenFile: string): strin
   return [
     ...(action === undefined ? [] : [action]),
     ...section('Steps:', steps),
-    ...section('The new material goes to these datacenters and mesh gateways:', recipients),
+    ...section('The new keys and credentials go to these datacenters and mesh gateways:', recipients),
     ...section(
       'Revoked:',
       (plan.Revokes ?? []).map((text) => [text]),

@@ -18,7 +18,7 @@ export const command: Command = {
   help: `Writes the federation secret of a primary datacenter, in the format of
 \`kubectl get secret consul-federation --output yaml\`. The secret contains the CA certificate and key, the gossip encryption
 key, the replication token (if ACLs are enabled), and the addresses of the primary's mesh gateways. After
-\`hanse federation rotate server-ca\`, the CA comes from the primary instead of from the files. Fetching that CA requires a
+\`hanse federation rotate server-ca\`, the CA is fetched from the primary, not read from the CA files. Fetching that CA requires a
 management token.
 
 ${WARNING}`,

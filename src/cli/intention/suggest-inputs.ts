@@ -52,8 +52,8 @@ export async function fetchSuggestInputs(agent: AgentApi, window: string): Promi
     const effect =
       kind === 'service-intentions'
         ? 'applying the output may overwrite intentions that are hidden from the token'
-        : 'intentions for routed calls may be missing'
-    if (isFiltered) Warnings.push(`the token may not read all ${kind} entries, so ${effect}`)
+        : 'the output may lack intentions for calls that those entries reroute'
+    if (isFiltered) Warnings.push(`the token lacks permission to read some ${kind} entries, so ${effect}`)
     return value
   }
   const optional = (error: unknown) => {

@@ -59,14 +59,16 @@ export function trafficWarnings(
     ...savedGaps.map((gap) => `in the saved traffic, ${gap}`),
     ...(hidden.size === 0
       ? []
-      : [`the token may not read some callers of ${[...hidden].sort().join(', ')}, so the output does not allow them`]),
+      : [
+          `the token lacks permission to read some callers of ${[...hidden].sort().join(', ')}, so the output has no intentions for those callers`,
+        ]),
     ...widened.map(
       ({ caller, destination, datacenter }) =>
-        `only the default of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayServiceName(destination)}: the suggested source also opens that service in the datacenters that deny by default`,
+        `only the default intention policy of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayServiceName(destination)}. The suggested intention would also allow this call in datacenters that deny by default`,
     ),
     ...jwtChanges.map(
       ({ caller, destination }) =>
-        `check the JWT requirement for calls from ${displayServiceName(caller.name)} to ${displayServiceName(destination)}: the suggested source inherits the requirement of its own config entry, which differs from the requirement that applies now`,
+        `check the JWT requirement for calls from ${displayServiceName(caller.name)} to ${displayServiceName(destination)}: the suggested intention changes it, because the intention inherits the JWT requirement of the config entry that it is added to`,
     ),
   ]
   return [...new Set(warnings)]
@@ -77,11 +79,11 @@ export function describeSuggestionReason({ source, call }: SuggestedSource): str
   const [observed, destination] = [call.observed, call.destination].map(displayServiceName)
   const reason = {
     observed: 'observed',
-    dialed: `${destination} routes calls to ${observed}, so the caller may have dialed it`,
+    dialed: `${destination} routes calls to ${observed}, so the caller may have dialed ${destination}`,
     alternative: `${destination} shares a split or failover with ${observed}`,
   }[call.reason]
   return source.Action === ''
-    ? `${reason}; allows all requests that match no permission, as the default does now`
+    ? `${reason}; allows all requests that match no L7 permission, as the default policy does now`
     : reason
 }
 

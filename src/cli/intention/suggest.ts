@@ -51,7 +51,7 @@ async function asEntries({ entries }: IntentionSuggestion, inputs: SuggestInputs
     if (owner === undefined) lines.push(JSON.stringify(entryJson(each)))
     else
       warnings.push(
-        `the output omits ${each.entry.Name}, which a ServiceIntentions resource manages: use -format=yaml for the cluster of ${owner}`,
+        `the output omits ${each.entry.Name}, because a ServiceIntentions resource manages its intentions. Use -format=yaml, and apply the output in the cluster of ${owner}`,
       )
   }
   return { text: lines.join('\n'), warnings }
@@ -87,7 +87,7 @@ const changeJson = (change: SuggestedSource) => ({
 export const command: Command = {
   name: 'intention suggest',
   help: `Prints the intentions needed to keep the observed calls working after you switch to default-deny and delete any allow-all (*
-to *) intention. Existing sources are kept, and denied calls are not suggested. Standard error gets a report: the observed
+to *) intention. Existing intentions are kept, and none are suggested for denied calls. Standard error gets a report: the observed
 period, the reason for each suggestion, the intentions that no call used, and warnings about calls that could not be
 observed. The command changes nothing.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
@@ -106,9 +106,12 @@ observed. The command changes nothing.`,
     format: {
       kind: 'string',
       value: 'yaml, entries or json',
-      help: 'ServiceIntentions resources (yaml, the default), one config entry per line (entries), or the whole report (json)',
+      help: 'Output format: yaml (ServiceIntentions resources, the default), entries (one config entry per line) or json (the whole report)',
     },
-    'dump-inputs': { kind: 'bool', help: 'Print the traffic and the configuration as JSON, and suggest nothing' },
+    'dump-inputs': {
+      kind: 'bool',
+      help: 'Print the input data (traffic and configuration) as JSON instead of suggestions',
+    },
   },
   async run(context) {
     const { flags, print, warn } = context

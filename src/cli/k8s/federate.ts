@@ -50,7 +50,7 @@ secondary adopts the primary's CA and gossip key.`,
     'config-write': {
       kind: 'list',
       value: 'prefix',
-      help: 'Let the invited secondary write the config entries of the services with this name prefix; repeatable',
+      help: 'With -invite: allow the secondary to write config entries for services whose names start with this prefix; repeatable',
     },
     set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },

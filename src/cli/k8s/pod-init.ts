@@ -54,11 +54,11 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       help: 'UID of the pod, used to find the pod’s ACL token after the pod is deleted',
     },
     node: { kind: 'string', value: 'name', help: 'Kubernetes node that the pod runs on (required)' },
-    gateway: { kind: 'bool', help: 'The pod is a gateway, registered under the pod’s name' },
+    gateway: { kind: 'bool', help: 'Treat the pod as a gateway, which is registered under the pod’s name' },
     services: { kind: 'number', value: 'count', help: 'Number of services in the pod (default: 1)' },
     namespaced: {
       kind: 'bool',
-      help: 'Service names include the namespace; bind the ACL token to the pod instead of to the ServiceAccount name',
+      help: 'Use namespace-qualified service names, and bind the ACL token to the pod instead of to the ServiceAccount name',
     },
     folder: { kind: 'string', value: 'folder', help: 'Directory for the Envoy bootstrap files (required)' },
     'http-addr': { kind: 'string', value: 'address', help: 'Address of the servers’ HTTP API (required)' },
@@ -77,25 +77,32 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     'inotify-instances': {
       kind: 'number',
       value: 'count',
-      help: 'Per-user inotify instance limit to assume. Envoy watches the ServiceAccount token file only if the limit is at least 1024 (default: the node’s limit)',
+      help: 'Assume this value for fs.inotify.max_user_instances (default: read from the node). Envoy watches the ServiceAccount token file only if the value is at least 1024',
     },
     'proxy-uid': {
       kind: 'string',
       value: 'user',
       help: 'User that Envoy runs as; traffic from all other users is redirected to Envoy',
     },
-    ipv6: { kind: 'bool', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    ipv6: { kind: 'bool', help: 'Also redirect IPv6 traffic; see `hanse connect redirect-traffic`' },
     'admin-socket': {
       kind: 'string',
       value: 'path',
       help: 'Unix socket for the admin interface of a gateway’s Envoy, instead of a port',
     },
-    'answer-lifecycle': { kind: 'bool', help: 'See the same flag of `hanse connect envoy`' },
-    'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'See the same flag of `hanse connect envoy`' },
+    'answer-lifecycle': {
+      kind: 'bool',
+      help: 'Serve /graceful_startup and /graceful_shutdown; see `hanse connect envoy`',
+    },
+    'prometheus-scrape-path': {
+      kind: 'string',
+      value: 'path',
+      help: 'HTTP path at which Envoy serves metrics; see `hanse connect envoy`',
+    },
     'prometheus-service-metrics-url': {
       kind: 'string',
       value: 'url',
-      help: 'See the same flag of `hanse connect envoy`',
+      help: 'URL of the application’s metrics, which are merged with Envoy’s metrics',
     },
     redirector: {
       kind: 'string',
@@ -103,22 +110,18 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
       help: 'Address of the node’s redirector, which sets up traffic redirection on behalf of unprivileged pods',
     },
     'redirector-port': { kind: 'number', value: 'port', help: 'Port of the redirector' },
-    'exclude-inbound-port': {
-      kind: 'list',
-      value: 'port',
-      help: 'See the same flag of `hanse connect redirect-traffic`',
-    },
+    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Inbound port to exclude from redirection' },
     'exclude-outbound-port': {
       kind: 'list',
       value: 'port',
-      help: 'See the same flag of `hanse connect redirect-traffic`',
+      help: 'Outbound destination port to exclude from redirection',
     },
     'exclude-outbound-cidr': {
       kind: 'list',
       value: 'network',
-      help: 'See the same flag of `hanse connect redirect-traffic`',
+      help: 'Outbound destination CIDR or IP address to exclude from redirection',
     },
-    'exclude-uid': { kind: 'list', value: 'user', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    'exclude-uid': { kind: 'list', value: 'user', help: 'Additional user whose traffic is not redirected' },
   },
   async run(context) {
     const { flags, env, signal } = context

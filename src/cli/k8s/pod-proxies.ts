@@ -56,7 +56,7 @@ export async function waitForProxies(
   const filter = flags.bool('gateway') && !flags.bool('namespaced') ? `ID == "${name}"` : own.join(' and ')
   const explanation = systemClock.after(EXPLAIN_AFTER_MS, () =>
     warn(
-      `waiting: the controller has not registered the pod: look for the reason in the events of \`kubectl describe pod --namespace ${namespace} ${name}\` and in the controller's log`,
+      `waiting: the controller has not registered the pod. Look for the reason in the events of \`kubectl describe pod --namespace ${namespace} ${name}\` and in the controller's log`,
     ),
   )
   const client = new HttpClient(http)

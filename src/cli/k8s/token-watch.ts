@@ -28,7 +28,7 @@ export async function buildTokenWatchSecret(
   if ((flags.number('inotify-instances') ?? inotifyLimit()) >= MIN_INOTIFY_INSTANCES)
     return JSON.stringify(loginSecret(login))
   warn(
-    `Envoy will exit with code 139 when it is stopped. To prevent that, set fs.inotify.max_user_instances to at least ${MIN_INOTIFY_INSTANCES} on the node.`,
+    `Envoy will exit with code 139 when it is stopped, because the node's inotify limit forces it to read its token with a Lua filter. To prevent this crash, set fs.inotify.max_user_instances to at least ${MIN_INOTIFY_INSTANCES} on the node.`,
   )
   return undefined
 }

@@ -45,7 +45,9 @@ export const command: Command = {
       print(records.map((record) => [recordTypeOfKey(record.key), dataOf(record)])),
     )
     if (unread === 0) return 0
-    warn(`Records that this version of Hanse cannot read: ${unread}; see "Problem" in their data`)
+    warn(
+      `Records that this version of Hanse cannot read: ${unread}. The "Problem" field of each such record gives the reason`,
+    )
     return 1
   },
 }

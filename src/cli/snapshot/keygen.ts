@@ -23,7 +23,10 @@ export const command: Command = {
     const { identity, recipient } = await generateBackupKey()
     const options = { flag: 'wx', mode: OWNER_ONLY, flush: true }
     await writeFile(path, `# public key: ${recipient}\n${identity}\n`, options).catch((error: unknown) => {
-      const reason = codeOf(error) === 'EEXIST' ? 'it exists, and may be the key of earlier backups' : messageOf(error)
+      const reason =
+        codeOf(error) === 'EEXIST'
+          ? 'the file already exists, and may contain the key needed to decrypt earlier backups'
+          : messageOf(error)
       throw cliError('FILE_UNWRITABLE', { path, reason }, error)
     })
     context.print(recipient)

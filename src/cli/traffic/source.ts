@@ -19,7 +19,7 @@ export const TRAFFIC_SOURCE_FLAGS: FlagSpecs = {
   context: {
     kind: 'string',
     value: 'name',
-    help: 'Query a server pod in this kubeconfig context through kubectl, instead of an agent',
+    help: 'Use kubectl with this kubeconfig context to query a server pod, instead of connecting to an agent directly',
   },
   'release-namespace': { kind: 'string', value: 'name', help: 'Namespace of the Helm release (default: consul)' },
   release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
@@ -73,7 +73,7 @@ export function readTraffic(agent: AgentApi, query: Query): Promise<TrafficSumma
   return agent.get(doing, TRAFFIC, query).catch((error: unknown) => {
     const cause = error instanceof HanseError ? error.cause : undefined
     if (!(cause instanceof HanseError) || cause.facts['statusCode'] !== 404) throw error
-    const reason = 'the agent is Consul or an earlier release of Hanse, which do not collect traffic'
+    const reason = 'the agent does not collect traffic data, because it runs Consul or an earlier release of Hanse'
     throw cliError('REQUEST_FAILED', { doing, reason, hint: 'select an upgraded server with -http-addr' }, error)
   })
 }

@@ -56,12 +56,14 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
   const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
   const share = Status === 'partial' ? 'some calls' : 'the calls'
   return [
-    ...(Status === 'ok' ? [] : [`${Status}${Detail === '' ? '' : ` (${Detail})`}, so ${share} from there are missing`]),
+    ...(Status === 'ok'
+      ? []
+      : [`${Status}${Detail === '' ? '' : ` (${Detail})`}, so ${share} from this datacenter are missing`]),
     ...(IsTruncated ? ['a limit was reached, so some calls are missing'] : []),
     ...(silent.length === 0
       ? []
       : [
-          `calls are missing from services with a proxy that does not report: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
+          `calls are missing for these services, because a proxy does not report its traffic: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
         ]),
   ].map((text) => `${Datacenter}: ${text}`)
 }
@@ -75,7 +77,7 @@ export function describeMissingTraffic({ Datacenters }: TrafficSummary): string[
     ...all.flatMap(datacenterGaps),
     ...(filtered.length === 0
       ? []
-      : [`the token may not read all services${where}, so calls to the others are missing`]),
+      : [`the token lacks permission to read some services${where}, so calls to those services are missing`]),
   ]
 }
 
@@ -99,7 +101,7 @@ export function findLateCollectionStarts(summaries: readonly TrafficSummary[]): 
 }
 
 export const formatLateCollectionStart = ({ Datacenter, SinceMs }: LateCollectionStart): string =>
-  `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server started to collect then`
+  `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server only started collecting traffic data at that time`
 
 export function formatTrafficSummary(summary: TrafficSummary, view: 'services' | 'edges'): string {
   const { StartMs, EndMs } = summary
@@ -126,7 +128,7 @@ export function formatTrafficSummary(summary: TrafficSummary, view: 'services' |
   const empty =
     (summary.Edges ?? []).length === 0
       ? `No calls from ${period}.`
-      : `No calls received from ${period}. Use -edges to see the calls that were made.`
+      : `No calls received from ${period}. Use -edges to see outbound calls.`
   const table =
     rows.length === 0 ? empty : `Calls from ${period}\n\n${formatColumns([[...titles, ...FIGURE_TITLES], ...rows])}`
   const notes = [

@@ -79,7 +79,7 @@ async function watch(
 export const command: Command = {
   name: 'traffic',
   help: `Shows the calls that each service received in all datacenters: requests per second, success rate, latency percentiles, denied
-calls, open and failed connections, and bytes per second. Lines below the table name the datacenters and services whose calls
+calls, open and failed connections, and bytes per second. Lines below the table list the datacenters and services whose calls
 are missing. A token sees only the services that it may read.`,
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,

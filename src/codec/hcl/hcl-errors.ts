@@ -22,12 +22,12 @@ export const documentParseError = errorTable({
   TEXT_ENCODING: {
     status: 400,
     message: ({ file, line }: { file: string; line: number }) =>
-      `Cannot read "${file}": line ${line} is not UTF-8: save the file as UTF-8`,
+      `Cannot read "${file}": line ${line} is not UTF-8. Save the file as UTF-8`,
   },
   TEXT_TOO_LARGE: {
     status: 413,
     message: (facts: { file: string; size: number; limit: number }) =>
-      `Cannot parse "${facts.file}": ${facts.size} characters, the limit is ${facts.limit}`,
+      `Cannot parse "${facts.file}": the file has ${facts.size} characters, but the limit is ${facts.limit}`,
     hint: () => 'Split the file into smaller files in a configuration directory; all files in that directory are read',
   },
 })

@@ -179,7 +179,7 @@ export class HclScanner {
         this.#at = lineStart + line.replace(/\r$/, '').length
         break
       }
-      if (end === -1) throw new HclSyntaxError(`heredoc not terminated: no line "${marker}"`, at)
+      if (end === -1) throw new HclSyntaxError(`heredoc not terminated: the closing line "${marker}" is missing`, at)
       lines.push(`${line}\n`)
       this.#newline(end)
       lineStart = end + 1

@@ -41,7 +41,7 @@ export function checkProxyRegex(pattern: string, work = new FilterBudget()): voi
     if (UNKNOWN_TO_ENVOY.has(unicodeClass))
       throw new RegexCompileError(`invalid character class range: \`${sequence}\``)
     if (Number.parseInt(hex, 16) > MAX_BYTE || Number.parseInt(octal, 8) > MAX_BYTE) {
-      throw new RegexCompileError(`invalid escape sequence, Envoy only matches byte values up to 255: \`${sequence}\``)
+      throw new RegexCompileError(`invalid escape sequence (Envoy only matches byte values up to 255): \`${sequence}\``)
     }
   }
   // Parse the pattern again under the strictest interpretation: newer Envoy versions read it as Latin-1, and C++ RE2

@@ -73,7 +73,7 @@ function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod
   if (pod === undefined) throw aclError('LOGIN_REFUSED', { method, reason: 'it was not issued to a pod' })
   if (!rules.some(isPodBindingRule)) {
     const reason =
-      'the auth method has no binding rule for pods, which the controller creates if global.enableConsulNamespaces is true'
+      'the auth method has no binding rule for pods. The controller creates this rule if global.enableConsulNamespaces is true'
     throw aclError('LOGIN_REFUSED', { method, reason })
   }
   return rules.filter((rule) => !isServiceAccountBindingRule(rule))

@@ -69,7 +69,7 @@ export const policyResolve = callOperation({
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
   scope: 'datacenter',
-  publicReason: 'a token may read only the policies that it links to',
+  publicReason: 'the result contains only policies linked to the calling token',
   async run(context, { PolicyIDs, Token }) {
     const { value, ...meta } = await resolveTokenLinks(context, Token)
     return ACLPolicyBatchResponse.of({ ...meta, Policies: value.policies.filter(({ ID }) => PolicyIDs?.includes(ID)) })

@@ -74,7 +74,7 @@ export const roleResolve = callOperation({
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
   scope: 'datacenter',
-  publicReason: 'a token may read only the roles that it links to',
+  publicReason: 'the result contains only roles linked to the calling token',
   async run(context, { RoleIDs, Token }) {
     const { value, ...meta } = await resolveTokenLinks(context, Token)
     return ACLRoleListResponse.of({ ...meta, Roles: value.roles.filter(({ ID }) => RoleIDs?.includes(ID)) })

@@ -131,7 +131,9 @@ export const signIntermediate = callOperation({
     // identity, because anyone with the federation secret has an operator:write token and can forge any server
     // certificate.
     if (member?.JoinedBy === 'invitation' && !member.CredentialHashes?.includes(credentialHash(Token))) {
-      throw caError('CA_ISSUER_REFUSED', { reason: `the caller has no member credential of "${member.Datacenter}"` })
+      throw caError('CA_ISSUER_REFUSED', {
+        reason: `the caller did not present the member credential of datacenter "${member.Datacenter}"`,
+      })
     }
     const acceptsName = AcceptsName || member?.JoinedBy === 'invitation'
     return requireCA(context).signIntermediate(CSR, { datacenter: callerDatacenter, acceptsName })

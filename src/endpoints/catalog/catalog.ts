@@ -50,7 +50,7 @@ export const listDatacenters = callOperation({
   args: DatacentersRequest,
   reply: list(string),
   scope: 'here',
-  publicReason: 'datacenter names reveal nothing about their contents',
+  publicReason: 'returns only the names of the datacenters, and none of their data',
   run: async ({ router }) => [...router.datacenters()],
 })
 

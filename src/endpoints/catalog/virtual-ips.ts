@@ -272,7 +272,10 @@ export function reconcileVirtualIps(
       if (namespaces !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'pod_virtual_ips' })
       if (namespaces !== '' && namespaces !== reported) {
         const limits = { perNamespace: MAX_POD_VIRTUAL_IPS_PER_NAMESPACE, perDatacenter: MAX_POD_VIRTUAL_IPS }
-        log.warn('too many pods with host names: some get no virtual IP', { namespaces, ...limits })
+        log.warn('too many pods with host names, so some pods are not allocated a virtual IP', {
+          namespaces,
+          ...limits,
+        })
       }
       reported = namespaces
       const { nextReleaseMs } = retained

@@ -155,7 +155,7 @@ async function repairSessions(state: State, log: Logger, attempt: Attempt): Prom
         const because =
           session &&
           (invalidationReason(tx, session) ??
-            (tx.resumed ? 'its node or check was missing or critical a moment ago' : undefined))
+            (tx.resumed ? 'the node or a health check of the session was briefly missing or critical' : undefined))
         if (because !== undefined) tx.invalidateSession(ID)
         return because
       })

@@ -122,7 +122,10 @@ export const followPrimary = writeOperation({
     const { Datacenter } = followed
     if (deleted.length > 0) {
       const accessors = deleted.slice(0, MAX_LOGGED_TOKENS).join()
-      log.warn('deleted tokens that would have lost a deny rule', { tokens: deleted.length, accessors })
+      log.warn(
+        'deleted local tokens, because replicating from the new primary would have removed one of their deny rules',
+        { tokens: deleted.length, accessors },
+      )
     }
     log.warn('now replicating from a different primary', { Datacenter, before: before.ClusterID, now: ClusterID })
     return followed

@@ -299,7 +299,10 @@ async function migrateEntries(callPrimary: CallPrimary, entries: readonly Config
         callPrimary,
         alike.filter((entry) => !unsafe.includes(entry)),
       )),
-      ...unsafe.map((entry) => `service-intentions "${configEntryName(entry)}" (its exceptions could not be copied)`),
+      ...unsafe.map(
+        (entry) =>
+          `service-intentions "${configEntryName(entry)}" (skipped, because more specific intentions could not be copied)`,
+      ),
     )
   }
   return [...conflicts, ...left]

@@ -54,6 +54,7 @@ export const dataSet = callOperation({
   reply: DataSet,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  publicReason: 'a random ID, with which the servers of a datacenter detect that they do not share a store',
+  publicReason:
+    'returns only a random ID, which the servers of a datacenter compare to verify that they share one store',
   run: async ({ state }) => state.read((tx) => tx.dataSet()).value ?? DataSet.of(),
 })

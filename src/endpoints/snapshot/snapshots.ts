@@ -222,7 +222,8 @@ export class Snapshots {
 }
 
 const tooLarge = () => snapshotError('SNAPSHOT_TOO_LARGE', { what: 'the datacenter', limitBytes: MAX_STATE_BYTES })
-const idle = (who: string) => snapshotError('SNAPSHOT_DAMAGED', { reason: `its ${who} stalled for too long` })
+const idle = (who: string) =>
+  snapshotError('SNAPSHOT_DAMAGED', { reason: `the snapshot's ${who} stalled for too long` })
 
 function checkRecord(check: RestoredRecordValidator, record: SnapshotRecord): void {
   try {

@@ -92,7 +92,12 @@ export class RemoteDialer {
     const { locator, reachability, random, identity, gate } = this.#dependencies
     if (gate.refuses(server.datacenter)) throw netError('NO_PATH_TO_DATACENTER', server)
     const own = identity()
-    if (!own) throw this.unreachable(server.datacenter, [], 'this server has no certificate for other datacenters yet')
+    if (!own)
+      throw this.unreachable(
+        server.datacenter,
+        [],
+        'this server has no certificate for cross-datacenter connections yet',
+      )
     const outcomeOf = (address: string) => reachability.route(server.datacenter, address)
     const gateways = locator.candidates(server.datacenter, random, outcomeOf).slice(0, MAX_GATEWAYS_TRIED)
     const tried: string[] = []

@@ -245,7 +245,7 @@ export class FederationStateAntiEntropy {
     if (omitted > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_names' })
     if (omitted > 0 && !this.#hasOmittedNames) {
       log.warn(
-        'too many services and named ports for the federation state: some get no virtual IP in other datacenters',
+        'too many services and named ports to publish in the federation state, so some of them get no virtual IP in other datacenters',
         { omitted, limit: MAX_SERVICES, limitBytes: MAX_NAME_BYTES },
       )
     }
@@ -262,7 +262,7 @@ export class FederationStateAntiEntropy {
     if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_kubernetes_services' })
     if (omitted.length > (last?.value.omitted.length ?? 0)) {
       log.warn(
-        'too many Kubernetes Services for the federation state: other datacenters cannot call some services or pods by virtual IP',
+        'too many Kubernetes Services to publish in the federation state, so other datacenters cannot call some services or pods by virtual IP',
         { omitted: omitted.length, example: omitted.at(-1), limitBytes: MAX_PUBLISHED_BYTES },
       )
     }

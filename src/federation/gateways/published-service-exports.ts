@@ -122,7 +122,7 @@ export class ExportPublisher {
     if (omitted.length > 0 && !last?.value.omitted.length) {
       const facts = { omitted: omitted.length, first: omitted[0], limitBytes }
       log.warn(
-        'too many ServiceExports for the federation state: some exports or their endpoints are not published',
+        'too many ServiceExports to fit in the federation state, so some exports or their endpoints are not published',
         facts,
       )
     }

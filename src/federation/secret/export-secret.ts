@@ -60,7 +60,8 @@ async function serverCaOf(client: HttpClient, self: AgentSelf, files: SecretFile
   const ca = files.ca()
   const [given, active] = [ca.caCert, CertPEM].map((pem) => parsePemBundle(pem)[0])
   if (given && active && caIdOf(given) === caIdOf(active)) return ca
-  const reason = 'the federation uses the CA of federation.server_ca, so -ca and -ca-key must name those files'
+  const reason =
+    'the federation uses the CA configured in federation.server_ca, so -ca and -ca-key must point to the files of that CA'
   throw joinError('SERVER_CA_NOT_EXPORTED', { reason })
 }
 

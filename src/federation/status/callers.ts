@@ -30,7 +30,7 @@ export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: S
     {
       Code: 'NAMESPACE_WILDCARDS_DENIED',
       Message: `Some intentions, such as those of "${called.Name}", have a namespace wildcard. These servers do not support such wildcards, so they ignore wildcard allow intentions and apply wildcard deny intentions to all namespaces: ${listed(unaware)}`,
-      Hint: 'upgrade these servers, or name each service in the intentions',
+      Hint: 'upgrade these servers, or replace the wildcard with one intention per service',
     },
   ]
 }

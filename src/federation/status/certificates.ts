@@ -57,14 +57,14 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
       `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -node '*'", replace the files, then run "hanse reload"`,
   },
   wan: {
-    title: 'Server certificate for other datacenters',
+    title: 'Cross-datacenter server certificate',
     hint: ({ datacenter, primaryDatacenter }) =>
       `restore the connection to datacenter "${primaryDatacenter}", which renews the certificate. If the certificate has already expired, run in that datacenter: hanse federation invite -dc ${datacenter}`,
   },
   'server CA': {
-    title: 'CA of the servers',
+    title: 'Server CA',
     hint: ({ primaryDatacenter }) =>
-      `replace the files of "federation.server_ca" in datacenter "${primaryDatacenter}". A generated CA is replaced automatically, once all members can be reached`,
+      `replace the CA files configured in "federation.server_ca" in datacenter "${primaryDatacenter}". If Hanse generated the CA, it is replaced automatically once all member datacenters are reachable`,
   },
   https: {
     title: 'HTTPS certificate (setting "tls.https.cert_file")',

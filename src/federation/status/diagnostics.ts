@@ -220,7 +220,7 @@ export class Diagnostics {
       .join(', ')
     return {
       Code: 'DATACENTER_NAME_TAKEN',
-      Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenter}": ${names} is not in this datacenter's LAN pool`,
+      Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenter}". Server ${names} uses this datacenter name in the WAN pool, but is not in this datacenter's LAN pool`,
       Hint: 'give each datacenter in the federation a unique name',
     }
   }

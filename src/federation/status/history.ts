@@ -57,7 +57,8 @@ export class FederationHistory {
       scope: 'here',
       onLeader: true,
       callers: (_, { datacenter }) => datacenter,
-      publicReason: 'returns changes and traffic to other servers, which authorize their own clients',
+      publicReason:
+        'only servers of this datacenter may call it, and they check ACLs before passing the history to a client',
       run: async () => this.own,
     }
   }

@@ -39,18 +39,18 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
       return {
         Code: 'GOSSIP_KEY_DIFFERS',
         Message: `Gossip encryption key (setting "encrypt"): ${own} and ${other} have different keys`,
-        Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running. Run: hanse keyring -install KEY, then hanse keyring -use KEY; "encrypt" is only read by a server that has no keyring yet`,
+        Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running. Run: hanse keyring -install KEY, then hanse keyring -use KEY. Changing "encrypt" is not enough, because a server ignores that setting once it has a keyring`,
       }
     case 'encryption-missing-here':
       return {
         Code: 'GOSSIP_KEY_MISSING_HERE',
-        Message: `Gossip encryption key (setting "encrypt"): ${other} has one, ${own} has none`,
+        Message: `Gossip encryption key (setting "encrypt"): ${other} has a key, but ${own} has none`,
         Hint: `set "encrypt" in ${own} to the primary's key (gossipEncryptionKey in the federation secret), and restart its servers`,
       }
     case 'encryption-missing-there':
       return {
         Code: 'GOSSIP_KEY_MISSING_THERE',
-        Message: `Gossip encryption key (setting "encrypt"): ${own} has one, ${other} has none`,
+        Message: `Gossip encryption key (setting "encrypt"): ${own} has a key, but ${other} has none`,
         Hint: `set "encrypt" in ${other} to the same key, and restart its servers`,
       }
     case 'datacenter-name':
@@ -102,7 +102,7 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
   const [has, lacks] = here ? [own, other] : [other, own]
   return {
     Code: here ? 'ACL_MISSING_THERE' : 'ACL_MISSING_HERE',
-    Message: `ACLs (setting "acl.enabled"): enabled in ${has} but not in ${lacks}: requests from ${lacks} carry no token and are denied in ${has}`,
+    Message: `ACLs (setting "acl.enabled"): enabled in ${has} but not in ${lacks}, so requests from ${lacks} carry no token and are denied in ${has}`,
     Hint: `set "acl.enabled" in ${lacks}, or disable ACLs in every datacenter. To enable ACLs in a secondary, also set "acl.tokens.replication" (replicationToken in the federation secret)`,
   }
 }
@@ -122,11 +122,11 @@ export function diagnoseReplacedPrimary(
 ): FederationProblem {
   const { ClusterID, Offered, OfferedAt } = unacceptedPrimary
   const [now, before] = wasReinitialized(unacceptedPrimary)
-    ? [' with a reinitialized data store', 'its previous data']
+    ? [' with a reinitialized data store', 'the previous data store']
     : ['', `cluster "${ClusterID}"`]
   return {
     Code: 'PRIMARY_REPLACED',
-    Message: `Primary datacenter "${primaryDatacenter}" has been cluster "${Offered}"${now} since ${OfferedAt}; datacenter "${datacenter}" replicated ${before}, so it retains its data and has stopped replicating`,
+    Message: `Primary datacenter "${primaryDatacenter}" was replaced by cluster "${Offered}"${now} (first seen at ${OfferedAt}). Datacenter "${datacenter}" used to replicate from ${before}, so it retains its data and has stopped replicating`,
     Hint: `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
   }
 }
@@ -143,7 +143,7 @@ export function diagnoseLocalData(
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${TOKEN_DELETION_NOTE}), run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
+    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}. If you discard the data, ${TOKEN_DELETION_NOTE}`,
   }
 }
 
@@ -161,13 +161,13 @@ export function diagnoseReplicationFailure(
   const affected = [
     ...('config-entries' in reasons ? ['intentions'] : []),
     ...(Object.keys(reasons).some((type) => type.startsWith('acl-'))
-      ? ['ACLs (only global tokens are still checked against the primary, one by one)']
+      ? ['ACLs (except global tokens, which are still checked against the primary)']
       : []),
   ]
   const revocations = affected.length === 0 ? '' : `revocations of ${affected.join(' and ')} are not applied, and `
   return {
     Code: 'NOT_COPIED',
-    Message: `Replication from primary datacenter "${primaryDatacenter}" is failing: ${revocations}changes do not reach "${datacenter}": ${each.join('; ')}`,
+    Message: `Replication from primary datacenter "${primaryDatacenter}" is failing, so ${revocations}changes do not reach "${datacenter}". Errors by data type: ${each.join('; ')}`,
     Hint: /ACL not found|Permission denied|replication token/.test(each.join())
       ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything. To set the token, run: hanse acl set-agent-token replication TOKEN`
       : `check the health and the logs of the servers in "${primaryDatacenter}"`,
@@ -214,7 +214,7 @@ export function diagnoseDial(
   if (through !== undefined && (known === 'DIAL_CLOSED' || known === 'DIAL_TIMEOUT')) {
     return {
       Code: 'DATACENTER_SILENT',
-      Message: `Mesh gateways and servers of ${other}: no response through the local mesh gateway at "${through}": ${error}`,
+      Message: `The mesh gateways and servers of ${other} do not respond through the local mesh gateway at "${through}": ${error}`,
       Hint: `check that a mesh gateway and a server are running in "${datacenter}", and that the gateway's WAN address is reachable from here`,
     }
   }
@@ -224,7 +224,7 @@ export function diagnoseDial(
       return {
         Code: 'CA_DIFFERS',
         Message: `Certificate authority (setting "ca_file"): ${own} and ${other} do not trust the same CA: ${error}`,
-        Hint: "issue the certificates of every datacenter from the primary's CA: caCert and caKey in the federation secret",
+        Hint: "issue the certificates of every datacenter from the primary's CA (caCert and caKey in the federation secret)",
       }
     case 'DIAL_EXPIRED':
       return {
@@ -252,18 +252,18 @@ export function diagnoseDial(
       return {
         Code: 'GATEWAY_WRONG',
         Message: `Mesh gateway on the path to ${other}: ${error}`,
-        Hint: `${gatewayHint(datacenter, context)}; the address may not be a mesh gateway, or it may belong to another datacenter, or the servers behind it may be down`,
+        Hint: `${gatewayHint(datacenter, context)}. Possible causes: the address is not a mesh gateway, the gateway belongs to another datacenter, or the servers behind the gateway are down`,
       }
     case 'REMOTE_DC_UNREACHABLE':
       return {
         Code: 'GATEWAY_MISSING',
-        Message: `Mesh gateway on the path to ${other}: ${own} knows of no gateway: ${error}`,
+        Message: `No mesh gateway on the path to ${other} is known in ${own}: ${error}`,
         Hint: `start a mesh gateway in ${own} and check that it is healthy: hanse connect proxy -gateway=mesh -register -expose-servers`,
       }
     default:
       return {
         Code: 'DATACENTER_SILENT',
-        Message: `Servers of ${other}: no response through the mesh gateways: ${error}`,
+        Message: `The servers of ${other} do not respond through the mesh gateways: ${error}`,
         Hint: `check that the servers are running; ${gatewayHint(datacenter, context)}`,
       }
   }

@@ -8,18 +8,18 @@ export const membershipError = errorTable({
     status: 400,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot manage federation trust: datacenter "${datacenter}" is not federated through mesh gateways`,
-    hint: () => 'set connect.enable_mesh_gateway_wan_federation on its servers',
+    hint: () => 'set connect.enable_mesh_gateway_wan_federation on the servers of that datacenter',
   },
   TRUST_PRIMARY_UNSUPPORTED: {
     status: 501,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
-      `Cannot manage federation trust: primary "${datacenter}" keeps no list of members, because ${reason}`,
+      `Cannot manage federation trust: primary "${datacenter}" does not maintain a list of member datacenters, because ${reason}`,
     hint: () => 'run this release of Hanse on all servers of the primary',
   },
   TRUST_NOT_READY: {
     status: 503,
     message: ({ datacenter }: { datacenter: string }) =>
-      `Cannot manage federation trust: datacenter "${datacenter}" has no list of members yet`,
+      `Cannot manage federation trust: datacenter "${datacenter}" has no list of member datacenters yet`,
     hint: () => 'retry in a few seconds; if the error persists, run: hanse federation status',
   },
   MEMBER_REFUSED: {
@@ -54,7 +54,7 @@ export const membershipError = errorTable({
   TRUST_RECORD_REFUSED: {
     status: 500,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
-      `Cannot replicate the list of members from "${datacenter}": ${reason}`,
+      `Cannot replicate the list of member datacenters from "${datacenter}": ${reason}`,
     hint: () => 'check that all datacenters agree on the primary. Run in each datacenter: hanse federation status',
   },
 })

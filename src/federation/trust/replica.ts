@@ -24,16 +24,18 @@ export function trustRecordRejectionReason(
   received: FederationTrust,
   primary: string,
 ): string | undefined {
-  if (received.Primary !== primary) return `its record names "${received.Primary}" as the primary`
+  if (received.Primary !== primary) return `the received list specifies "${received.Primary}" as the primary`
   if (stored === undefined) return undefined
   if (stored.Promotion !== null && received.Epoch < stored.Epoch + (stored.Primary === primary ? 0 : 1)) {
-    return `its record is from before the promotion of "${stored.Primary}"`
+    return `the received list predates the promotion of "${stored.Primary}"`
   }
   if (stored.Primary !== primary) return undefined
   // Reject an older version. A primary that was restored from a snapshot recovers by raising its version above the one
   // in this secondary's request (record-operations.ts).
   const isOlder = received.Epoch === stored.Epoch && received.Version < stored.Version
-  return isOlder ? `its record has version ${received.Version}, and this datacenter has ${stored.Version}` : undefined
+  return isOlder
+    ? `the received list has version ${received.Version}, which is older than the local version ${stored.Version}`
+    : undefined
 }
 
 /** Returns the trust record to store: the primary's record, plus any locally known evictions that the primary lacks. */

@@ -51,7 +51,7 @@ export function replicateTrust(
     }
     wake()
   }
-  const wake = reconcile('replicate the list of members from the primary', signal, round, core.dependencies)
+  const wake = reconcile('replicate the list of member datacenters from the primary', signal, round, core.dependencies)
   const forgetRestores = state.onRestored(() => {
     digest = ''
     request.abort(new Error('a snapshot was restored'))

@@ -105,7 +105,7 @@ export class TrustReporter {
   /** Collects the servers' reports and sends them to the primary. Runs on the leader. */
   lead(signal: AbortSignal): void {
     const send = () => this.#send(signal)
-    const gather = reconcile('report to the primary', signal, send, this.#core.dependencies)
+    const gather = reconcile('send the trust report to the primary', signal, send, this.#core.dependencies)
     this.#gather = gather
     this.#sent = undefined
     const stop = () => {

@@ -67,7 +67,7 @@ export function memberNotReadyReason(
   const report = view.reportOf(member.Datacenter)
   const unsupported = trustUnsupportedReason(servers)
   if (unsupported !== undefined) return unsupported
-  if (!report?.Servers?.length) return 'it has not reported yet'
+  if (!report?.Servers?.length) return 'it has not reported its status to the primary yet'
   const reported = new Set(report.Servers.map(({ Name }) => Name))
   // Also wait for live servers that joined after the report was sent.
   const joined = servers.find(({ node, status }) => status === 'alive' && !reported.has(node))

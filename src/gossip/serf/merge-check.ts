@@ -80,7 +80,7 @@ export function findMergeRejection(
       return { kind: 'wrong-datacenter', node, reason }
     }
     if (!shareCa(us.authorities, node.tags[TRUSTED_CAS_TAG])) {
-      const reason = `Member '${node.name}' trusts another CA than '${us.localName}'`
+      const reason = `Member '${node.name}' does not trust the same CA as '${us.localName}'`
       return { kind: 'another-ca', node, reason }
     }
     const id = node.tags['id']

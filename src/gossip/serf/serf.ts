@@ -219,7 +219,7 @@ export class Serf implements SwimDelegate {
     const wan = this.context.pool === 'wan'
     const outcome = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
     const detail = wan
-      ? `Another server is named '${node.name}': either two datacenters or two servers in one datacenter have the same name`
+      ? `Another server is named '${node.name}': either two datacenters have the same name, or two servers in one datacenter do`
       : `Another node is named '${node.name}': ${outcome}`
     const kind = wan ? 'datacenter-name' : 'node-id'
     this.mismatches.report({ kind, node: node.name, address: node.address, detail })

@@ -92,7 +92,7 @@ function missingFindings(kinds: readonly string[]): readonly Finding[] {
   const finding = { what: 'Gateway API', text: `no CRD is installed for ${kinds.join(', ')}` }
   if (!kinds.some((kind) => REQUIRED_KINDS.includes(kind))) return [{ ...finding, level: 'ok' }]
   return [
-    { ...finding, level: 'warning', hint: 'install the Gateway API CRDs; the controller picks them up by itself' },
+    { ...finding, level: 'warning', hint: 'install the Gateway API CRDs; the controller detects them automatically' },
   ]
 }
 

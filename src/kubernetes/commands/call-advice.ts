@@ -52,14 +52,14 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
     return { ...hop, ...(await intentionAdvice(hop, context)) }
   if (hop.Name === 'upstream') return { ...hop, Hint: upstreamHint(context), Command: '' }
   if (runs('services register')) {
-    const naming = settings.injection.qualifiedNames ? '; name a service of another namespace as NAMESPACE/NAME' : ''
+    const naming = settings.injection.qualifiedNames ? '; specify a service in another namespace as NAMESPACE/NAME' : ''
     return check(`the service needs a running pod with a sidecar${naming}`)
   }
   if (runs('connect proxy -gateway'))
     return { ...hop, Hint: 'that cluster needs meshGateway.enabled and a ready gateway pod', Command: own('status') }
   if (runs('connect proxy') || runs('connect status'))
     return check(runs('connect status') ? hop.Hint : "the pod's Envoy is not connected")
-  if (runs('acl token')) return check("recreate the pod if its Envoy's token stays without permissions")
+  if (runs('acl token')) return check("if the sidecar's ACL token continues to lack permissions, recreate the pod")
   if (runs('federation status') || runs('catalog datacenters')) return { ...hop, Command: own('status') }
   if (hop.Name === 'gateway' && hop.State === 'warning')
     return { ...hop, Hint: 'to go through gateways, set meshGateway.mode to "local" in the ProxyDefaults resource' }
@@ -82,7 +82,7 @@ function resourceName({ service, namespace }: CallEnd, settings: ControllerSetti
 function upstreamHint({ destination, datacenter, settings }: AdviceContext): string {
   const { name, namespace } = resourceName(destination, settings)
   const upstream = [settings.injection.qualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()
-  return `add "${upstream.join(':')}", with a free port, to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams`
+  return `add "${upstream.join(':')}" to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams, replacing PORT with a free local port`
 }
 
 /**
@@ -123,7 +123,7 @@ async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Pa
     spec: { destination: { name: to.name }, sources: [source] },
   }
   return {
-    Hint: `create a ServiceIntentions resource in namespace ${to.namespace}; if another cluster has one for ${to.name}, add the source there`,
+    Hint: `create a ServiceIntentions resource in namespace ${to.namespace}; if another cluster already has a ServiceIntentions for ${to.name}, add the caller to that resource instead`,
     Command: `echo ${quoteShellWord(JSON.stringify(resource))} | ${formatKubectlCommand(tools, 'create', '--filename', '-')}`,
   }
 }

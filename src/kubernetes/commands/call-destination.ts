@@ -109,7 +109,7 @@ function throughService(
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
     const why = isServiceIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'
-    const Hint = 'the call passes without mTLS and intentions, unless the Mesh resource sets meshDestinationsOnly'
+    const Hint = 'the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly'
     return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
   }
   const prefersFlat = !settings.injection.qualifiedNames || settings.injection.nameMigration === 'prepare'
@@ -118,9 +118,13 @@ function throughService(
     records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs !== prefersFlat) ??
     records[0]
   if (isHeadless(service) && members.length > 0 && !records.some(({ DialedDirectly }) => DialedDirectly)) {
-    const text = `the pods of the headless Service ${key} exclude inbound ports, so callers dial them without the mesh`
+    const text = `the pods of the headless Service ${key} exclude inbound ports, so callers bypass the mesh when they dial these pods`
     return ends(
-      hop('unknown', text, 'only the excluded ports accept such calls; call a Service with a ClusterIP instead'),
+      hop(
+        'unknown',
+        text,
+        'only the excluded ports accept calls that bypass the mesh; call a Service with a ClusterIP instead',
+      ),
     )
   }
   if (record === undefined) return { ...destinationByName(address, settings), namespace }
@@ -148,13 +152,19 @@ function throughService(
     .map((instance) => instance.name)
   const hasPort = port !== undefined || address.port === '' || (record.AnyPort && !Number.isNaN(number))
   if (!hasPort && sharing.length === 0) {
-    const Hint = `dial one of its TCP ports (${ports.map(({ Port }) => Port).join(', ')}), or add the port to the Service`
+    const Hint = `dial one of the Service's TCP ports (${ports.map(({ Port }) => Port).join(', ')}), or add the port to the Service`
     return ends(hop('broken', `the Service ${key} has no port ${address.port}`, Hint))
   }
   const listed = routes.filter((route) => route.port === number)
   if (listed.length > 0 && listed.every((route) => route.target === 0)) {
-    const Hint = "give the container's port the name in the Service's targetPort"
-    return ends(hop('broken', `no pod of the Service ${key} has the target of port ${number}`, Hint))
+    const Hint = "set the name of the container port to match the Service's targetPort"
+    return ends(
+      hop(
+        'broken',
+        `no pod of the Service ${key} has a container port that matches the targetPort of port ${number}`,
+        Hint,
+      ),
+    )
   }
   const services = [...new Set([...(hasPort ? [record.Service] : []), ...sharing])]
   const what = `${isHeadless(service) ? 'the headless Service' : 'the Service'} ${key}`

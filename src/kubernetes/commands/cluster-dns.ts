@@ -304,14 +304,17 @@ export async function forwardingProblem(
     const isOutdated = edits.some(
       (edit) => isChange(withoutBlock(edit, domain)) && textOf(edit)?.includes(`forward . ${address}\n`),
     )
-    const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers while the servers are up`
+    const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers even while the Hanse servers are up`
     return isOutdated ? { text, hint } : missing
   }
   try {
     const configMap = (await cacheEdits(forwarded, tools)).find(isChange)?.configMap
     if (configMap === undefined) return undefined
     const { message: text, hint: byHand } = kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
-    return { text, hint: `${hint}; if an add-on manager reverts the change, make it in the add-on's source: ${byHand}` }
+    return {
+      text,
+      hint: `${hint}; if an add-on manager reverts the change, edit the manifest that the add-on is installed from: ${byHand}`,
+    }
   } catch (error) {
     if (!kubernetesError.is(error, 'DNS_NODE_LOCAL')) throw error
     return { text: error.message, hint: error.hint ?? hint }

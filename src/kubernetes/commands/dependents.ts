@@ -15,7 +15,7 @@ const MAX_NAMED_PODS = 20
 
 /** Hint for injected pods that lose their control plane. */
 export const RECREATE_PODS_HINT =
-  'recreate all of them together with kubectl rollout restart, because a pod without a sidecar cannot call a pod that still has one'
+  'recreate all injected pods at the same time with kubectl rollout restart, because a pod without a sidecar cannot call a pod that still has one'
 
 /**
  * Returns the count and the names of a release's injected pods; undefined if there are none.
@@ -72,7 +72,7 @@ async function secondaryWarnings(settings: ControllerSettings, tools: ClusterToo
   const others = Datacenters.map(({ Name }) => Name).filter((name) => name !== settings.datacenter)
   if (others.length === 0) return []
   return [
-    `${settings.datacenter} is the primary of ${others.sort().join(', ')}. Without it, a secondary cannot change intentions, config entries or ACLs, or renew its CA certificate.`,
+    `${settings.datacenter} is the primary of ${others.sort().join(', ')}. Without the primary, a secondary cannot change intentions, config entries or ACLs, or renew its CA certificate.`,
     'Uninstall the secondaries first, or keep the data and install the primary again.',
   ]
 }

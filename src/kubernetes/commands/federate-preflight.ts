@@ -71,7 +71,7 @@ export async function preflightBothClusters(
     const skipsMigration = present !== undefined && !hasNamespaces(present) && qualifiedNames && nameMigration === ''
     const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
     if (pods > 0) {
-      const text = `${side.tools.name}: namespaces: ${pods} injected pods have flat service names, and their calls can fail from the moment namespaces are enabled until they are restarted`
+      const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls from these pods can fail until the pods are restarted`
       const hint = 'follow the migration in docs/kubernetes/namespaces.md'
       // Fail if `-enable-namespaces` caused this. Setting the Helm value explicitly accepts the outage, so only warn
       // then.

@@ -43,7 +43,7 @@ const STEP_TIMEOUT_SECONDS = 300
  */
 const INVITE_TIMEOUT_SECONDS = 30
 const NEEDS_INVITE =
-  '-config-write requires -invite: a secondary with the federation secret may write every config entry'
+  '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
 const POLL_BACKOFF = { minMs: 250, maxMs: 2_000 }
 
 export interface FederateDependencies {

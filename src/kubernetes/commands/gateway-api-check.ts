@@ -27,7 +27,7 @@ export async function checkGatewayApi(
     const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
     if (classes !== undefined)
       return gatewayClassConflictFindings(settings.apiGateways.className, settings.release, classes)
-    const hint = 'install them now or later: https://gateway-api.sigs.k8s.io/guides/'
+    const hint = 'install the Gateway API CRDs, before or after the chart: https://gateway-api.sigs.k8s.io/guides/'
     return [{ level: 'warning', what, text: 'the CRDs are not installed, so API gateways cannot be created yet', hint }]
   } catch (error) {
     return [{ level: 'warning', what, text: `cannot list the GatewayClasses: ${messageOf(error)}` }]

@@ -33,7 +33,7 @@ export async function gatewayFindings(target: ServerExecTarget, tools: ClusterTo
       return checkGatewayEntry(gateway, entry).map((finding) => ({ ...finding, what }))
     }
     if (!result.text.includes('Config entry not found')) return [{ ...result, what }]
-    const hint = `apply a resource of that kind named "${name}"`
+    const hint = `apply a resource of kind ${RESOURCES[kind]} named "${name}"`
     return [{ level: 'warning', what, text: `not configured: it has no ${RESOURCES[kind]} resource`, hint }]
   })
   return (await Promise.all(found)).flat()

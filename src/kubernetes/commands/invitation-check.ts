@@ -40,7 +40,7 @@ export async function checkInvitation(
       : [
           problem(
             `${value} is "${here}", but the invitation is for "${invited}"`,
-            'correct the value, or get another invitation',
+            'change the Helm value to match the invitation, or create a new invitation',
           ),
         ],
   )

@@ -42,8 +42,8 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
   // The catalog shows the namespace of a service only once its pods have qualified names, so stop here.
   if (flat.length > 0) {
     const namespaces = [...new Set(flat.map(({ metadata }) => metadata.namespace))].sort().join(', ')
-    const text = `${flat.length} pods have only a flat name, in the namespaces ${namespaces}`
-    return [{ level: 'problem', what: WHAT, text, hint: 'restart them, then run this check again' }]
+    const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
+    return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
   }
   const output = await execInServer(LIST_SERVICES, target, tools, HEADING)
   if (typeof output !== 'string') return [output]
@@ -58,7 +58,13 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
   }
   const edits = findRequiredMigrationEdits(objects, naming)
   if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
-  return [{ level: 'ok', what: WHAT, text: 'all pods and resources of this cluster are ready for qualified names' }]
+  return [
+    {
+      level: 'ok',
+      what: WHAT,
+      text: 'all pods and resources of this cluster are ready for namespace-qualified service names',
+    },
+  ]
 }
 
 /**

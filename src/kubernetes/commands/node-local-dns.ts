@@ -71,7 +71,7 @@ export function nodeLocalDnsNotes(
   const manager = isReconciled ? 'an add-on manager' : labels['app.kubernetes.io/managed-by']
   if (manager !== undefined) {
     notes.push(
-      `The labels of ConfigMap "${configMap}" say that ${manager} maintains it, which would revert the change. If so, copy the block for "${domain}" into the manifest or the values that NodeLocal DNSCache is installed from. "hanse k8s status" warns if the block is gone.`,
+      `According to its labels, ConfigMap "${configMap}" is managed by ${manager}, which may revert this change. To make the change permanent, copy the block for "${domain}" into the manifest or the values that NodeLocal DNSCache is installed from. "hanse k8s status" warns if the block is gone.`,
     )
   }
   if (!parseCorefile(corefile)?.blocks.some((block) => pluginArguments('reload', block) !== undefined))

@@ -44,20 +44,20 @@ export function peerRejectionReason(
   caSource: string | undefined,
   wallMs: number,
 ): string | undefined {
-  if (caSource === undefined) return 'the CA of its certificate is no longer trusted'
+  if (caSource === undefined) return 'the CA that issued its certificate is no longer trusted'
   if (memberId !== undefined && notAfterMs <= wallMs) return 'its certificate has expired'
   // For backward compatibility, only certificates from the CA in the `tls` settings may cover several datacenters.
   if (datacenters.length > 1 && (memberId !== undefined || caSource !== 'tls')) {
-    return 'its certificate names more than one datacenter'
+    return 'its certificate has SANs for more than one datacenter'
   }
   for (const datacenter of datacenters) {
     const member = activeMember(trust, datacenter)
     const isKnown = trust.Members?.some(({ ID }) => ID === memberId)
     if (memberId !== undefined && (member ? member.ID !== memberId : !isKnown)) {
-      return `its certificate does not belong to the current member "${datacenter}"`
+      return `its certificate does not carry the current member ID of datacenter "${datacenter}"`
     }
     if (member?.JoinedBy === 'invitation' && (memberId === undefined || caSource === 'tls')) {
-      return `datacenter "${datacenter}" joined by invitation, and the primary has not issued this certificate`
+      return `datacenter "${datacenter}" joined by invitation, but this certificate was not issued to it by the primary`
     }
   }
   return undefined

@@ -45,7 +45,7 @@ const MIN_RENEWAL_INTERVAL_MS = 60_000
 /** Rate limit per member, because a renewal can modify the trust record, which every datacenter replicates. */
 const MAX_RENEWALS_PER_HOUR = 30
 const HOUR_MS = 3_600_000
-const NO_SIGNER = 'the primary has no active CA of its own yet'
+const NO_SIGNER = 'the primary has no active server CA to sign with yet'
 const TASK = 'renewing the server certificate'
 
 interface PendingRenewal {
@@ -105,7 +105,8 @@ export function renewCertificateOperation({ domain, acls }: JoinContext) {
       const refused = (reason: string) => joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: Datacenter, reason })
       const counts = countsAt(clock.nowMs())
       const count = (by: number) => counts.set(ID, (counts.get(ID) ?? 0) + by)
-      if ((counts.get(ID) ?? 0) >= MAX_RENEWALS_PER_HOUR) throw refused('it has renewed too often within an hour')
+      if ((counts.get(ID) ?? 0) >= MAX_RENEWALS_PER_HOUR)
+        throw refused('the datacenter has reached the hourly limit on renewals')
       const publicKey = publicKeyFromCsr(args.CSR, Datacenter)
       // Count the request before the write, so that concurrent requests cannot exceed the limit. Undo this on failure.
       count(1)
@@ -140,11 +141,12 @@ function credentialRefusal({ CredentialHashes }: FederationMember, args: RenewSe
   // A member that is converting from the federation secret to an invitation can still authenticate with its replication
   // token. That token must not be enough to obtain a new credential.
   if (!CredentialHashes?.includes(credentialHash(args.Token))) return 'it did not present its member credential'
-  return isCredentialHash(args.CredentialHash) ? undefined : 'it sent no hash of a new credential'
+  return isCredentialHash(args.CredentialHash) ? undefined : 'the request has no valid hash of a new member credential'
 }
 
 function secretMemberRefusal(trust: FederationTrust, isExclusive: boolean, acls: boolean): string | undefined {
-  if (!isExclusive) return 'it joined with the federation secret, and uses the certificate of its `tls` settings'
+  if (!isExclusive)
+    return 'it joined with the federation secret, so it uses the certificate configured in its `tls` settings'
   const hasOldCa = (trust.ServerCAs?.length ?? 0) > 1
   if (acls || !hasOldCa || !runningRotation(trust)?.Compromised) return undefined
   return 'without ACLs, it can authenticate only with a certificate from the stolen CA, which an attacker could forge'
@@ -201,7 +203,10 @@ export function serverCertificateRenewalTask(
     })
     const { CertPEM } = await core.callPrimary(operation, args, { signal })
     if (!firstCertificate(CertPEM).publicKey.equals(createPublicKey(pending.keyPem))) {
-      throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the primary certified another key' })
+      throw joinError('SERVER_CERTIFICATE_REFUSED', {
+        datacenter,
+        reason: 'the certificate returned by the primary does not match the key in the CSR',
+      })
     }
     await state.write((tx) => store(tx, pending, CertPEM))
   }

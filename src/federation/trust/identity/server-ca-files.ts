@@ -87,7 +87,7 @@ export class ServerCaFiles {
       const [[accepted]] = await secured
       accepted.on('error', () => {})
       const problem = client.authorizationError ?? accepted.authorizationError
-      if (problem) throw new Error(`TLS rejects the server certificates that it signs (${problem})`)
+      if (problem) throw new Error(`server certificates signed by this CA fail TLS verification (${problem})`)
     } finally {
       client.on('error', () => {}).destroy()
       far.destroy()

@@ -46,7 +46,7 @@ export function membersNotTrustingCa(
   includeLost = true,
 ): readonly BlockingDatacenter[] {
   return core.waitingFor(
-    (server) => (server.TrustedServerCAs?.includes(id) ? undefined : 'does not trust the new CA of the servers yet'),
+    (server) => (server.TrustedServerCAs?.includes(id) ? undefined : 'does not trust the new server CA yet'),
     { includeLost },
   )
 }
@@ -148,12 +148,12 @@ export class ServerCaReconciler {
     const offered = firstCertificate(ca.certPem)
     const same = listed.find(({ ID }) => ID === ca.id)
     if (same && firstCertificate(same.CertPEM).subject !== offered.subject) {
-      return 'it has the key of a trusted CA but another subject, so existing certificates would stop verifying'
+      return 'it has the same key as a trusted CA but a different subject, so existing certificates would stop verifying'
     }
     // Reject an older CA, so that a new leader with outdated files cannot restore a CA that was replaced.
     const newest = listed.findLast(({ Source }) => Source === 'files')
     const isOlder = newest && offered.validFromDate < firstCertificate(newest.CertPEM).validFromDate
-    return isOlder ? 'it is older than the CA that was read from these files before' : undefined
+    return isOlder ? 'it is older than the CA that these files previously contained' : undefined
   }
 
   async #stage(ca: SigningCa): Promise<void> {

@@ -45,7 +45,8 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
       })
     }
     const ca = readState(context, (tx) => newCaIn(tx, run))
-    if (!ca) return [{ Datacenter: core.datacenter, Reason: 'it cannot use the files of federation.server_ca' }]
+    if (!ca)
+      return [{ Datacenter: core.datacenter, Reason: 'the CA files configured in federation.server_ca are not usable' }]
     return membersNotTrustingCa(context, ca.ID, !run.compromised)
   }
 
@@ -71,7 +72,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
       })
     }
     return core.waitingFor(({ TrustedServerCAs }) =>
-      TrustedServerCAs?.every((id) => id === ca.ID) ? undefined : 'still trusts an old CA of the servers',
+      TrustedServerCAs?.every((id) => id === ca.ID) ? undefined : 'still trusts an old server CA',
     )
   }
 
@@ -90,19 +91,20 @@ function describeImpact({ core, acls, caFiles }: JoinContext, compromised: boole
   const bySecret = activeMembers(core.record()).filter(
     ({ Datacenter, CredentialHashes }) => Datacenter !== core.datacenter && !CredentialHashes?.length,
   )
-  const Reason = 'without ACLs, it proves its identity with the stolen CA alone; convert it by invitation first'
+  const Reason =
+    'without ACLs, it authenticates only with a certificate from the stolen CA, so an attacker could impersonate it. First make it rejoin by invitation'
   const impersonable = compromised && !acls ? bySecret.map(({ Datacenter }) => ({ Datacenter, Reason })) : []
   const preventedBy = [...core.unsupportedMembers(), ...impersonable]
   if (caFiles) {
     const remaining = [
-      `The CA of the servers comes from "${caFiles.certFile}", and changes only when you replace that file and its key.`,
+      `The server CA comes from "${caFiles.certFile}", and changes only when you replace that file and its key.`,
     ]
     return { preventedBy, remaining }
   }
   const revokes = ['the CA that servers use between datacenters, and every certificate and invitation based on it']
   const remaining = [
     ...(bySecret.length > 0 ? ['Export the federation secret again before another datacenter uses it.'] : []),
-    ...(compromised ? ['Run `hanse federation members`, and evict any datacenter that you do not know.'] : []),
+    ...(compromised ? ['Run `hanse federation members`, and evict any datacenter that you do not recognize.'] : []),
   ]
   return { preventedBy, revokes, remaining }
 }

@@ -32,7 +32,7 @@ export function tlsServerCas(caPem: string): readonly ServerCA[] {
   const byExpiry = parsePemBundle(caPem).toSorted((a, b) => a.validToDate.getTime() - b.validToDate.getTime())
   const latest = new Map<string, X509Certificate>(byExpiry.map((each) => [caIdOf(each), each]))
   if (latest.size > MAX_TLS_CAS) {
-    const reason = `it has ${latest.size} CAs, and the federation trusts at most ${MAX_TLS_CAS}`
+    const reason = `the file contains ${latest.size} CAs, but the federation trusts at most ${MAX_TLS_CAS}`
     throw joinError('SERVER_CA_UNUSABLE', { source: 'tls.internal_rpc.ca_file', reason })
   }
   return [...latest].map(([ID, certificate]) => ServerCA.of({ ID, CertPEM: certificate.toString(), Source: 'tls' }))

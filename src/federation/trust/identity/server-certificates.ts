@@ -110,7 +110,7 @@ export interface ServerCertificateParams {
 /** Issues the certificate that all servers of a member share. @returns the certificate, then the CA's chain */
 export function issueServerCertificate(ca: PemPair, order: ServerCertificateParams): string {
   const { member, domain, publicKey, wallMs, random } = order
-  const signer = signerFromPem(ca.certPem, ca.keyPem, 'the CA of the servers')
+  const signer = signerFromPem(ca.certPem, ca.keyPem, 'the server CA')
   if (signer.notAfterMs <= wallMs) {
     throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter: member.Datacenter, reason: 'the CA has expired' })
   }

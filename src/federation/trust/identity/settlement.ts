@@ -79,5 +79,6 @@ async function revokeUnusedTokens(context: JoinContext): Promise<void> {
     tx.updateFederationTrust((trust): FederationTrust => ({ ...trust, Members: trust.Members?.map(without) ?? null }))
     return accessors
   })
-  for (const accessor of revoked) log.info('revoked the replication token of a converted datacenter', { accessor })
+  for (const accessor of revoked)
+    log.info('revoked the replication token of a datacenter that has rejoined by invitation', { accessor })
 }

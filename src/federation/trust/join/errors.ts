@@ -35,9 +35,9 @@ export const joinError = errorTable({
   INVITATION_PIN_MISMATCH: {
     status: 502,
     message: ({ address, primary }: { address: string; primary: string }) =>
-      `Cannot join the federation: the server behind gateway ${address} could not prove that it belongs to primary "${primary}": it has no valid certificate for that name from the CA that the invitation pins`,
+      `Cannot join the federation: the server behind gateway ${address} could not prove that it belongs to primary "${primary}". The server must present a valid certificate for that datacenter, issued by the CA pinned in the invitation`,
     hint: () =>
-      'the secret in the invitation was not disclosed to that server. If the CA of the servers was rotated, create a new invitation',
+      'the secret in the invitation was not disclosed to that server. If the server CA was rotated, create a new invitation',
   },
   JOIN_UNREACHABLE: {
     status: 502,
@@ -49,7 +49,7 @@ export const joinError = errorTable({
     status: 400,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
       `Cannot join the federation: datacenter "${datacenter}" ${reason}`,
-    hint: () => 'the invitation has not been used; correct the cause, and join again',
+    hint: () => 'the invitation has not been used, so you can fix the problem and retry with the same invitation',
   },
   INVITE_NOT_POSSIBLE: {
     status: 400,
@@ -79,18 +79,18 @@ export const joinError = errorTable({
   SERVER_CA_UNUSABLE: {
     status: 400,
     message: ({ source, reason }: { source: string; reason: string }) =>
-      `Cannot use "${source}" as the CA of the servers: ${reason}`,
-    hint: () => 'correct the files of federation.server_ca; until then, the current CA stays in use',
+      `Cannot use "${source}" as the server CA: ${reason}`,
+    hint: () => 'fix the CA files configured in federation.server_ca; until then, the current CA stays in use',
   },
   SERVER_CA_PENDING: {
     status: 500,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
-      `Cannot activate the new CA of the servers yet: it waits for datacenter "${datacenter}", because ${reason}`,
+      `Cannot activate the new server CA yet: datacenter "${datacenter}" is not ready, because ${reason}`,
     hint: () => 'bring that datacenter back, upgrade it, or evict it; until then, the current CA stays in use',
   },
   SERVER_CA_NOT_EXPORTED: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Cannot export the CA of the servers: ${reason}`,
+    message: ({ reason }: { reason: string }) => `Cannot export the server CA: ${reason}`,
     hint: () => 'to add a datacenter without sharing the CA, run: hanse federation invite',
   },
 })

@@ -82,8 +82,10 @@ export class InvitationService {
         signal.addEventListener('abort', () => timer.cancel(), { once: true })
       })
     core.addReconciler('leader', 'renew the server certificate', serverCertificateRenewalTask(context, renew))
-    core.addReconciler('primary', 'withdraw the old credentials of members', () => revokeSupersededCredentials(context))
-    const keep = core.addReconciler('primary', 'update the CAs of the servers', () => keeper.reconcile())
+    core.addReconciler('primary', 'revoke the superseded credentials of member datacenters', () =>
+      revokeSupersededCredentials(context),
+    )
+    const keep = core.addReconciler('primary', 'update the server CAs', () => keeper.reconcile())
     core.addReconciler('secondary', 'update the federation status', () => keeper.clearFileProblem())
     if (context.caFiles) poll('primary', keep)
     const join = core.addReconciler('leader', 'join the federation', (signal) =>

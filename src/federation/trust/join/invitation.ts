@@ -84,9 +84,9 @@ export function parseInvitation(text: string, source: string): Invitation {
   if (!line.startsWith(PREFIX)) throw invalid(`it does not begin with "${PREFIX}"`)
   const [version, payload = '', checksum, ...rest] = line.slice(PREFIX.length).split('.')
   if (checksum !== checksumOf(payload) || rest.length > 0) {
-    throw invalid('it is truncated or altered: its checksum does not match')
+    throw invalid('it is truncated or altered (checksum mismatch)')
   }
-  if (version !== VERSION) throw invalid('it has a format that this release does not know')
+  if (version !== VERSION) throw invalid('this release of Hanse does not support its format version')
   const parsed = jsonObjectIn(payload)
   const fields = Object.entries(FIELDS).map(([name, isValid]) => {
     const value: unknown = Reflect.get(parsed, name)

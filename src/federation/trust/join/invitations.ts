@@ -45,7 +45,7 @@ export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvit
     (each) => each.expiresAtMs + RETENTION_MS < createdAtMs || (each.datacenter === datacenter && !each.redeemedBy),
   )
   if (tx.trustSecrets.withPrefix(PREFIX).length >= MAX_INVITATIONS) {
-    const reason = `there have been ${MAX_INVITATIONS} invitations within a day`
+    const reason = `the limit of ${MAX_INVITATIONS} invitations within a day has been reached`
     throw joinError('INVITE_NOT_POSSIBLE', { datacenter, reason })
   }
   putJsonSecret(tx, PREFIX + id, invitation)
@@ -61,7 +61,7 @@ export function authenticateInvitation(
     ? readJsonSecret<StoredInvitation>(tx, PREFIX + InvitationID)
     : undefined
   if (invitation?.secretHash !== credentialHash(Secret)) {
-    throw refused('it is unknown: it is too old, or a newer invitation has replaced it')
+    throw refused('it is unknown. The invitation may have expired or been replaced by a newer one')
   }
   if (invitation.datacenter !== Member) throw refused(`it is for datacenter "${invitation.datacenter}"`)
   return invitation
@@ -90,7 +90,8 @@ export function redeemInvitation(
     Datacenter === datacenter && Status !== 'active' && Date.parse(EndedAt) > invitation.createdAtMs
   if (trust?.Members?.some(endedLater)) throw refused('the datacenter has left or was evicted since it was invited')
   if (datacenter === trust?.Primary) throw refused('the datacenter is the primary')
-  if (!before && activeMembers(trust).length >= MAX_ACTIVE_MEMBERS) throw refused('the federation is full')
+  if (!before && activeMembers(trust).length >= MAX_ACTIVE_MEMBERS)
+    throw refused('the federation has reached the maximum number of member datacenters')
   const member = admittedMember(before, invitation, { ID: uuid(random), hash: request.CredentialHash, wallMs })
   tx.updateFederationTrust((each): FederationTrust => {
     if (before) return withUpdatedMember(each, datacenter, () => member)

@@ -45,13 +45,14 @@ export function authorizeTrustChange<A>(_: A, permissions: AclPermissions): void
 
 /** Applies checks beyond ACL permissions to a federation change. Returns the reason to deny it, or undefined. */
 function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: CallContext): string | undefined {
-  if (readState(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local)) return 'the token is not global'
+  if (readState(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local))
+    return 'a global ACL token is required, but the token is local'
   // Deny requests forwarded by an invited datacenter. It can capture the tokens that it forwards, and could use one to
   // take over another member or widen its own permissions.
   const caller = activeMember(context.core.record(), callerDatacenter ?? '')
   const isInvited = caller?.JoinedBy === 'invitation' || caller?.Converting
   if (!isInvited || caller.Datacenter === context.core.datacenter) return undefined
-  return `the invited datacenter "${caller.Datacenter}" may not send this command; run it in the primary`
+  return `datacenter "${caller.Datacenter}" joined by invitation, so it may not send this command. Run the command in the primary`
 }
 
 function prefixesRefusal(prefixes: readonly string[] | null): string | undefined {
@@ -90,13 +91,13 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
       unsupported &&
       wouldLegacyMembersRejectInvitee(core.record(), datacenter, signer?.ca, context.local()?.caPem ?? '')
     ) {
-      return `datacenter "${unsupported.Datacenter}" would not trust its servers, because ${unsupported.Reason}. Upgrade that datacenter, or set federation.server_ca in the primary to the CA that it trusts`
+      return `datacenter "${unsupported.Datacenter}" would not trust the invited datacenter's servers, because ${unsupported.Reason}. Upgrade "${unsupported.Datacenter}", or set federation.server_ca in the primary to the CA that "${unsupported.Datacenter}" already trusts`
     }
     if (signer || (!caFiles && !core.record()?.ServerCAs?.length)) return undefined
     const names = membersNotTrustingCa(context, stagedServerCa(core.record())?.ID ?? '').map(
       (each) => `"${each.Datacenter}"`,
     )
-    return `the primary's new CA of the servers is not active yet; it waits for ${names.join(', ') || 'the primary'}`
+    return `the primary's new server CA is not active yet; activation is waiting for ${names.join(', ') || 'the primary'}`
   }
 
   return writeOperation({
@@ -113,13 +114,14 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
       const { state, clock, random } = call
       core.requireRecord()
       if (!isInvitableName(datacenter) || datacenter === PENDING_PRIMARY) {
-        throw refused('the name must consist of 1 to 64 of the characters a-z, 0-9, - and _')
+        throw refused('the name must be 1 to 64 characters long and contain only a-z, 0-9, - and _')
       }
       if (datacenter === core.datacenter) throw refused('it is the primary')
       const ttlMs = Math.ceil((parseDuration(TTL || DEFAULT_TTL) ?? 0) / NS_PER_MS)
       if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
       const gateways = gatewayAddresses(readState(context, catalogGateways), 'wan', 'local')
-      if (gateways.length === 0) throw refused('the primary has no healthy mesh gateway that exposes its servers')
+      if (gateways.length === 0)
+        throw refused('the primary has no healthy mesh gateway that exposes its servers (-expose-servers)')
       const reason =
         callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes) ?? (await signerRefusal(datacenter))
       if (reason !== undefined) throw refused(reason)
@@ -134,7 +136,7 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
           activateServerCa(tx, ca.id, false)
         }
         const signer = serverSigner(tx)
-        if (!signer) throw refused("the primary's new CA of the servers is not active yet")
+        if (!signer) throw refused("the primary's new server CA is not active yet")
         tx.updateFederationTrust(withIssuerBinding)
         storeInvitation(tx, id, { datacenter, secretHash: credentialHash(secret), createdAtMs, expiresAtMs, prefixes })
         return signer.ca.ID

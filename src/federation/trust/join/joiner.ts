@@ -164,13 +164,13 @@ export class Joiner {
         'is a primary; replace primary_datacenter with federation.invitation_file, and restart its servers',
       )
     if (invitation.domain !== domain) {
-      throw impossible(`has the domain "${domain}", and the federation has "${invitation.domain}"`)
+      throw impossible(`has the domain "${domain}", but the federation has "${invitation.domain}"`)
     }
     if (invitation.acls !== acls)
-      throw impossible(`has ACLs ${onOff(acls)}, and the federation has them ${onOff(!acls)}`)
+      throw impossible(`has ACLs ${onOff(acls)}, but the federation has them ${onOff(!acls)}`)
     if (invitation.encrypted !== wan.encrypted) {
       const [own, other] = [onOff(wan.encrypted), onOff(!wan.encrypted)]
-      throw impossible(`has gossip encryption (setting "encrypt") ${own}, and the federation has it ${other}`)
+      throw impossible(`has gossip encryption (setting "encrypt") ${own}, but the federation has it ${other}`)
     }
     const servers = lan.members().flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
     const unsupported = trustUnsupportedReason(servers)

@@ -7,6 +7,6 @@ export const secretsCheckError = errorTable({
   SECRETS_CHECK_INVALID: {
     status: 400,
     message: ({ secrets, length }: { secrets: number; length: number }) =>
-      `Invalid check of Kubernetes Secrets: the request may list at most ${secrets} Secrets, and each value must be one line of at most ${length} characters`,
+      `Invalid report of outdated Kubernetes Secrets: the request may list at most ${secrets} Secrets, and each value must be one line of at most ${length} characters`,
   },
 })

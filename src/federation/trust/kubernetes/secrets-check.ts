@@ -25,7 +25,7 @@ const CHECK = 'kubernetes-secrets-check'
 const MAX_STALE_SECRETS = 16
 /** Maximum length of a Secret's name or a step. The primary rejects trust reports with longer names. */
 const MAX_TEXT_LENGTH = 256
-const UNCHECKED = 'the controller has not checked them yet (see `hanse k8s status`)'
+const UNCHECKED = 'the controller has not checked the Secrets yet (see `hanse k8s status`)'
 
 function stepOf(trust: FederationTrust | undefined): string {
   const rotation = runningRotation(trust)

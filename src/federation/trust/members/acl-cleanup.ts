@@ -19,7 +19,7 @@ export interface AclCleanupResult {
   readonly remaining: readonly string[]
 }
 
-const REPLACE_TOKEN = 'To replace it, run: hanse federation rotate replication'
+const REPLACE_TOKEN = 'To replace the token, run: hanse federation rotate replication'
 
 /**
  * Deletes the replication tokens that a datacenter has presented, unless a remaining member may need them. Runs in the
@@ -41,7 +41,7 @@ export function deleteReplicationTokens(
   const remaining: string[] = []
   if (accessors.size === 0 && ended.some(({ HeldSecret }) => HeldSecret)) {
     remaining.push(
-      `Its replication token is still valid, because the primary does not know which one it is. ${REPLACE_TOKEN}`,
+      `The removed datacenter's replication token is still valid, because the primary does not know which token that datacenter used. ${REPLACE_TOKEN}`,
     )
   }
   for (const accessor of accessors) {
@@ -49,13 +49,13 @@ export function deleteReplicationTokens(
     // The federation secret gives every secondary the same token, so assume that a member with an unknown token uses
     // this one.
     const sharing = users.filter(({ ReplicationAccessors: known }) => !known?.length || known.includes(accessor))
-    const kept = `Its replication token ${accessor} is still valid, because`
+    const kept = `The removed datacenter's replication token ${accessor} is still valid, because`
     if (sharing.length > 0) {
       remaining.push(
         `${kept} it may be in use in ${listOf(sharing.map(({ Datacenter }) => Datacenter))}. ${REPLACE_TOKEN}`,
       )
     } else if (accessor === caller) {
-      remaining.push(`${kept} this command used it. Run the command again with another token.`)
+      remaining.push(`${kept} you ran this command with that token. Run the command again with another token.`)
     } else {
       tx.deleteAclToken(accessor)
       revoked.push(`replication token ${accessor}`)

@@ -47,7 +47,7 @@ export function trackMemberPresence(core: TrustCore): void {
   }
   const changedIn = (trust: FederationTrust | undefined) =>
     trust?.Primary === core.datacenter ? activeMembers(trust).filter((member) => observed(member) !== member) : []
-  core.addReconciler('primary', 'record which members are present', async () => {
+  core.addReconciler('primary', 'record which member datacenters are in the WAN pool', async () => {
     const inPool = new Set(wan?.members().map((member) => asServer(member)?.datacenter))
     for (const { Datacenter, ID } of activeMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
     // Use one transaction per member: the retained ServiceExports of several members could exceed the size limit.

@@ -8,10 +8,10 @@ import { membersBlockingIssuerBinding } from '../mesh-ca/issuer-binding.ts'
 import { type MembersView, presentMembers } from '../waits.ts'
 
 const DESCRIPTIONS = {
-  eviction: 'every datacenter refuses an evicted one',
-  'datacenter-identity': 'a datacenter can issue service certificates only in its own name',
-  'least-privilege': 'secondaries have no all-powerful token and cannot read global tokens',
-  'server-identity': 'no secondary has had the key of a CA that the servers trust',
+  eviction: 'all datacenters reject an evicted datacenter',
+  'datacenter-identity': 'a datacenter can issue certificates only for its own services',
+  'least-privilege': 'secondaries have no token with full privileges and cannot read global tokens',
+  'server-identity': 'no secondary has ever had the private key of a trusted server CA',
 } as const
 
 const UPGRADE = 'run this release of Hanse on all servers of these datacenters'
@@ -55,11 +55,11 @@ export function evaluateProtections(
   const uninvited = activeMembers(trust)
     .filter(({ Datacenter, JoinedBy }) => Datacenter !== trust.Primary && JoinedBy !== 'invitation')
     .map(because('it has not joined by invitation'))
-  const convert = uninvited.length === 0 ? '' : 'convert these datacenters with: hanse federation invite'
+  const convert = uninvited.length === 0 ? '' : 'make these datacenters rejoin by invitation: hanse federation invite'
   // The federation secret contains the key of the CA in the primary's `tls` settings.
   const trustsSharedCa = !trust.ServerCAs?.length || trust.ServerCAs.some(({ Source }) => Source === 'tls')
   const holders = new Map(trust.Members?.filter(({ HeldSecret }) => HeldSecret).map((each) => [each.Datacenter, each]))
-  const keyHolders = trustsSharedCa ? [...holders.values()].map(because('it has held the federation secret')) : []
+  const keyHolders = trustsSharedCa ? [...holders.values()].map(because('it had access to the federation secret')) : []
   return [
     protection('eviction', unsupported, upgrade),
     protection('datacenter-identity', unbound, upgrade || identityRemedy(trust)),

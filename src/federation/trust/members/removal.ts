@@ -88,7 +88,7 @@ async function remove(
     Status,
     Repeated: isRepeated,
     Revoked: [
-      'its server certificates: no RPC and no gossip',
+      'its server certificates, which blocks its RPC and gossip traffic',
       'its mesh gateway routes and virtual IPs',
       'the certificates of its services',
       ...issuers,
@@ -188,18 +188,18 @@ function remainingSteps(
   if (status === 'left') {
     return [
       ...steps,
-      `Stop the servers of ${name}. If its data may fall into other hands, run: hanse federation evict ${name}`,
+      `Stop the servers of ${name}. If an untrusted party could obtain their data, run: hanse federation evict ${name}`,
     ]
   }
   // The original primary (`founder`) had access to every key and token, so it needs the same warning.
   if (entries.some(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')) {
     steps.push(
-      `${name} has held the federation secret, with which it could get the keys of both CAs${acls ? ' and every global token' : ''}. Unless you have done so since the eviction, run: hanse federation rotate all -compromised`,
+      `${name} had access to the federation secret, so it could have obtained the server CA key and the mesh CA key${acls ? ', as well as every global token' : ''}. Unless you have already rotated these since the eviction, run: hanse federation rotate all -compromised`,
     )
   }
   if (trust.IssuerBinding !== 'enforced') {
     steps.push(
-      `${name} can sign service certificates in other datacenters' names until the protection "datacenter-identity" is in effect. To check, run: hanse federation status`,
+      `${name} can sign service certificates that impersonate other datacenters until the protection "datacenter-identity" is in effect. To check, run: hanse federation status`,
     )
   }
   if (trust.Rotation?.Targets?.includes('gossip') && trust.Rotation.Done < (trust.Rotation.Steps?.length ?? 0)) {

@@ -35,7 +35,7 @@ export function lostEvictionProblems(core: TrustCore): readonly FederationProble
   }).value
   return lost.map(({ name, witness }) => ({
     Code: 'EVICTION_LOST',
-    Message: `Datacenter "${witness}" knows that "${name}" was evicted, but primary "${core.primary}" does not. The primary may have been restored from an older snapshot`,
+    Message: `Datacenter "${witness}" has recorded that "${name}" was evicted, but primary "${core.primary}" has no record of the eviction. The primary may have been restored from an older snapshot`,
     Hint: `if the eviction was intended, repeat it: hanse federation evict ${name}`,
   }))
 }

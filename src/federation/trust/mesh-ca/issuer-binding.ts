@@ -27,8 +27,8 @@ function trustsIssuers(issuers: readonly MeshIssuer[]): ServerReportCheck {
     const isTrusted = ({ Subject, RootID }: MeshIssuer) =>
       TrustedIssuers?.includes(Subject) && TrustedRoots?.includes(RootID)
     if (issuers.every(isTrusted)) return undefined
-    if (Unenforcing?.length) return `has built-in sidecars of an earlier release (${Unenforcing.join(', ')})`
-    return appendLaggingProxies('or one of its proxies does not know all issuers yet', server)
+    if (Unenforcing?.length) return `serves built-in sidecars that run an earlier release (${Unenforcing.join(', ')})`
+    return appendLaggingProxies('or one of its proxies does not trust all intermediate CAs yet', server)
   })
 }
 
@@ -44,9 +44,13 @@ export function membersBlockingIssuerBinding(view: MembersView): readonly Blocki
     // A server with an outdated trust record could start signing with a new intermediate before all proxies trust it.
     if (compareTrustVersions(server, trust) < 0) return 'has not applied the current trust record'
     const keyIds = (member.Issuers ?? []).map(issuerKeyId)
-    if (!keyIds.includes(server.SigningKeyID)) return 'does not sign with a named intermediate yet'
+    if (!keyIds.includes(server.SigningKeyID))
+      return 'does not yet sign with an intermediate CA that is registered for its datacenter'
     if (server.Proxies.LeafAuthorityKeyIDs?.some((keyId) => !keyIds.includes(keyId))) {
-      return appendLaggingProxies('still has leaf certificates from an unnamed issuer', server)
+      return appendLaggingProxies(
+        'still has leaf certificates from a CA that is not registered for its datacenter',
+        server,
+      )
     }
     return trustsAll(server, member)
   })

@@ -41,7 +41,9 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
     if (progress.kind === 'staged') {
       const distrusting = waits(run, trustsRoot(progress.rootId))
       if (step === 'distribute' || distrusting.length > 0) return distrusting
-      return own('the new root is not active yet: datacenters that send no reports need time to fetch it')
+      return own(
+        'the new root is not active yet: datacenters that do not report their progress are given time to fetch the root first',
+      )
     }
     if (step === 'distribute') return []
     if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, usesNoOutdatedIssuer)
@@ -71,19 +73,25 @@ function hasDropped(rootIds: readonly string[]): ServerReportCheck {
 
 function remainingSteps(core: TrustCore, ca: CADriver, compromised: boolean): readonly string[] {
   if (ca.hasRootFiles && !compromised) {
-    return ['The mesh CA comes from files, so only its intermediates change. To change the CA, replace the files.']
+    return [
+      'The mesh root CA is loaded from files, so only the intermediate CAs are rotated. To rotate the root, replace the files.',
+    ]
   }
   const steps: string[] = []
   if (ca.hasRootFiles) {
     steps.push(
-      'The mesh CA comes from files: the rotation completes only after you replace them with a CA that has a new key.',
+      'The mesh root CA is loaded from files, so the rotation completes only after you update those files with a CA that has a new key.',
     )
   }
-  if (!compromised) return [...steps, 'The old mesh root stays trusted for twice LeafCertTTL.']
+  if (!compromised)
+    return [...steps, 'The old mesh root stays trusted for twice the leaf certificate lifetime (LeafCertTTL).']
   if (ca.hasRootFiles) steps.push('Revoke the old mesh CA in your PKI.')
   const gone = activeMembers(core.record()).filter(({ Lost, Absent }) => Lost || Absent)
   return [
     ...steps,
-    ...gone.map(({ Datacenter }) => `The services of "${Datacenter}" are rejected until its servers return.`),
+    ...gone.map(
+      ({ Datacenter }) =>
+        `The service certificates of "${Datacenter}" are rejected until the servers of that datacenter are back online.`,
+    ),
   ]
 }

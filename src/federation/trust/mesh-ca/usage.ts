@@ -51,7 +51,7 @@ export function usesOnlyRoots(roots: readonly CARoot[]): ServerReportCheck {
   const ids = roots.map(({ ID }) => ID)
   const rootKeys = roots.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
   return requireCompleteProxyReport((server, { Issuers }) => {
-    if (!ids.includes(server.SigningRootID)) return 'still signs under an old root'
+    if (!ids.includes(server.SigningRootID)) return 'still issues certificates that chain to an old root'
     const issuerKeys = (Issuers ?? []).filter(({ RootID }) => ids.includes(RootID)).map(issuerKeyId)
     const allowed = [server.SigningKeyID, ...rootKeys, ...issuerKeys]
     const isDone = (server.Proxies.LeafAuthorityKeyIDs ?? []).every((keyId) => allowed.includes(keyId))

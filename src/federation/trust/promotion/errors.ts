@@ -24,24 +24,25 @@ export const promotionError = errorTable({
   PROMOTION_UNSUPPORTED: {
     status: 409,
     message: refused,
-    hint: () => 'upgrade or evict that datacenter, or edit primary_datacenter on all servers instead',
+    hint: () => 'upgrade or evict the listed datacenters, or edit primary_datacenter on all servers instead',
   },
   PROMOTION_NO_TOKENS: {
     status: 409,
     message: ({ candidate }: { candidate: string }) =>
       refused({ candidate, reason: 'it does not replicate tokens, so all global tokens would be lost' }),
-    hint: () => 'promote another secondary, or set acl.enable_token_replication there while the primary is running',
+    hint: () =>
+      'promote another secondary, or set acl.enable_token_replication in the datacenter to be promoted while the primary is running',
   },
   PROMOTION_LAGS: {
     status: 409,
     message: ({ candidate, reason }: Refusal) => refused({ candidate, reason: `it lags behind: ${reason}` }),
     hint: () =>
-      'repair its replication (hanse federation status), or promote another secondary; if the primary is lost, -force accepts the loss of the missing changes',
+      'fix replication in the datacenter to be promoted (see hanse federation status), or promote another secondary. If the primary is lost, add -force to promote anyway and lose the unreplicated changes',
   },
   PROMOTION_PRIMARY_RESPONDS: {
     status: 409,
     message: ({ candidate, primary, witness }: { candidate: string; primary: string; witness: string }) =>
-      refused({ candidate, reason: `primary "${primary}" is not lost: it responds to "${witness}"` }),
+      refused({ candidate, reason: `primary "${primary}" is not lost, because it still responds to "${witness}"` }),
     hint: () => 'run the command without -primary-lost, or stop the servers of the primary first',
   },
   PROMOTION_UNREACHABLE: {
@@ -57,14 +58,14 @@ export const promotionError = errorTable({
     message: ({ candidate, datacenter, reason }: Refusal & { datacenter: string }) =>
       refused({
         candidate,
-        reason: `primary "${datacenter}" did not respond: ${reason}; run the command again, with -primary-lost if the primary is lost`,
+        reason: `primary "${datacenter}" did not respond: ${reason}. Run the command again. If the primary is down and cannot be recovered, add -primary-lost`,
       }),
   },
   PROMOTION_REFUSED: {
     status: 409,
     message: refused,
     hint: () =>
-      'the primary has refused to hand over; to find the cause, run in the datacenter to be promoted: hanse federation status',
+      'the primary has refused to hand over its role. To find the cause, run "hanse federation status" in the datacenter to be promoted',
   },
   PROMOTION_CONFLICT: {
     status: 409,

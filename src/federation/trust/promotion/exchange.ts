@@ -52,7 +52,7 @@ export class PromotionExchange {
     scope: 'here',
     onLeader: true,
     callers: () => ANY_DATACENTER,
-    publicReason: "a promotion carries the signature of the operator's token, and contains no secret",
+    publicReason: "a promotion notice is signed with the operator's token, and contains no secret",
     run: async ({ callerDatacenter = '' }, { Notice }) => {
       const Refusal = (Notice && (await this.#consider(Notice, callerDatacenter, false))) ?? ''
       if (Refusal !== '') this.#askPrimary()
@@ -80,7 +80,7 @@ export class PromotionExchange {
     const { state, log, clock } = core.dependencies
     const judge = (tx: ReadTx) => {
       const trust = tx.federationTrust()
-      if (trust === undefined) return { refusal: 'it has no list of members yet' }
+      if (trust === undefined) return { refusal: 'it has no list of member datacenters yet' }
       if (!isNewerPromotion(notice, trust)) return {}
       const isEndorsed = isReply && sender === trust.Primary && sender === core.primary
       const verifier = { acl: core.endpoints.acl, wallMs: clock.wallMs() }
@@ -124,7 +124,7 @@ export class PromotionExchange {
           return true
         },
         (error: unknown) => {
-          log.trace('failed to exchange promotions', { datacenter, error: messageOf(error) })
+          log.trace('failed to exchange promotion notices with a datacenter', { datacenter, error: messageOf(error) })
           return false
         },
       )

@@ -52,7 +52,7 @@ export class Handover {
     scope: 'here',
     onLeader: true,
     callers: () => ANY_DATACENTER,
-    publicReason: "the promotion carries the signature of the operator's token",
+    publicReason: "the promotion notice is signed with the operator's token",
     run: async (_, { Notice }) => {
       if (Notice === null) throw promotionError('PROMOTION_INVALID', { candidate: '', reason: 'the request is empty' })
       await this.#handOver(Notice)
@@ -126,7 +126,7 @@ export class Handover {
       if (replica.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
       if (replica.Lag === '' && (await accept(replica))) return
       if (clock.nowMs() >= deadlineMs) {
-        const reason = sanitizeForDisplay(replica.Lag) || 'it has not replicated the list of members'
+        const reason = sanitizeForDisplay(replica.Lag) || 'it has not replicated the list of member datacenters'
         throw promotionError('PROMOTION_LAGS', { candidate, reason })
       }
       await sleep(clock, RETRY_MS)
@@ -141,7 +141,8 @@ export class Handover {
     const { value } = await this.#core.dependencies.state.write((tx) => {
       const trust = this.#requireValid(tx, notice)
       if (tx.trustSecrets.get(WRITE_FENCE_KEY) !== id) {
-        const reason = 'the primary has elected another leader, which has resumed writes'
+        const reason =
+          'the primary elected a new leader during the handover, and that leader has resumed accepting writes'
         throw promotionError('PROMOTION_CONFLICT', { candidate: notice.Primary, reason })
       }
       if (compareTrustVersions(replica, trust) !== 0) return false
@@ -172,6 +173,8 @@ export class Handover {
 export function requireSupportedMembers(core: TrustCore, candidate: string, isExcused = (_: string) => false): void {
   const unsupported = core.unsupportedMembers().filter(({ Datacenter }) => !isExcused(Datacenter))
   if (unsupported.length === 0) return
-  const reasons = unsupported.map(({ Datacenter, Reason }) => `"${Datacenter}" would not follow, because ${Reason}`)
+  const reasons = unsupported.map(
+    ({ Datacenter, Reason }) => `"${Datacenter}" would not switch to the new primary, because ${Reason}`,
+  )
   throw promotionError('PROMOTION_UNSUPPORTED', { candidate, reason: reasons.join('; ') })
 }

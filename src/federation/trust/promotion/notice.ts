@@ -60,8 +60,10 @@ export function signPromotionNotice(tx: ReadTx, notice: PromotionNotice, secret:
 export function invalidPromotionReason(trust: FederationTrust, { Primary, Epoch, Promotion }: PromotionNotice) {
   const { From, AccessorID, MemberID, Signature } = Promotion
   const isShort = [AccessorID, MemberID, Signature].every(({ length }) => length <= MAX_FIELD_LENGTH)
-  if (!isDatacenterName(Primary) || !isDatacenterName(From) || From === Primary || !isShort) return 'it is malformed'
-  if (Epoch > trust.Epoch + MAX_EPOCH_STEP) return `its epoch is more than ${MAX_EPOCH_STEP} ahead`
+  if (!isDatacenterName(Primary) || !isDatacenterName(From) || From === Primary || !isShort)
+    return 'the promotion notice is malformed'
+  if (Epoch > trust.Epoch + MAX_EPOCH_STEP)
+    return `the epoch in the promotion notice exceeds the current epoch by more than ${MAX_EPOCH_STEP}`
   // Reject the member ID of a former member. Allow an unknown ID, because that member may have joined while this
   // datacenter was unreachable.
   const named = trust.Members?.find(({ ID }) => ID === MemberID)
@@ -82,7 +84,8 @@ export function unauthorizedPromotionReason(
     return isMember ? undefined : `"${notice.Primary}" is not a member of the federation`
   }
   const token = tx.aclTokens.get(notice.Promotion.AccessorID)
-  if (token === undefined) return 'the token that signed the promotion is not replicated there'
+  if (token === undefined)
+    return 'the token that signed the promotion is not replicated to the datacenter that must verify the signature'
   if (token.Local || isExpired(token, wallMs)) return 'the token that signed the promotion is local or has expired'
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'

@@ -89,7 +89,7 @@ function signedNotice(
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
     // Reject a token that expires: the lost primary must be able to verify the signature whenever it comes back.
     if (PrimaryLost && !Force && token?.ExpirationTime) {
-      const reason = `the token expires, and "${From}" would remain a primary if it returned after that: use a token that does not expire, or add -force`
+      const reason = `the token has an expiration time. If "${From}" came back after the token expired, it would reject the promotion and remain a primary. Use a token that does not expire, or add -force`
       throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
     }
     return notice

@@ -32,10 +32,14 @@ export function setUpPromotion(
   core.addOperations(promote, handover.operation, exchange.operation, replicaState)
   core.addTask('leader', (signal) => exchange.lead(signal))
   core.addTask('secondary', (signal) => persistReplicationProgress(core, () => sources.replicators.status, signal))
-  core.addReconciler('primary', 'take over the list of members', () => overrulePromotion(core))
-  core.addReconciler('primary', 'prepare the credential for a promotion', () => prepareStandbyCredential(core))
-  core.addReconciler('primary', 'record the return of the previous primary', () => recordReturns(core))
-  core.addReconciler('secondary', 'delete the records of a former primary', () => dropPrimaryRecords(core))
+  core.addReconciler('primary', 'take ownership of the list of member datacenters', () => overrulePromotion(core))
+  core.addReconciler('primary', 'prepare a member credential for becoming a secondary', () =>
+    prepareStandbyCredential(core),
+  )
+  core.addReconciler('primary', 'record that the previous primary is back online', () => recordReturns(core))
+  core.addReconciler('secondary', 'delete the records left from when this datacenter was the primary', () =>
+    dropPrimaryRecords(core),
+  )
 }
 
 /**

@@ -34,7 +34,7 @@ function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources
     if (unreadable.length > 0) return `it cannot replicate some ${type}: ${unreadable.join('; ')}`
     if (since !== undefined && since + SAME_OUTAGE_MS < respondedWallMs) {
       const time = new Date(since).toISOString()
-      return `the replication of ${type} has been failing since ${time}, when the primary still responded: ${lastError}`
+      return `the replication of ${type} has been failing since ${time}, when the primary was still reachable: ${lastError}`
     }
   }
   return ''
@@ -62,7 +62,7 @@ export function replicaStateOperation(
     scope: 'here',
     onLeader: true,
     callers: ({ CatchUp }, { primaryDatacenter }) => (CatchUp ? primaryDatacenter : ANY_DATACENTER),
-    publicReason: 'it tells servers only the progress of replication, and no token can be resolved without the primary',
+    publicReason: 'reveals only replication progress, and must work while the primary is unavailable to resolve tokens',
     async run({ state, acl }, { CatchUp }) {
       const failure = CatchUp ? await catchUp(sources) : ''
       const PrimaryResponds = CatchUp || core.isPrimary || (await pingDatacenter(core, core.primary))
@@ -82,13 +82,13 @@ export function replicaStateOperation(
  * Replicas that differ are compared by replication index. If either index is unknown, the candidate is assumed to lag.
  */
 export function describeReplicaLag(candidate: ReplicaState, other: ReplicaState, name: string): string | undefined {
-  if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of members`
+  if (compareTrustVersions(other, candidate) > 0) return `"${name}" has a newer list of member datacenters`
   for (const [type, ours] of Object.entries(candidate.Types ?? {})) {
     const theirs = other.Types?.[type]
     if (theirs === undefined || theirs.Digest === ours.Digest) continue
     if (theirs.Index === 0 || ours.Index === 0) return `"${name}" has different ${type}, which may be newer`
     if (theirs.Index > ours.Index)
-      return `"${name}" has ${type} up to index ${theirs.Index}, but the candidate only up to ${ours.Index}`
+      return `"${name}" has replicated ${type} up to index ${theirs.Index}, but the datacenter to be promoted has only reached index ${ours.Index}`
   }
   return undefined
 }

@@ -16,13 +16,14 @@ export const rotationError = errorTable({
   },
   ROTATION_RECIPIENTS_CHANGED: {
     status: 409,
-    message: () => 'Cannot start the rotation: the members or their mesh gateways have changed since the plan was made',
+    message: () =>
+      'Cannot start the rotation: the member datacenters or their mesh gateways have changed since the rotation plan was created',
     hint: () => 'run the command again, and check the new plan',
   },
   ROTATION_THROUGH_MEMBER: {
     status: 403,
     message: () =>
-      'Cannot replace the management token through an invited datacenter, which must not learn the new token',
+      'Cannot replace the management token through a datacenter that joined by invitation, because such a datacenter must not learn the new token',
     hint: () => 'point -http-addr at a server in the primary',
   },
   ROTATION_SECRET_INVALID: {

@@ -84,7 +84,12 @@ function waitingForPools(core: TrustCore): readonly BlockingDatacenter[] {
   const trust = core.record()
   const away = presentMembers(trust, { includeLost: true }).flatMap(({ Datacenter, Lost }) => {
     if (Lost)
-      return [{ Datacenter, Reason: `it is lost; unless it returns, run: hanse federation evict ${Datacenter}` }]
+      return [
+        {
+          Datacenter,
+          Reason: `it was declared lost during a promotion. If it will not come back, run: hanse federation evict ${Datacenter}`,
+        },
+      ]
     const servers = router.servers(Datacenter)
     const failed = servers.find(({ status }) => status === 'failed')
     if (servers.length === 0) return [{ Datacenter, Reason: 'none of its servers is in the WAN pool' }]
@@ -137,7 +142,15 @@ function remotePool(core: TrustCore, Datacenter: string, Token: string, signal: 
     const request = KeyringRequest.of({ Datacenter, Token, Operation, Key, Forwarded: true })
     const { Responses } = await core.endpoints.call(remoteKeyringOperation, request, { internal: true, signal })
     const lan = Responses?.find(({ WAN }) => !WAN)
-    return lan ?? { Keys: null, PrimaryKeys: null, NumNodes: 0, Messages: null, Error: 'the response has no result' }
+    return (
+      lan ?? {
+        Keys: null,
+        PrimaryKeys: null,
+        NumNodes: 0,
+        Messages: null,
+        Error: 'the keyring response has no result for the LAN pool',
+      }
+    )
   }
 }
 
@@ -149,7 +162,7 @@ function remainingSteps(core: TrustCore, compromised: boolean): readonly string[
     ]
   }
   const configure =
-    'On machines, set "encrypt" to the key that `hanse keyring -list -local-only` shows in that datacenter. Nodes that keep their data directory restart without this change, but new nodes need it.'
+    'In each datacenter outside Kubernetes, set "encrypt" to the key that `hanse keyring -list -local-only` shows there. New nodes need this setting. Existing nodes can restart without it, as long as they keep their data directory.'
   const restrict =
     'An attacker who has the old gossip key and can reach a LAN gossip port may have received the new key. Check `hanse members` in each datacenter; if it lists an unknown node, set serf_lan_allowed_cidrs and rotate gossip again.'
   return compromised ? [configure, restrict] : [configure]

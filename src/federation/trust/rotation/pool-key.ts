@@ -38,7 +38,7 @@ export async function advanceKeyringToStage(
     const result = await pool(operation, operand)
     if (result.Error !== '') return failureOf(operation, result).replaceAll(operand, '<key>')
   }
-  return others.length > MAX_REMOVALS ? 'more old keys have to be removed' : undefined
+  return others.length > MAX_REMOVALS ? 'some old gossip keys have not been removed yet' : undefined
 }
 
 /**

@@ -19,7 +19,7 @@ export function possiblyRestartingMembers(
     const untilMs = Date.parse(AbsentSince) + RESTART_GRACE_MS
     if (!Absent || Lost || wallMs >= untilMs) return []
     const until = new Date(untilMs).toISOString()
-    const Reason = `its servers have left, and have until ${until} to return; if it is gone for good, run: hanse federation leave ${Datacenter}`
+    const Reason = `its servers have left the WAN pool, and the rotation waits until ${until} for them to rejoin. If the datacenter is gone for good, run: hanse federation leave ${Datacenter}`
     return [{ Datacenter, Reason }]
   })
 }

@@ -102,10 +102,14 @@ function checkRequest(args: RotateRequest, plan: RotationPlan): void {
     throw rotationError('ROTATION_RECIPIENTS_CHANGED', {})
   }
   if (plan.ReplacesManagementToken && !isUuid(args.ManagementSecretID)) {
-    throw rotationError('ROTATION_SECRET_INVALID', { reason: 'must be a UUID, because all tokens are replaced' })
+    throw rotationError('ROTATION_SECRET_INVALID', {
+      reason: 'must be a UUID, because this rotation replaces the management token',
+    })
   }
   if (!plan.ReplacesManagementToken && args.ManagementSecretID !== '') {
-    throw rotationError('ROTATION_SECRET_INVALID', { reason: 'must be empty, because no token is replaced' })
+    throw rotationError('ROTATION_SECRET_INVALID', {
+      reason: 'must be empty, because this rotation does not replace the management token',
+    })
   }
 }
 

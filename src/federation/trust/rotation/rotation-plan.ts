@@ -119,13 +119,13 @@ export function manualStepsAfterRotation(
   const sharing = members.filter(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')
   if (targets.includes('server-ca') && sharing.length > 0) {
     remaining.push(
-      `The CA in the tls settings of ${namesOf(sharing)} was not replaced. It no longer counts between datacenters, but it still protects HTTPS, gRPC and RPC inside each of them. If its key was in a federation secret${rotation.Compromised ? ', the attacker has it' : ' that you want to retire'}: replace that CA as described in docs/operating/keys-and-certificates.md.`,
+      `The CA in the tls settings of ${namesOf(sharing)} was not replaced. That CA is no longer trusted for cross-datacenter connections, but it still protects HTTPS, gRPC and RPC inside each listed datacenter. If its key was in a federation secret${rotation.Compromised ? ', the attacker has the key, so' : ' that you want to retire,'} replace that CA as described in docs/operating/keys-and-certificates.md.`,
     )
   }
   const absent = members.filter(({ Absent }) => Absent)
   if (absent.length > 0) {
     remaining.push(
-      `All servers of ${namesOf(absent)} have left the WAN pool, so the rotation did not wait for them. Evict each of these datacenters, and invite it again if it is to return.`,
+      `All servers of ${namesOf(absent)} have left the WAN pool, so the rotation did not wait for them. Evict each of these datacenters. To bring one back later, invite it again.`,
     )
   }
   return [...new Set(remaining)]

@@ -17,10 +17,10 @@ const DESCRIPTION = 'Management token from hanse federation rotate -compromised'
 const MAX_NAMED_TOKENS = 20
 
 const REMAINING = [
-  'The thief may have read or created the other tokens and the auth methods. In each datacenter, list them with `hanse federation exposed`, and replace or delete them.',
-  'Auth methods stay, but issue no privileged token until you keep them with `hanse federation exposed -keep`, except to ServiceAccounts of the cluster that runs the servers. The thief can still get other tokens from an auth method or binding rule that they have created or changed.',
-  'The thief may have changed policies, roles, config entries and intentions. Review them.',
-  'Give a new token to everything that used a revoked one. A proxy cannot renew its certificates until it has one. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
+  'The attacker may have read or created any of the remaining tokens and auth methods. In each datacenter, list them with `hanse federation exposed`, and replace or delete them.',
+  'Auth methods are not deleted, but they issue no privileged tokens until you approve them with `hanse federation exposed -keep`. ServiceAccounts of the cluster that runs the servers are exempt from this restriction. An attacker who created or changed an auth method or binding rule can still use it to get unprivileged tokens.',
+  'The attacker may have changed policies, roles, config entries and intentions. Review them.',
+  'Give a new token to every client whose token was revoked. A proxy cannot renew its certificates until it has a new token. Replace acl.tokens.initial_management and acl.tokens.local_management, which the servers now ignore.',
 ]
 
 export function compromisedTokenRotation(core: TrustCore, distribution: ReplicationTokenDistributor): StagedRotation {
@@ -45,7 +45,7 @@ export function compromisedTokenRotation(core: TrustCore, distribution: Replicat
         revokes: [
           `every token with acl:write, operator:write or keyring access, in every datacenter (${tokens.length} in "${core.datacenter}")`,
           ...named,
-          'every token from a Kubernetes login, which pods replace by themselves',
+          'every token from a Kubernetes login (pods log in again automatically)',
         ],
         remaining: REMAINING,
       }

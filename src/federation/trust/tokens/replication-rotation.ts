@@ -97,7 +97,7 @@ export function replicationCredentialRotation(
       // "-" matches no rotation ID, so this returns every replication token.
       const tokens = enabled ? state.read((tx) => supersededReplicationTokens(tx, '-')).value : []
       const kept = compromised ? [] : tokens.filter(isManagementToken)
-      const isShared = `The federation secret has a revoked replication token. Before another datacenter joins with it, export it again with the token from GET /v1/federation/replication-token in "${core.datacenter}". On Kubernetes, the controller does that.`
+      const isShared = `The replication token in the federation secret is revoked. Before another datacenter joins, export the secret again with the new token from GET /v1/federation/replication-token in "${core.datacenter}". On Kubernetes, the controller updates the secret automatically.`
       return {
         preventedBy: enabled ? core.unsupportedMembers() : [],
         revokes: [...(tokens.length > kept.length ? ['every replication token'] : []), 'every member credential'],
@@ -105,7 +105,7 @@ export function replicationCredentialRotation(
           ...(tokens.length > kept.length ? [isShared] : []),
           ...kept.map(
             ({ AccessorID }) =>
-              `The management token ${AccessorID} has served as a replication token, and stays valid. Replace it, and delete it: hanse acl token delete -accessor-id ${AccessorID}`,
+              `The management token ${AccessorID} was used as a replication token, but the rotation does not revoke it. Switch its users to a new token, then run: hanse acl token delete -accessor-id ${AccessorID}`,
           ),
         ],
       }

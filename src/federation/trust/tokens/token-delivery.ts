@@ -73,7 +73,8 @@ export function setReplicationTokenOperation(core: TrustCore): CallOperation<Rep
     reply: Empty,
     scope: 'here',
     callers: (_, { primaryDatacenter }) => primaryDatacenter,
-    publicReason: "only the primary's servers may call it, and the member checks the token in the primary",
+    publicReason:
+      "only the primary's servers may call it, and the secondary verifies the delivered token with the primary",
     async run({ state, signal }, { SecretID }) {
       const hasCredential = state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)).value !== undefined
       if (core.isPrimary || hasCredential || !isUuid(SecretID)) {

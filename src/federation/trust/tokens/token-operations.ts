@@ -48,7 +48,7 @@ export const replicationTokenOperation: CallOperation<DCSpecificRequest, Replica
     // Require the caller's token to be in the local store. A token that is resolved through the primary stays cached
     // for a while after it is revoked.
     if (facts.readState((tx) => tx.aclTokens.get(permissions.accessor)) !== undefined) return
-    throw aclError('PERMISSION_REFUSED', { reason: 'the token must be stored in this datacenter' })
+    throw aclError('PERMISSION_REFUSED', { reason: 'this request requires a token that is stored in this datacenter' })
   },
   run: async ({ state }) => ({
     SecretID: state.read((tx) => tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME)).value ?? '',
@@ -88,7 +88,8 @@ export const reviewExposedCredentialsOperation: CallOperation<CredentialCleanupR
     requireAcl('write', permissions, facts)
     if (!permissions.withholdsSecrets) return
     throw aclError('PERMISSION_REFUSED', {
-      reason: "an invited datacenter may not delete or keep another datacenter's exposed tokens",
+      reason:
+        "a datacenter that joined by invitation may not delete or approve (-keep) another datacenter's exposed tokens",
     })
   },
   async run(context, { DeleteTokens, DeleteAuthMethods, Keep }) {

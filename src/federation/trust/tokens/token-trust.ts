@@ -94,8 +94,8 @@ export function tokenProblems({
     const { tokens, methods } = unreviewedExposedCredentials(tx, isPrimary)
     const exposed = {
       Code: 'TOKENS_EXPOSED',
-      Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise, which the thief may have read or created`,
-      Hint: 'replace or delete them; to list them, run: hanse federation exposed',
+      Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise. The attacker may have read or created them`,
+      Hint: 'replace or delete these tokens and auth methods; to list them, run: hanse federation exposed',
     }
     const hasInvited = activeMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =
