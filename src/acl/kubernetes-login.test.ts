@@ -135,7 +135,7 @@ test('a login explains Kubernetes API failures without leaking a secret', async 
     const otherCa = createCertificateAuthority().certPem
     await fails(
       methodOf({ url: server.url, caPem: otherCa }),
-      /not reachable: its certificate is not signed by the auth method's CA$/,
+      /not reachable: the endpoint's TLS certificate is not signed by the auth method's CA$/,
     )
     assert.equal(server.received.length, 0)
   })

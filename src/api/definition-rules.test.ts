@@ -58,7 +58,7 @@ test('the ports of a service have valid DNS names, and one port is the default',
   register({ Ports: [port('http'), port('admin', 81, true)], Port: 81 })
   register({ ports: [{ name: 'http', port: 80 }], connect: { native: true } })
   const wrong: readonly (readonly [object, RegExp])[] = [
-    [{ Ports: [port('a.b')] }, /Ports: the name "a.b" must be at most 63 characters of a-z, 0-9 and inner hyphens/],
+    [{ Ports: [port('a.b')] }, /Ports: the name "a.b" must be at most 63 characters of a-z, 0-9 and hyphens, and must not start or end with a hyphen/],
     [{ Ports: [port('a'), port('a')] }, /Ports: the name "a" is used twice/],
     [{ Ports: [port('a', 0)] }, /Ports: a port must be between 1 and 65535/],
     [{ Ports: [port('a', 80, true), port('b', 81, true)] }, /only one port can be the default/],

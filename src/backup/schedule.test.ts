@@ -131,7 +131,7 @@ test('a backup that does not read back is deleted and replaces no good one, and 
   assert.deepEqual(schedule.problems(), [])
   for (let minute = 0; minute <= 60; minute++) await wake()
   assert.deepEqual(readdirSync(directory), ['dc1-aaaaaaaa-20260131T080000Z.snap.age'])
-  assert.match(schedule.problems()[0]?.Message ?? '', /newest is from 2026-01-31T08:00.*failed verification/)
+  assert.match(schedule.problems()[0]?.Message ?? '', /newest backup is from 2026-01-31T08:00.*failed verification/)
   isFaulty = false
   await wake()
   assert.deepEqual(schedule.problems(), [])
@@ -147,7 +147,7 @@ test('a backup that can be neither read back nor deleted does not count as a bac
   await wake()
   await wake()
   assert.equal(readdirSync(directory).length, 2)
-  assert.match(schedule.problems()[0]?.Message ?? '', /none is known.*failed verification/)
+  assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist.*failed verification/)
 })
 
 test('a destination that has never worked is a problem at once', async (t) => {
@@ -155,7 +155,7 @@ test('a destination that has never worked is a problem at once', async (t) => {
   writeFileSync(file, '')
   const { idle, schedule } = server(t, directoryDestination(join(file, 'backups'), 'n'))
   await idle()
-  assert.match(schedule.problems()[0]?.Message ?? '', /none is known \(ENOTDIR/)
+  assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist \(ENOTDIR/)
 })
 
 test('a public key with any changed or missing character is rejected, and so is a private key', () => {

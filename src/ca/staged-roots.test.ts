@@ -116,7 +116,7 @@ test('a promoted primary signs with its intermediate until its root is trusted, 
   all.inSecondary('dc2', { kind: 'start', stored: ofPrimary })
   all.settle()
   assert.equal(idsOf(all, 'dc2').length, 2)
-  assert.throws(() => all.request('dc2'), /root is not trusted by all datacenters yet/)
+  assert.throws(() => all.request('dc2'), /not all datacenters trust its root CA yet/)
   for (const trusting of ['some', 'all'] as const) {
     all.trusting = trusting
     all.settle()

@@ -121,7 +121,7 @@ test('probeUdp() passes on a response or on silence, and is critical when the po
   const silent = await runProbe(probeUdp, { UDP, Timeout: 100_000_000 })
   assert.deepEqual(silent, {
     status: 'passing',
-    output: `UDP connect ${UDP}: no response within 100 ms, but the port was not refused`,
+    output: `UDP connect ${UDP}: no response within 100 ms, but no ICMP port unreachable error either`,
   })
   socket.on('message', (_, from) => socket.send('here', from.port, from.address))
   assert.deepEqual(await runProbe(probeUdp, { UDP }), { status: 'passing', output: `UDP connect ${UDP}: Success` })

@@ -46,6 +46,6 @@ test('text in another encoding is rejected with its file name and line, and noth
     const stdin = Readable.from([Buffer.from(ENTRIES, 'latin1')])
     const { status, stderr, asked } = await runCommand(words, { answers: {}, stdin })
     assert.deepEqual([status, asked], [1, []], words.join(' '))
-    assert.match(stderr, new RegExp(`line ${line} is not UTF-8: save the file as UTF-8`), words.join(' '))
+    assert.match(stderr, new RegExp(`line ${line} is not UTF-8. Save the file as UTF-8`), words.join(' '))
   }
 })

@@ -26,7 +26,7 @@ test('decodeFileText() rejects other encodings, and names the file and the line'
   const refused = (bytes: Buffer, line: number) =>
     assert.throws(() => decodeFileText(bytes, 'p.hcl'), {
       code: 'TEXT_ENCODING',
-      message: `Cannot read "p.hcl": line ${line} is not UTF-8: save the file as UTF-8`,
+      message: `Cannot read "p.hcl": line ${line} is not UTF-8. Save the file as UTF-8`,
     })
   refused(Buffer.from('# ok\nkey "b\u00fcro" {}\n', 'latin1'), 2)
   refused(Buffer.from('key "b\u00fcro"', 'latin1'), 1)

@@ -194,7 +194,7 @@ test('waitForChange() above the limit evicts the oldest wait of the client with 
   const third = by('greedy')
   await assert.rejects(oldest, {
     code: 'TOO_MANY_WAITERS',
-    message: 'Too many blocking queries: the limit of 3 is reached, and this client has the largest share',
+    message: 'Too many blocking queries: the limit of 3 is reached, and this client has the most queries open',
   })
   clock.advance(10)
   assert.equal((await second).index, 7)

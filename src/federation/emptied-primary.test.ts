@@ -52,7 +52,7 @@ const followed = () => dc2.state.read((tx) => tx.followedPrimary()).value
 const isRefused = () =>
   eventually('replication is blocked', () => {
     const { lastError = '', failingSinceWallMs } = copies.status['config-entries'] ?? {}
-    assert.match(lastError, /a reinitialized data store, and the local data was replicated before that$/)
+    assert.match(lastError, /a reinitialized data store, and the local data was replicated before the reinitialization$/)
     assert.notEqual(failingSinceWallMs, undefined)
   })
 /** Gives the secondary the primary's roots, as its CA would. */

@@ -99,8 +99,8 @@ test('dialTls() refuses a server below its minimum TLS version, and offers the c
     dialTls({ host: '127.0.0.1', port, servername: NAME, verifyName: NAME, identity: { ...ec, ...more } })
   const foreign = 'TLS_RSA_WITH_AES_128_CBC_SHA'
   for (const [more, none] of [
-    [{ minVersion: 'TLSv1.3' }, /no TLS version \("tls_min_version"\) is allowed on both sides/],
-    [{ cipherSuites: [foreign] }, /no cipher suite \("tls_cipher_suites"\) is allowed on both sides/],
+    [{ minVersion: 'TLSv1.3' }, /no TLS version \("tls_min_version"\) in common/],
+    [{ cipherSuites: [foreign] }, /no cipher suite \("tls_cipher_suites"\) in common/],
   ] as const) {
     await assert.rejects(dial(more), { code: 'DIAL_TLS', message: none })
   }

@@ -17,7 +17,7 @@ test('a full store is logged once, and again when it accepts writes', async () =
   for (let count = 0; refused < 3; count++) await put(`k${count}`).catch(() => refused++)
   assert.deepEqual(
     lines.map((line) => /(writes are .*?): /.exec(line)?.[1]),
-    ['writes are failing, reads continue'],
+    ['writes are failing (reads continue)'],
   )
   await state.write((tx) => tx.deleteKv('k0'))
   await put('again')

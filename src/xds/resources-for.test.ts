@@ -325,7 +325,7 @@ test('invalid rate limits and extensions are rejected on write', async () => {
   const refused = (defaults: object, reason: RegExp) => assert.rejects(told({ defaults }), reason)
   const route = (said: object) => ({ RateLimits: { InstanceLevel: { Routes: [said] } } })
   await refused({ RateLimits: { InstanceLevel: { RequestsMaxBurst: 5 } } }, /RequestsPerSecond must be from 1/)
-  await refused(route({ PathExact: '/a', PathPrefix: '/b', RequestsPerSecond: 1 }), /Routes\[0\] needs one of/)
+  await refused(route({ PathExact: '/a', PathPrefix: '/b', RequestsPerSecond: 1 }), /Routes\[0\] needs exactly one of/)
   await refused(route({ PathExact: '/a', RequestsPerSecond: 5, RequestsMaxBurst: 1 }), /Routes\[0\]: RequestsMaxBurst/)
   const EnvoyExtensions = [{ Name: 'builtin/lua', Arguments: { Listener: 'inbound' } }]
   await refused({ EnvoyExtensions }, /EnvoyExtensions\[0\]\[builtin\/lua\]: Script is missing/)

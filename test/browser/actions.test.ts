@@ -76,7 +76,7 @@ test('L7 permissions are saved in the order set with the keyboard', async () => 
   const page = await federation.open('/ui/dc1/intentions/create?source=web&destination=books')
   await page.getByLabel('evaluated per request (L7)').check()
   await button(page, 'Create').click()
-  await shows(page, 'Add a permission, or allow or deny all calls')
+  await shows(page, 'Add at least one permission, or change the action to allow or deny all calls')
   await button(page, 'Add a permission').click()
   await page.getByLabel('Path match type of permission 1').selectOption('matches')
   await page.getByLabel('Path of permission 1', { exact: true }).fill('/v[12]/.*')

@@ -263,7 +263,7 @@ test("Consul's URLs for the tabs of services, instances and nodes open those tab
     'services/web/tags': 'public',
     'services/front/upstreams': /shop\.example/,
     'services/payments/instances': 'It runs in dc2 (2 healthy)',
-    'services/nobody/instances': 'It does not run in any other datacenter either.',
+    'services/nobody/instances': 'The service does not run in any other datacenter either.',
     'routing-config/catalogue': 'else v1 in dc2',
     'services/postgres/routing': 'Requests go to 1 healthy instance in dc1',
     'services/postgres/topology': 'No calls through the mesh',

@@ -163,7 +163,7 @@ test('a denied edge offers the intention that allows it, or the entry for its cu
   await follow(page, TRAFFIC)
   await edge('4 denied').click()
   await shows(page, 'This call is denied by the default policy')
-  await shows(page, 'Allow it only if you expect this call')
+  await shows(page, 'Allow this call only if you expect it')
   await button(page, 'Create the intention').click()
   await page.getByRole('dialog').waitFor({ state: 'detached' })
   const query = { source: 'shop_web', 'source-datacenter': 'dc1', destination: 'my_db' }

@@ -130,7 +130,7 @@ test('a truncated backup, a second keygen and bad settings are errors that chang
     readdirSync(bed.root).filter((name) => name.startsWith('cut.snap')),
     [],
   )
-  assert.match(hanse('snapshot', 'keygen', 'backup.key').output, /it exists/)
+  assert.match(hanse('snapshot', 'keygen', 'backup.key').output, /the file already exists/)
   assert.equal(readFileSync(at('backup.key'), 'utf8'), key)
 
   const privateKey = key.trim().split('\n').at(-1) ?? ''

@@ -137,7 +137,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     pod.deletePod()
     await pod.deleteTokens()
     await eventually('the login is refused', async () =>
-      assert.match(pod.log.join('\n'), /failed to log a pod in again/),
+      assert.match(pod.log.join('\n'), /failed to repeat a pod's ACL login/),
     )
     assert.deepEqual(await pod.client.get(TOKENS), [])
     assert.equal(pod.kubernetes.reviewed.length, 3, 'Envoy reconnects more often than the server logs in')

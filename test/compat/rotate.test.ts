@@ -67,10 +67,10 @@ test('the plan names the steps and the recipients, and bad input changes nothing
   const all = { Target: 'all', Compromised: true }
   for (const [at, body, refusal] of [
     ['dc1', { Target: 'everything' }, /the target must be gossip, server-ca/],
-    ['dc1', { Target: 'gossip', RecipientsDigest: 'of another plan' }, /have changed since the plan/],
+    ['dc1', { Target: 'gossip', RecipientsDigest: 'of another plan' }, /have changed since the rotation plan/],
     ['dc1', { ...all, ManagementSecretID: 'short' }, /must be a UUID/],
     ['dc1', { ...all, ManagementSecretID: world.replication }, /the secret of an existing token/],
-    ['dc3', { ...all, ManagementSecretID: crypto.randomUUID() }, /through an invited datacenter/],
+    ['dc3', { ...all, ManagementSecretID: crypto.randomUUID() }, /through a datacenter that joined by invitation/],
   ] as const) {
     await assert.rejects(world.datacenter(at).client.expect('PUT', '/v1/federation/rotation', { body }), refusal)
   }
@@ -142,7 +142,7 @@ test('with -compromised, the rotation waits for a datacenter that is away, and e
     // An ordinary rotation is in progress, and is superseded.
     await dc1.client.expect('PUT', '/v1/federation/rotation', { body: { Target: 'gossip' } })
     const killed = world.command(COMPROMISED)
-    await killed.says(/replaces the one that is in progress.*waiting for dc2/s)
+    await killed.says(/replaces the rotation in progress.*waiting for dc2/s)
     await killed.stop('SIGKILL')
     assert.equal(statSync(file).mode & 0o777, 0o600)
     assert.equal(await statusWith(world.management, dc1), 403)
@@ -151,7 +151,7 @@ test('with -compromised, the rotation waits for a datacenter that is away, and e
     const command = world.command(COMPROMISED)
     await command.says(/already in progress.*waiting for dc2/s)
     dc2.startServer()
-    assert.match(await world.ends(command), /\[15\/15\].*hanse federation exposed.*the attacker has it/s)
+    assert.match(await world.ends(command), /\[15\/15\].*hanse federation exposed.*the attacker has the key/s)
   })
 
   const token = readFileSync(file, 'utf8').trim()

@@ -178,14 +178,14 @@ const DAMAGES: readonly { what: string; damage(bytes: Buffer): Buffer; says: Reg
       for (let at = 4096; at < damaged.length; at += 1024) damaged[at] = (damaged[at] ?? 0) ^ 0xff
       return damaged
     },
-    says: /Cannot read store ".*store\.db": it is damaged, /,
+    says: /Cannot read store ".*store\.db": it is damaged \(/,
   },
   {
     what: 'that is not a database',
     damage: () => Buffer.alloc(8192, 'x'),
-    says: /it is damaged, the file is not a database/,
+    says: /it is damaged \(the file is not a database/,
   },
-  { what: 'that was truncated', damage: (bytes) => bytes.subarray(0, 5000), says: /it is damaged, / },
+  { what: 'that was truncated', damage: (bytes) => bytes.subarray(0, 5000), says: /it is damaged \(/ },
   {
     what: 'from a newer version',
     damage: (bytes) => {
@@ -292,7 +292,7 @@ test('agent rejects an invalid or missing certificate file', async () => {
   rmSync(join(directory, 'cert.pem'))
   const { stderr } = await startFails(settings)
   assert.match(stderr, /cert_file ".*cert\.pem": /)
-  assert.match(stderr, /^hint: check that cert_file points to the file/m)
+  assert.match(stderr, /^hint: check that cert_file is the path of a readable file/m)
 })
 
 test('agent rejects an unwritable pid file, and leaves no pid file after a failed start', async () => {

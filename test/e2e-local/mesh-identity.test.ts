@@ -181,6 +181,6 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
 
   // An ordinary rotation must not wait for new files.
   const [rotate = ''] = new Page('docs/trust/identity.md').commands('hanse federation rotate mesh-root')
-  await reissued([dc1, dc2], async () => assert.match(await hanse(dc1, rotate), /only its intermediates change/))
+  await reissued([dc1, dc2], async () => assert.match(await hanse(dc1, rotate), /only the intermediate CAs are rotated/))
   await isActive(renewed)
 })

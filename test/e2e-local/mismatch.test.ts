@@ -68,12 +68,12 @@ test('both sides report a gossip key that only the primary has', async () => {
   const dc2 = await secondary({ name: 'dc2', label: 'keyless', gossipKey: undefined })
   await names(dc2, {
     code: 'GOSSIP_KEY_MISSING_HERE',
-    message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1".* has one, datacenter "dc2" has none$/,
+    message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1".* has a key, but datacenter "dc2" has none$/,
     hint: /set "encrypt" in datacenter "dc2" to the primary's key/,
   })
   await names(encrypted, {
     code: 'GOSSIP_KEY_MISSING_THERE',
-    message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1" has one, .* has none$/,
+    message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1" has a key, but .* has none$/,
     hint: /to the same key, and restart its servers/,
   })
 })
@@ -82,12 +82,12 @@ test('both sides report a gossip key that only the secondary has', async () => {
   const dc2 = await secondary({ name: 'dc2', label: 'keyed', primaryGateways: [plainGateway] })
   await names(dc2, {
     code: 'GOSSIP_KEY_MISSING_THERE',
-    message: /datacenter "dc2" has one, datacenter "dc1".* has none$/,
+    message: /datacenter "dc2" has a key, but datacenter "dc1".* has none$/,
     hint: /set "encrypt" in datacenter "dc1".* to the same key/,
   })
   await names(plain, {
     code: 'GOSSIP_KEY_MISSING_HERE',
-    message: /has one, datacenter "dc1" has none$/,
+    message: /has a key, but datacenter "dc1" has none$/,
     hint: /set "encrypt" in datacenter "dc1"/,
   })
 })
@@ -155,7 +155,7 @@ test('the primary reports a secondary without a mesh gateway', async () => {
   // The primary's gateway has no route to a datacenter without a gateway.
   await names(encrypted, {
     code: 'DATACENTER_SILENT',
-    message: /^Mesh gateways and servers of datacenter "dc9": no response through the local mesh gateway at "127/,
+    message: /^The mesh gateways and servers of datacenter "dc9" do not respond through the local mesh gateway at "127/,
     hint: /check that a mesh gateway and a server are running in "dc9"/,
     level: 'INFO',
   })
@@ -180,7 +180,7 @@ describe('a broken path to the primary', { concurrency: true }, () => {
       code: 'CA_DIFFERS',
       message:
         /^Certificate authority \(setting "ca_file"\): datacenter "dc5" and datacenter "dc1" do not trust the same CA: /,
-      hint: /from the primary's CA: caCert and caKey in the federation secret/,
+      hint: /from the primary's CA \(caCert and caKey in the federation secret\)/,
     })
     assert.match(await dc5.readError('dc1'), /Remote DC has no server currently reachable: primary datacenter "dc1"/)
   })
@@ -204,7 +204,7 @@ describe('a broken path to the primary', { concurrency: true }, () => {
       await names(dc7, {
         code: 'GATEWAY_WRONG',
         message: new RegExp(`^Mesh gateway on the path to datacenter "dc1": .*"${web.address}"`),
-        hint: /the address may not be a mesh gateway/,
+        hint: /Possible causes: the address is not a mesh gateway/,
       })
     } finally {
       web.server.close()

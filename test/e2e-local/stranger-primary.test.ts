@@ -170,7 +170,7 @@ test("an operator confirms the new primary with a token of the secondary, or wit
   const byOperator = ['federation', 'follow-primary', '-keep', '-token-file', fileWith('operator.token', OPERATOR)]
   const cluster = await offered(copying)
   const refused = await hanse(copying, ...byOperator, cluster)
-  assert.match(refused.output, /denied the token; .*-primary-token-file: .*ACL not found/)
+  assert.match(refused.output, /denied the token \(.*ACL not found.*-primary-token-file/)
   const kept = await hanse(copying, ...byOperator, '-primary-token-file', fileWith('old.token', OLD), cluster)
   assert.deepEqual(kept, { code: 0, output: `Now replicating from the primary with cluster ID "${cluster}".\n` })
 

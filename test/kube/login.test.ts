@@ -282,7 +282,7 @@ test('an auth method reports why it cannot use the API server: no permission, un
     ['other-audience', /TokenReview request returned status 401: Config.ServiceAccountJWT was not accepted/],
     ['no-way', /^.*Kubernetes API "https:\/\/[^"]+:9" is not reachable: connect ECONNREFUSED/],
     ['no-name', /is not reachable: getaddrinfo (ENOTFOUND|EAI_AGAIN) kubernetes\.invalid/],
-    ['another-ca', /is not reachable: its certificate is not signed by the auth method's CA/],
+    ['another-ca', /is not reachable: the endpoint's TLS certificate is not signed by the auth method's CA/],
     ['no-api', /TokenReview request returned status 40[34]/],
   ] as const) {
     const { status: code, text } = await login(web, name)

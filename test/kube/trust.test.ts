@@ -67,7 +67,7 @@ test('rotate all waits for a controller, survives SIGKILL without a failed call,
     clusters.write('rotate.sh', ROTATE_UNTIL_KILLED)
     const token = dc1.kubectl(`get secret consul-bootstrap-acl-token --output jsonpath='{.data.token}' | base64 -d`)
     const killed = clusters.sh(`${token} | ${dc1.kubectl('exec --stdin consul-server-0 -- sh -c "$(cat rotate.sh)"')}`)
-    assert.match(killed, /replication:retire[^[]*the controller has not checked them yet[^[]*$/)
+    assert.match(killed, /replication:retire[^[]*the controller has not checked the Secrets yet[^[]*$/)
     clusters.kill('dc1', dc1.namespace, 'consul-server-0')
     const restarts = dc1.kubectl(
       `get pod consul-server-0 --output jsonpath='{.status.containerStatuses[0].restartCount}'`,

@@ -133,14 +133,14 @@ test('calls work in both directions, and a query marks the earlier datacenter an
 
 test('intention suggest warns about the earlier datacenter and the Envoy with an earlier bootstrap', async () => {
   const { code, output } = await hanse(['intention', 'suggest'], current)
-  assert.match(output, /^WARNING: dc1: .*does not report: legacy$/m)
+  assert.match(output, /^WARNING: dc1: .*does not report its traffic: legacy$/m)
   assert.match(output, /^WARNING: dc2: unsupported \(it runs an earlier release/m)
   assert.equal(code, 2)
 })
 
 test('the CLI says that an earlier server does not collect traffic', async () => {
   const { code, output } = await hanse(['traffic'], earlier)
-  assert.match(output, /an earlier release of Hanse, which do not collect traffic/)
+  assert.match(output, /does not collect traffic data, because it runs Consul or an earlier release of Hanse/)
   assert.equal(code, 1)
 })
 

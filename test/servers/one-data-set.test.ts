@@ -91,7 +91,7 @@ test('a gossip member that only claims to be a server cannot stop a real server'
   context.after(() => liar.shutdown())
   assert.equal((await liar.lan.join([`127.0.0.1:${lanOf(first).port}`])).joined, 1)
   await eventually('the data set query has failed', () => {
-    assert.ok(first.log.some((line) => /failed to query the data set of a server.*liar/.test(line)))
+    assert.ok(first.log.some((line) => /failed to check whether another server uses the same store.*liar/.test(line)))
   })
   await serves(first)
   await first.agent.shutdown()
@@ -106,7 +106,7 @@ test('a server without a certificate from the CA cannot stop a server that has o
   const tls = { internal_rpc: tlsSettings(makeCertificate(folder, makeCa(), 'server.dc1.consul')) }
   const real = await datacenter.start('real', { tls })
   await eventually('the data set query has failed', () => {
-    assert.ok(real.log.some((line) => /failed to query the data set of a server.*older/.test(line)))
+    assert.ok(real.log.some((line) => /failed to check whether another server uses the same store.*older/.test(line)))
   })
   await serves(real)
 })

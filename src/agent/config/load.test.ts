@@ -541,7 +541,7 @@ test('loadConfig() rejects invalid and unsupported settings', () => {
     said[0] ?? '',
     /^Key "acl\.tokens\.agent" at \S+ has no effect: it is a Consul setting that Hanse ignores$/,
   )
-  assert.match(fault(() => loadConfig({ args: ['-server'], machine })).message, /"data_dir": it is empty/)
+  assert.match(fault(() => loadConfig({ args: ['-server'], machine })).message, /"data_dir": the setting is empty/)
   const cases: [text: string, message: RegExp][] = [
     ['datacenter = "a b"', /"a b" may contain only a-z, 0-9, - and _/],
     ['bootstrap_expect = 3', /"bootstrap" and "bootstrap_expect": they are mutually exclusive/],
@@ -654,7 +654,7 @@ test('loadConfig() enables ACLs from legacy keys, and rejects an ambiguous ACL c
   assert.equal(primaryDatacenter, 'dc1')
   assert.equal(load(`${old}acl { enabled = false }`).config.acl.enabled, false)
   for (const text of ['acl { default_policy = "deny" }', 'acl_default_policy = "deny"']) {
-    assert.match(faultOf(text).message, /= "deny": ACLs are not enabled: set "acl\.enabled"/)
+    assert.match(faultOf(text).message, /= "deny": ACLs are not enabled\. Set "acl\.enabled"/)
   }
   assert.equal(load('acl { role_ttl = "5s" token_ttl = "9s" }').config.acl.tokenTtlMs, 5_000)
 })
@@ -667,7 +667,7 @@ test('loadConfig() rejects a security restriction that Hanse does not support', 
   const { warnings } = load('acl { msp_disable_bootstrap = false }\nencrypt_verify_incoming = true')
   assert.ok(!warnings.some((line) => line.includes('no effect')))
   assert.ok(
-    load('encrypt_verify_incoming = false').warnings.some((line) => /always behaves as if it were true/.test(line)),
+    load('encrypt_verify_incoming = false').warnings.some((line) => /always behaves as if this key were set to true/.test(line)),
   )
   assert.match(faultOf('connect { ca_provider = "vault" }').message, /"connect\.ca_provider" at .*vault/)
   assert.match(

@@ -56,7 +56,7 @@ test('parseAddressResponse() follows a compression pointer to an earlier name', 
   question.writeUInt16BE(1, 6)
   assert.equal(parseAddressResponse(Buffer.concat([question, record])).records[0]?.name?.key, 'db.example.com')
   record[1] = question.length
-  assert.throws(() => parseAddressResponse(Buffer.concat([question, record])), /a name points forward/)
+  assert.throws(() => parseAddressResponse(Buffer.concat([question, record])), /a name compression pointer does not point backwards/)
 })
 
 test('parseAddressResponse() throws only DNS_MESSAGE on corrupted and random messages', () => {

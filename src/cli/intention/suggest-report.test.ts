@@ -67,7 +67,7 @@ test('saved traffic brings its own gaps, and uses the routes of a datacenter tha
     report.LateStarts.map(({ SinceMs }: { SinceMs: number }) => SinceMs),
     [840_000, 60_000],
   )
-  assert.match(report.Warnings.join('\n'), /^in the saved traffic, dc2: .* does not report: old$/)
+  assert.match(report.Warnings.join('\n'), /^in the saved traffic, dc2: .* does not report its traffic: old$/)
 })
 
 test('an inferred source is named with its reason, also if it extends permissions', async () => {
@@ -79,7 +79,7 @@ test('an inferred source is named with its reason, also if it extends permission
     },
   }
   const reason =
-    'spare shares a split or failover with api; allows all requests that match no permission, as the default does now'
+    'spare shares a split or failover with api; allows all requests that match no L7 permission, as the default policy does now'
   const source = { Source: 'web', SourceDatacenter: '' }
   assert.deepEqual(JSON.parse((await suggest(['-format=json'], entries)).stdout).Changes, [
     { ...source, Destination: 'api', IsInferred: false, Reason: 'observed' },

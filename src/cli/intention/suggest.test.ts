@@ -64,10 +64,10 @@ test('the suggested intentions allow the observed calls after the switch to defa
   const token = JSON.parse((await succeed('acl token create -policy-name=team -format=json')).stdout).SecretID
   const limited = await hanse('intention suggest', { token })
   assert.equal(limited.status, 2)
-  assert.match(limited.stderr, /^WARNING: the token may not read some callers of shop\/api/m)
-  assert.match(limited.stderr, /^WARNING: the token may not read all services/m)
+  assert.match(limited.stderr, /^WARNING: the token lacks permission to read some callers of shop\/api/m)
+  assert.match(limited.stderr, /^WARNING: the token lacks permission to read some services/m)
   assert.doesNotMatch(limited.stdout, /web/)
-  assert.match((await hanse('traffic', { token: '' })).stdout, /^No calls .*\n\nthe token may not read all services/)
+  assert.match((await hanse('traffic', { token: '' })).stdout, /^No calls .*\n\nthe token lacks permission to read some services/)
 
   const folder = mkdtempSync(join(tmpdir(), 'hanse-suggest-'))
   context.after(() => rmSync(folder, { recursive: true }))

@@ -180,7 +180,7 @@ test('snapshot decode reports unreadable records, and prints nothing for a trunc
   assert.match(lines[1].Data.Problem, /"z"/)
   assert.deepEqual(
     [status, stderr],
-    [1, 'Records that this version of Hanse cannot read: 1; see "Problem" in their data\n'],
+    [1, 'Records that this version of Hanse cannot read: 1. The "Problem" field of each such record gives the reason\n'],
   )
   const bytes = await archiveOf(RECORDS)
   writeFileSync(file('cut.snap'), bytes.subarray(0, bytes.length - 20))
@@ -225,7 +225,7 @@ test('a failed snapshot save leaves no file behind', async () => {
       { status: 403, body: denied },
       /^Error saving snapshot: Unexpected response code: 403 \(Permission denied: .*'acl:write'/,
     ],
-    [{ body: whole.subarray(0, -30) }, /^Error saving snapshot: Cannot read snapshot: it is damaged, it is truncated/],
+    [{ body: whole.subarray(0, -30) }, /^Error saving snapshot: Cannot read snapshot: it is damaged \(it is truncated/],
     [{ body: 'hello' }, /^Error saving snapshot: failed to decompress snapshot: gzip: invalid header/],
   ] as const
   for (const [answer, message] of cases) {

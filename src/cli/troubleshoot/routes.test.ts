@@ -44,7 +44,7 @@ test('config explain lists the rules of routes, and troubleshoot follows the one
   const matched = await call('/v2/list')
   assert.match(matched, /rule 1 of HTTPRoute\/shop\/a sends GET \/v2\/list to port 80 of v2, port 80 of v3/)
   const { Hops } = JSON.parse(await call('/v2/list -format json')) as { Hops: { State: string; Text: string }[] }
-  assert.equal(Hops.find(({ Text }) => Text.includes('a ServiceImport is not checked'))?.State, 'unknown')
+  assert.equal(Hops.find(({ Text }) => Text.includes('ServiceImport backends were not checked'))?.State, 'unknown')
   assert.match(matched, /v2 is not registered in dc1/)
   assert.match(await call('/v22'), /no rule of HTTPRoute\/shop\/a matches GET \/v22/)
   assert.match(await call('/invalid'), /matches rule 2 of HTTPRoute\/shop\/a, which has an invalid backend/)

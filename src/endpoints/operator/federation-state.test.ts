@@ -63,7 +63,7 @@ test('a datacenter mistaken for the primary returns an error instead of forwardi
   await assert.rejects(
     dc2.endpoints.handle('FederationState.Apply', encode(shape, args), { remote: 'test', isServerOf: () => true }),
     {
-      message: 'Cannot run FederationState.Apply in "dc2": not the primary datacenter, which is "dc1"',
+      message: 'Cannot run FederationState.Apply in "dc2": not the primary datacenter. The primary is "dc1"',
     },
   )
 })
@@ -81,7 +81,7 @@ test('a second datacenter with the same name is rejected while a server of the f
   await told(first, again)
   await assert.rejects(told(second), {
     message:
-      /"dc4" is taken: it belongs to "s1" at 10.0.0.1:8300, "s1" at 10.0.0.2:8300; rejected: "s1" at 10.9.0.1:8300$/,
+      /"dc4" is taken: it belongs to "s1" at 10.0.0.1:8300, "s1" at 10.0.0.2:8300, so the claim by "s1" at 10.9.0.1:8300 was rejected$/,
   })
   await assert.rejects(told(), /"dc4" is taken: .*unidentified servers$/)
   // Replace the datacenter's servers one at a time.

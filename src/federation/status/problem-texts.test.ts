@@ -35,11 +35,11 @@ test('diagnoseMismatch() for different gossip keys names the setting and both da
 test('diagnoseMismatch() reports which side has no gossip key', () => {
   assert.match(
     diagnoseMismatch(mismatch('encryption-missing-here'), SECONDARY).Message,
-    /"dc1" has one, datacenter "dc2" has none/,
+    /"dc1" has a key, but datacenter "dc2" has none/,
   )
   assert.match(
     diagnoseMismatch(mismatch('encryption-missing-there'), SECONDARY).Message,
-    /"dc2" has one, datacenter "dc1" has none/,
+    /"dc2" has a key, but datacenter "dc1" has none/,
   )
 })
 
@@ -62,7 +62,7 @@ test('diagnoseDial() distinguishes a different CA, an expired or misnamed certif
 test('diagnoseDial() for RPC timeouts names the datacenter and the gateways', () => {
   const problem = diagnoseDial('RPC_TIMEOUT', 'no reply after 3 s', 'dc1', SECONDARY)
   assert.equal(problem.Code, 'DATACENTER_SILENT')
-  assert.match(problem.Message, /^Servers of datacenter "dc1": .*no reply after 3 s$/)
+  assert.match(problem.Message, /^The servers of datacenter "dc1" do not respond .*no reply after 3 s$/)
   assert.match(problem.Hint, /"primary_gateways" in datacenter "dc2"/)
 })
 
@@ -83,14 +83,14 @@ test('diagnoseDial() does not blame the local gateway for an unresponsive datace
 test('diagnoseDial() without a known gateway explains how to start one', () => {
   const problem = diagnoseDial('REMOTE_DC_UNREACHABLE', 'no mesh gateway known', 'dc3', SECONDARY)
   assert.equal(problem.Code, 'GATEWAY_MISSING')
-  assert.match(problem.Message, /datacenter "dc3": datacenter "dc2" knows of no gateway: no mesh gateway known$/)
+  assert.match(problem.Message, /No mesh gateway on the path to datacenter "dc3" is known in datacenter "dc2": no mesh gateway known$/)
   assert.match(problem.Hint, /-gateway=mesh -register -expose-servers/)
 })
 
 test('diagnoseReplicationFailure() lists each reason once, and suggests replacing a rejected replication token', () => {
   const refused = { 'acl-policies': 'ACL not found', 'acl-roles': 'ACL not found', 'config-entries': 'EOF' }
   const { Message, Hint } = diagnoseReplicationFailure(refused, SECONDARY)
-  assert.match(Message, /"dc1".*"dc2": acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
+  assert.match(Message, /"dc1".*"dc2"\. Errors by data type: acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
   assert.match(Hint, /hanse acl set-agent-token replication TOKEN/)
   assert.doesNotMatch(diagnoseReplicationFailure({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
 })
@@ -110,11 +110,11 @@ test('diagnoseReplicationFailure() warns about revocations where ACLs or intenti
 test('diagnoseReplacedPrimary() names the previously replicated cluster, if it had a different ID', () => {
   const copied = (ClusterID: string) =>
     diagnoseReplacedPrimary(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
-  assert.match(copied('a'), /has been cluster "b" since \S+; datacenter "dc2" replicated cluster "a"/)
+  assert.match(copied('a'), /was replaced by cluster "b" \(first seen at \S+\)\. Datacenter "dc2" used to replicate from cluster "a"/)
   for (const id of ['b', '']) {
     assert.match(
       copied(id),
-      /has been cluster "b" with a reinitialized data store since \S+; datacenter "dc2" replicated its previous data/,
+      /was replaced by cluster "b" with a reinitialized data store \(first seen at \S+\)\. Datacenter "dc2" used to replicate from the previous data store/,
     )
   }
 })

@@ -16,13 +16,13 @@ test('a secondary accepts only a record of its primary, and none that is older',
   assert.equal(trustRecordRejectionReason(undefined, stored, 'dc1'), undefined)
   assert.equal(trustRecordRejectionReason(stored, record({ Version: 6 }), 'dc1'), undefined)
   assert.match(trustRecordRejectionReason(stored, record({ Version: 4 }), 'dc1') ?? '', /version 4/)
-  assert.match(trustRecordRejectionReason(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '', /names "dc3"/)
+  assert.match(trustRecordRejectionReason(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '', /specifies "dc3"/)
   // An operator has configured another primary, whose versions are unrelated.
   assert.equal(trustRecordRejectionReason(stored, record({ Primary: 'dc4', Version: 1 }), 'dc4'), undefined)
   const promoted = record({ Primary: 'dc2', Epoch: 1, Promotion: Promotion.of({ From: 'dc1' }) })
   assert.match(
     trustRecordRejectionReason(promoted, record({ Version: 99 }), 'dc1') ?? '',
-    /before the promotion of "dc2"/,
+    /predates the promotion of "dc2"/,
   )
 })
 

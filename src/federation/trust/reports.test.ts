@@ -68,7 +68,7 @@ test('a report does not count for a server that it leaves out', () => {
     )
   const report = reportOf('dc2', 'a')
   assert.equal(reason(report, server('a')), undefined)
-  assert.equal(reason(undefined, server('a')), 'it has not reported yet')
+  assert.equal(reason(undefined, server('a')), 'it has not reported its status to the primary yet')
   assert.equal(reason(report, server('a'), server('b')), 'server "b" has not reported')
   assert.equal(reason({ ...report, Unreported: ['c'] }, server('a')), 'server "c" has not reported')
   assert.equal(reason(report, server('a', { trust: false })), 'server "a" runs an earlier release of Hanse')

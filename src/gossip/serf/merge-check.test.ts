@@ -55,7 +55,7 @@ test('findMergeRejection() LAN: rejects a member with no CA in common, unless ei
   assert.equal(findMergeRejection(ours, [node('x', { dc: 'dc1', id: 'b' })]), undefined)
   assert.equal(findMergeRejection(us, trusting('three')), undefined)
   const { kind, reason } = findMergeRejection(ours, trusting('three,four')) ?? {}
-  assert.deepEqual([kind, reason], ['another-ca', "Member 'x' trusts another CA than 's1'"])
+  assert.deepEqual([kind, reason], ['another-ca', "Member 'x' does not trust the same CA as 's1'"])
 })
 
 test('findMergeRejection() WAN: only servers, of any datacenter', () => {

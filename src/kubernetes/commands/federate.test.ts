@@ -246,7 +246,7 @@ test('namespaces are enabled on request, are never disabled, and are not enabled
   const flat = having({})
   flat.next = NAMESPACED
   flat.pods = 'pod/web\npod/api\n'
-  await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have flat service names/)
+  await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have service names without a namespace/)
   assert.equal(
     flat.calls.some(({ args }) => args.includes('--create-namespace')),
     false,

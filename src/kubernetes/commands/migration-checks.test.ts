@@ -38,7 +38,7 @@ test('the check lists flat pods first, and then resources whose service is in an
     const findings = await migrationFindings({ settings, server: { metadata: { name: 'server' } } }, tools)
     return findings.map(({ level, text }) => `${level}: ${text}`).join('\n')
   }
-  assert.match(await found(), /^problem: 1 pods have only a flat name, in the namespaces shop$/)
+  assert.match(await found(), /^problem: 1 pods have no namespace-qualified service name yet\. They run in these namespaces: shop$/)
   annotations[INJECTION_KEYS.namespacesStatus] = 'enabled'
   inSecondary('echo "No path to datacenter" >&2; exit 1')
   assert.equal(await found(), 'problem: No path to datacenter')

@@ -139,7 +139,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     apply('ServiceIntentions shop/db', intentions('db'))
     for (const mode of ['switch', 'qualified'] as const) await reconcile(mode)
     assert.deepEqual(await names('service-intentions'), ['db', 'shop_db'])
-    assert.match(statusOf('shop', 'serviceintentions/db'), /the new name has no instances/)
+    assert.match(statusOf('shop', 'serviceintentions/db'), /no instance has the new, namespace-qualified name/)
     await register('shop_db')
     await reconcile('qualified')
     assert.deepEqual(await names('service-intentions'), ['shop_db'])

@@ -109,7 +109,7 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
   await context.test('the old gossip key stays until the controller has updated its Secret', async () => {
     await rotate({ Target: 'gossip' })
     await eventually('the rotation waits', async () =>
-      assert.match(JSON.stringify(await world.rotation()), /"Done":2,.*the controller has not checked them yet/),
+      assert.match(JSON.stringify(await world.rotation()), /"Done":2,.*the controller has not checked the Secrets yet/),
     )
     await finish()
     assert.notEqual(secrets.value(NAMES.gossipKey), world.bed.gossipKey)
@@ -122,7 +122,7 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
     async () => {
       await put(NAMES.gossipKey, 'of the user', {})
       await rotate({ Target: 'gossip' })
-      await runUntil('the rotation names the Secret', (waits) => /keys \(update it yourself/.test(waits))
+      await runUntil('the rotation names the Secret', (waits) => /keys \(update this Secret yourself/.test(waits))
       await assert.rejects(world.rotated.reconcile(), { code: 'SECRETS_STALE' })
       world.time.skippedMs += 10 * 60_000
       await finish()

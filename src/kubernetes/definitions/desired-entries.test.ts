@@ -78,7 +78,7 @@ test("an intention's sources are in the destination's namespace, and wildcards c
   assert.deepEqual(namesIn(intentions('mesh', { name: '*', namespace: '*' }, [allow('*', '', 'deny')])), ['*: *'])
   assert.deepEqual(namesIn(intentions('mesh', { name: 'my_db', namespace: 'default' })), ['my_db: web'])
   const { warnings } = review(intentions('shop', { name: 'api' }, [allow('ingress-gateway')]))
-  assert.match(String(warnings), /for the chart's gateway, add namespace: default/)
+  assert.match(String(warnings), /the chart's gateway instead, add "namespace: default"/)
 })
 
 test('a resource cannot configure anything outside its namespace, and the rejection gives the fix', () => {
@@ -88,7 +88,7 @@ test('a resource cannot configure anything outside its namespace, and the reject
     [resource('Mesh', 'shop/mesh'), /affects all namespaces/],
     [resource('TerminatingGateway', 'shop/out'), /affects all namespaces/],
     [resource('ServiceDefaults', 'default/ingress-gateway'), /one of the chart's gateways/],
-    [intentions('default', { name: 'Consul' }), /name of the servers/],
+    [intentions('default', { name: 'Consul' }), /reserved for the servers/],
     [intentions('default', { name: 'bank_api' }), /contains "_"/],
     [intentions('default', { name: 'bank_*' }), /contains "_"/],
     [intentions('shop', { name: 'api', namespace: 'Bank' }), /apply it in namespace "bank" or in the release's/],
@@ -161,10 +161,10 @@ test('findRequiredMigrationEdits() lists what changes its meaning with qualified
   }
   const edits = findRequiredMigrationEdits({ resources, podNamespaces, ...objects }, naming('prepare'))
   const expected = [
-    /^problem ServiceIntentions shop\/rules: spec.sources\[0\] .* it is in "front"/,
+    /^problem ServiceIntentions shop\/rules: spec.sources\[0\] .* that service is in "front"/,
     /^warning .*sources\[2\] .* no pod/,
     /^problem .*sources\[3\] will match only namespace "shop"/,
-    /^problem .*sources\[4\] .* it is in "default"/,
+    /^problem .*sources\[4\] .* that service is in "default"/,
     /^problem ServiceDefaults default\/api: service "api" is in namespace "shop"/,
     /^problem ProxyDefaults default\/global: .*--namespace mesh/,
     /^problem Gateway shop\/edge: /,

@@ -156,7 +156,7 @@ test('an entry of the API is adopted, and one of another cluster is left to that
 
 test('no resources are suggested during a migration of names', () => {
   const known = { naming: { ...QUALIFIED, mode: 'switch' }, objects: [] } as const
-  assert.throws(() => resourcesFor(['web>api'], QUALIFIED, { known }), /migrating to qualified names/)
+  assert.throws(() => resourcesFor(['web>api'], QUALIFIED, { known }), /migrating to namespace-qualified/)
 })
 
 test('a command in a server pod gets its arguments as they are, and its failure names the pod', async () => {
@@ -201,7 +201,7 @@ test("the output does not silently replace another destination's resource", () =
     entries: [stored(EXISTING, FLAT_NAMING)],
     services: [service('shop', 'api-callers')],
   })
-  assert.match(flat.warnings.join(), /the new shop\/api-callers may replace one/)
+  assert.match(flat.warnings.join(), /the new shop\/api-callers may overwrite an existing resource/)
 })
 
 test("a reported name does not turn into that of the chart's gateway", () => {

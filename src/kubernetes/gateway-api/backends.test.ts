@@ -68,7 +68,7 @@ test("a tenant's Gateway cannot take the identity of a service in the default na
       gateways: [{ metadata: { name: 'api', namespace }, spec }],
     }).gateways[0]?.problem
   }
-  assert.match(problemOf('shop', 'qualified') ?? '', /create it in the release's namespace "mesh"/)
+  assert.match(problemOf('shop', 'qualified') ?? '', /Create the Gateway in the release's namespace "mesh"/)
   assert.deepEqual([problemOf('shop', 'switch'), problemOf('mesh', 'qualified')], [undefined, undefined])
 })
 

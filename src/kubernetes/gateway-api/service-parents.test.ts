@@ -77,7 +77,7 @@ test('a parent that cannot have the route says why, and gets no record', () => {
     [{ name: 'missing' }, /^False NoMatchingParent: Service "shop\/missing" does not exist/],
     [{ name: 'outside' }, /^False NoMatchingParent: .* is not in the mesh/],
     [{ name: 'peers' }, /^False UnsupportedValue: .* is headless/],
-    [{ name: 'unlabelled' }, /^False UnsupportedProtocol: .* name the port in the parentRef/],
+    [{ name: 'unlabelled' }, /^False UnsupportedProtocol: .* specify the port in the parentRef/],
     [{ port: 5432 }, /^False UnsupportedProtocol: .* "postgresql"/],
     [{ port: 53 }, /^False NoMatchingParent: .* no TCP port 53$/],
     [{ port: 80, sectionName: 'rpc' }, /^False NoMatchingParent: .* no TCP port 80 named "rpc"$/],

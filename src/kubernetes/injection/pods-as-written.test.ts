@@ -247,7 +247,7 @@ test('what is certain to fail or to have no effect gets a warning with the fix',
     [podWith({}, { 'envoy-extra-args': '--log-levl debug' }), /unknown flag --log-levl/],
     [podWith({}, { 'connect-service-upstreams': 'db:8080' }), /port 8080 of the upstream "db" is already used/],
     [podWith({}, { 'connect-service': 'consul' }), /"consul" is reserved/],
-    [podWith({ ports: [{ containerPort: 19_000 }] }), /port 19000 is the sidecar's/],
+    [podWith({ ports: [{ containerPort: 19_000 }] }), /port 19000 is used by the sidecar/],
     [podWith({}, { 'enable-metrics': 'true', 'prometheus-scrape-port': '20000' }), /another prometheus-scrape-port/],
     [podWith({}, {}, { hostNetwork: true }), /no sidecar, because it uses hostNetwork/],
   ]
@@ -270,8 +270,8 @@ test('a pod with thousands of upstreams or unknown annotations does not hold up 
 test('the default ServiceAccount gets a warning only where it cannot log in', () => {
   const acls = { bindingRuleSelector: 'serviceaccount.name!=default' }
   const template = podTemplateOf({ spec: { jobTemplate: { spec: { template: podWith({}) } } } })!
-  assert.match(String(podTemplateWarnings(template, 'shop', contextOf({}, acls))), /"default" may not log in/)
-  assert.match(String(admitPod(podWith({}), 'shop', contextOf({}, acls)).warnings), /"default" may not log in/)
+  assert.match(String(podTemplateWarnings(template, 'shop', contextOf({}, acls))), /"default" is not allowed to log in/)
+  assert.match(String(admitPod(podWith({}), 'shop', contextOf({}, acls)).warnings), /"default" is not allowed to log in/)
   assert.equal(warningsOf(podWith({}), contextOf({ qualifiedNames: true }, acls)), '')
   assert.equal(warningsOf(podWith({}), contextOf({}, { bindingRuleSelector: '' })), '')
   assert.equal(warningsOf(podWith({}, {}, { serviceAccountName: 'web' }), contextOf({}, acls)), '')

@@ -169,12 +169,12 @@ test('a pod cannot take a name of another namespace, a reserved name, or a Servi
     ['default/p2', on('forged'), /"bank_pay" is not a valid service name/],
     ['default/p3', as('*'), /"\*" is not a valid service name/],
     ['default/p4', as('Mesh-Gateway'), /reserved for the servers or a gateway/],
-    ['default/p5', { ...as('bank_pay'), isFlat: true }, /"bank_pay" is a name of another namespace/],
-    ['a/p6', { ...as('pay'), isFlat: true }, /"pay" is a name of another namespace/],
+    ['default/p5', { ...as('bank_pay'), isFlat: true }, /"bank_pay" belongs to another namespace/],
+    ['a/p6', { ...as('pay'), isFlat: true }, /"pay" belongs to another namespace/],
     ['a/p7', as('PAY'), /the Service "pay" does not select the pod/],
-    ['a/p8', on('guest'), /ServiceAccount "guest" may not log in/],
+    ['a/p8', on('guest'), /ServiceAccount "guest" is not allowed to log in/],
     ['a/p9', as('pay-sidecar-proxy'), /reserved for sidecars/],
-    ['a/old', { ...as('billing'), isFlat: true }, /"billing" is a name of another namespace/],
+    ['a/old', { ...as('billing'), isFlat: true }, /"billing" belongs to another namespace/],
   ]
   for (const [key, fields, problem] of cases) {
     assert.match(cluster.put(testPod(key, fields)).problem(key), problem)

@@ -352,7 +352,7 @@ test(
     await expectRecords(record)
 
     put('pods', testPod('guests/web-1'))
-    await expectEvent('guests', 'web-1', /^Warning .*ServiceAccount "default" may not log in/)
+    await expectEvent('guests', 'web-1', /^Warning .*ServiceAccount "default" is not allowed to log in/)
   },
 )
 

@@ -47,7 +47,7 @@ test('a gateway that Envoy would reject is refused', () => {
   const withKey = (PrivateKey: string) => ({ Certificates: [{ Name: 'a', Certificate, PrivateKey }] })
   assert.equal(ofGateway({ ...withKey(keyPem), ClientCertificate: 'a' }), undefined)
   assert.equal(ofGateway(withKey(ca.keyPem)), 'Certificates[0].PrivateKey does not match Certificate')
-  assert.match(ofGateway({ ClientCertificate: 'a' }) ?? '', /not one of Certificates/)
+  assert.match(ofGateway({ ClientCertificate: 'a' }) ?? '', /not match the name of any entry in Certificates/)
   assert.match(ofGateway({ Listeners: [{ ClientCAs: 'text' }] }) ?? '', /ClientCAs/)
   assert.match(ofGateway({ Listeners: [{ Hostname: 'a|b' }] }) ?? '', /Hostname/)
 })

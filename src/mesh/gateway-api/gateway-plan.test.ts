@@ -54,5 +54,5 @@ test('large matches count several times against the limit of inherited matches',
   const named = Array.from({ length: 20 }, (_, at) => route('shop', `r${at}`, 1, [`${at}.test`]))
   const { served, unsupported } = planOf([route('shop', 'any', 100), ...named])
   assert.ok(served.length < 1_600, `${served.length} matches`)
-  assert.match(unsupported.join(), /some hostnames get only their own routes/)
+  assert.match(unsupported.join(), /some hostnames do not inherit the wildcard routes/)
 })

@@ -28,7 +28,7 @@ test('an invalid export is rejected with the cause', () => {
     Ports: times(100, (at) => ({ ...port(`p${at}`, 1), AppProtocol: `${long}/${long}` })),
   }
   const cases: readonly (readonly [Partial<ServiceExport>, RegExp])[] = [
-    ...['', 'Api', 'a_b', 'a/b', 'a.b', 'a?dc=x', 'api\n'].map((Name) => [{ Name }, /DNS labels/] as const),
+    ...['', 'Api', 'a_b', 'a/b', 'a.b', 'a?dc=x', 'api\n'].map((Name) => [{ Name }, /its name is not a valid DNS label/] as const),
     [{ CreatedAt: -1 }, /creation time/],
     [{ IPFamilies: ['IPv4', 'IPv4'] }, /IP families/],
     [{ SessionAffinitySeconds: 86_401 }, /session affinity/],
@@ -69,8 +69,8 @@ test('the oldest export decides, and the conflict names the others', () => {
   assert.deepEqual(
     merged?.Conflicts?.map(({ Reason, Message }) => `${Reason}: ${Message}`),
     [
-      'TypeConflict: The oldest export (dc2) differs in type from that of dc1. The oldest applies.',
-      'LabelsConflict: The oldest export (dc2) differs in exportedLabels from that of dc3, dc1. The oldest applies.',
+      'TypeConflict: The oldest export (dc2) differs in type from the export in dc1. The oldest export takes precedence.',
+      'LabelsConflict: The oldest export (dc2) differs in exportedLabels from the export in dc3, dc1. The oldest export takes precedence.',
     ],
   )
   assert.equal(merge(), undefined)

@@ -51,7 +51,7 @@ const REFUSED = [
     what: 'that is too old',
     path: program('old', version('3.3.27')),
     code: 'ETCD_TOO_OLD',
-    says: /it is version 3\.3\.27, at least 3\.4 is needed/,
+    says: /it is version 3\.3\.27, but at least 3\.4 is needed/,
   },
   { what: 'that is far too old', path: program('older', version('2.9.1')), code: 'ETCD_TOO_OLD', says: /2\.9\.1/ },
 ]

@@ -21,10 +21,10 @@ test('only a CA whose certificates TLS accepts is read from the files, and never
     writeFileSync(keyFile, keyPem)
     return files.read()
   }
-  await assert.rejects(files.read(), /tls.crt" as the CA of the servers: ENOENT/)
+  await assert.rejects(files.read(), /tls.crt" as the server CA: ENOENT/)
   const ca = createCertificateAuthority({ nameConstraint: true })
   assert.equal((await read({ ...ca, certPem: ca.keyPem + ca.certPem })).certPem, ca.certPem)
-  await assert.rejects(read(createCertificateAuthority({ nameConstraint: true, domain: 'other' })), /TLS rejects/)
+  await assert.rejects(read(createCertificateAuthority({ nameConstraint: true, domain: 'other' })), /fail TLS verification/)
   await assert.rejects(read(createCertificate({ ca, commonName: 'leaf' })), /not a certificate authority/)
   await assert.rejects(read({ ...ca, certPem: 'x'.repeat(40_000) }), /larger than 32768 bytes/)
   const past = { ...systemClock, wallMs: () => Date.now() - 2 * 86_400_000 }

@@ -78,7 +78,7 @@ test('an eviction voids used and unused invitations, and a later invitation revi
   const refusal = (memberId: string, datacenters = ['dc2'], notAfterMs = NOW_MS + 1) =>
     peerRejectionReason(record(), { datacenters, memberId, notAfterMs }, 'generated', NOW_MS)
   assert.equal(refusal(current.ID), undefined)
-  assert.match(refusal(ID) ?? '', /does not belong to the current member "dc2"/)
+  assert.match(refusal(ID) ?? '', /does not carry the current member ID of datacenter "dc2"/)
   assert.match(refusal(current.ID, ['dc2', 'dc1']) ?? '', /more than one datacenter/)
   assert.match(refusal(current.ID, ['dc2'], NOW_MS) ?? '', /has expired/)
 })

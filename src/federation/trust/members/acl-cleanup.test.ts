@@ -16,7 +16,7 @@ test('a replication token stays if another member, or the operator, may be using
   const cases = [
     [member('dc2', 'secret', 'token'), 'operator', /in use in dc2/],
     [member('dc2', 'secret'), 'operator', /in use in dc2/],
-    [member('dc2', 'secret', 'other'), 'token', /this command used it/],
+    [member('dc2', 'secret', 'other'), 'token', /you ran this command with that token/],
     [member('dc2', 'secret', 'other'), 'operator', undefined],
     [member('dc2', 'invitation', 'token'), 'operator', undefined],
   ] as const

@@ -65,8 +65,8 @@ test('the binding is enforced only when every server of every member is ready', 
   const notReady = [
     [undefined, /runs Consul/],
     [server(two, {}, { Version: 4 }), /current trust record/],
-    [server(two, {}, { SigningKeyID: 'unnamed' }), /named intermediate/],
-    [server(two, { LeafAuthorityKeyIDs: [keyOf(one)] }), /unnamed issuer/],
+    [server(two, {}, { SigningKeyID: 'unnamed' }), /intermediate CA that is registered/],
+    [server(two, { LeafAuthorityKeyIDs: [keyOf(one)] }), /a CA that is not registered/],
     [server(two, { Complete: false }), /proxies to connect/],
     [server(two, { TrustedIssuers: [], Unenforcing: ['web'] }), /earlier release \(web\)/],
   ] as const

@@ -83,7 +83,7 @@ test('a new leader resumes writes, and the old leader can no longer step down', 
     if (isFenced) await dc1.elect()
     return CURRENT
   })
-  await assert.rejects(dc1.handOver(), /elected another leader/)
+  await assert.rejects(dc1.handOver(), /elected a new leader/)
   assert.deepEqual(dc1.outcome(), UNCHANGED)
 })
 
@@ -95,6 +95,6 @@ test('a candidate that does not replicate tokens is refused', async (context) =>
 
 test('a Consul datacenter prevents a promotion, and is named', async (context) => {
   const dc1 = await primary(context, () => CURRENT, [{ Datacenter: 'dc3', Reason: 'server "s3" runs Consul' }])
-  await assert.rejects(dc1.handOver(), /"dc3" would not follow, because server "s3" runs Consul/)
+  await assert.rejects(dc1.handOver(), /"dc3" would not switch to the new primary, because server "s3" runs Consul/)
   assert.deepEqual(dc1.outcome(), UNCHANGED)
 })

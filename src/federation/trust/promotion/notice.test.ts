@@ -129,5 +129,5 @@ test('a candidate lags unless it has the same records as another secondary, or p
     /"dc3" has acl-tokens up to index 9/,
   )
   assert.match(describeReplicaLag(replica(9, 'one'), replica(0, 'other'), 'dc3') ?? '', /may be newer/)
-  assert.match(describeReplicaLag(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '', /newer list of members/)
+  assert.match(describeReplicaLag(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '', /newer list of member datacenters/)
 })
