@@ -25,7 +25,7 @@ export interface CallDiagnosis {
   readonly Destination: string
   /** The source service's datacenter. */
   readonly Datacenter: string
-  /** `unknownHop`: nothing visible is broken, but not everything could be checked. */
+  /** `unknown`: nothing visible is broken, but not everything could be checked. */
   readonly Verdict: 'works' | 'broken' | 'unknown'
   /** A one-sentence summary. */
   readonly Text: string

@@ -14,7 +14,7 @@ export type HopName =
   | 'endpoints'
 
 /**
- * The result of a hop. `warningHop` is a problem that does not break this call. `unknownHop` means that the token cannot read
+ * The result of a hop. `warning` is a problem that does not break this call. `unknown` means that the token cannot read
  * the hop's state, or that the state is not reported.
  */
 export type HopState = 'works' | 'warning' | 'broken' | 'unknown'

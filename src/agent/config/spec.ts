@@ -23,7 +23,7 @@ export type ConfigValueType =
 export interface KeySpec {
   readonly kind: ConfigValueType
   /**
-   * `supportedKey`: the key has an effect. `ignoredKeys`: a Consul key that Hanse ignores with a warning. An ignored key is never
+   * `used`: the key has an effect. `known`: a Consul key that Hanse ignores with a warning. An ignored key is never
    * security-relevant.
    */
   readonly status: 'used' | 'known'
@@ -38,7 +38,7 @@ export interface KeySpec {
   readonly keys?: KeyTable
   /** Set if the key's value is a secret, which is redacted wherever values are printed. */
   readonly secret?: true
-  /** For an ignored (`ignoredKeys`) key: the value that Hanse always uses. */
+  /** For an ignored (`known`) key: the value that Hanse always uses. */
   readonly always?: FixedSetting
 }
 

@@ -19,7 +19,7 @@ export interface FieldAccumulator<T> {
 /** One field of a message schema, created by a function such as `textField()` or `boolField()`. */
 export interface ProtobufField<T> {
   readonly number: number
-  /** The wire type, one of WIRE. */
+  /** The wire type, one of WIRE_TYPE. */
   readonly wire: number
   /** The value of an absent field. */
   readonly zero: T

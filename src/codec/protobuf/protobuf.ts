@@ -28,7 +28,7 @@ const SHORT_VARINT_BYTES = 4
 
 /** Returns the field number of a tag. */
 export const tagFieldNumber = (tag: number): number => tag >>> 3
-/** Returns the wire type of a tag, one of WIRE. */
+/** Returns the wire type of a tag, one of WIRE_TYPE. */
 export const tagWireType = (tag: number): number => tag & 7
 
 /** Writes the fields of one message. */

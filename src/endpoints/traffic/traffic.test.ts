@@ -189,7 +189,7 @@ test('a period ends when asked, and never reaches back beyond the last hour', as
   const half = await mesh.summary({ EndMs: EndMs + 5 * 60_000, WindowMs: 60 * 60_000 })
   assert.deepEqual(edgesOf(half), [PORTAL, DB, WEB])
   assert.ok(half.EndMs - half.StartMs < 40 * 60_000)
-  await assert.rejects(mesh.summary({ EndMs: EndMs - 60 * 60_000 }), /keep only the last hour/)
+  await assert.rejects(mesh.summary({ EndMs: EndMs - 60 * 60_000 }), /retain only one hour of traffic data/)
 })
 
 test('a token sees no name that it may not read, even by filtering or where it has more rights', async (context) => {
