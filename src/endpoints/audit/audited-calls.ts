@@ -62,7 +62,9 @@ export class AuditedCalls {
     if (audit === undefined || !isAuditedOperation(operation.name)) return run()
     const isWrite = changesState(operation, args)
     if (!isWrite && caller.remoteAddress === undefined) return run()
-    const isAccessor = (id: string) => state.read((tx) => tx.aclTokens.get(id)).value !== undefined
+    // The state store throws on a key that contains NUL, which would end the call before it is recorded.
+    const isAccessor = (id: string) =>
+      !id.includes('\0') && state.read((tx) => tx.aclTokens.get(id)).value !== undefined
     const named = auditTargetFromRequest(operation.name, args, isAccessor)
     const request = {
       operation: operation.name,

@@ -1,10 +1,11 @@
 /**
- * Every operation that the audit log covers is explicitly classified.
+ * Every operation that the audit log covers is explicitly classified, and a call with an invalid ID is recorded.
  */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { ManualClock, Metrics } from '#base'
 import {
   PromoteReply,
   PromoteRequest,
@@ -13,7 +14,10 @@ import {
   RedeemInvitationRequest,
   RotateRequest,
 } from '#codec'
+import { withState } from '../../state/testing/test-state.ts'
 import { allOperations } from '../operations.ts'
+import { AuditLog } from './audit-log.ts'
+import { AuditedCalls } from './audited-calls.ts'
 import {
   auditTargetFromReply,
   auditTargetFromRequest,
@@ -59,3 +63,27 @@ test("a federation command's target names its datacenter or choice, and no secre
   const Notice = PromotionNotice.of({ Primary: 'dc2', Promotion: Promotion.of({ AccessorID: 'a', Signature: 's' }) })
   assert.deepEqual(targetOf('Handover', { Notice }), { promote: 'dc2', signedBy: 'a' })
 })
+
+test('a call whose token ID contains NUL is recorded', () =>
+  withState(async (state) => {
+    const lines: string[] = []
+    const write = (line: string) => void lines.push(line)
+    const audit = new AuditLog({
+      datacenter: 'dc1',
+      server: 's1',
+      write,
+      clock: new ManualClock(),
+      metrics: new Metrics(),
+    })
+    const calls = new AuditedCalls({
+      audit,
+      state,
+      permissionsOf: () => assert.fail(),
+      forwardingTarget: () => undefined,
+    })
+    const operation = allOperations.find(({ name }) => name === 'ACL.TokenDelete')!
+    const args = { Datacenter: 'dc1', Token: '', TokenID: 'a\0b' }
+    const run = async () => state.read((tx) => tx.aclTokens.get(args.TokenID))
+    await assert.rejects(async () => calls.run(operation, args, { internal: true }, run), { code: 'STATE_KEY_INVALID' })
+    assert.match(lines.join(), /ACL\.TokenDelete.*STATE_KEY_INVALID/)
+  }))
