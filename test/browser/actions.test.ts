@@ -79,6 +79,8 @@ test('L7 permissions are saved in the order set with the keyboard', async () => 
   await shows(page, 'Add at least one permission, or change the action to allow or deny all calls')
   await button(page, 'Add a permission').click()
   await page.getByLabel('Path match type of permission 1').selectOption('matches')
+  await page.getByLabel('Path of permission 1', { exact: true }).fill('')
+  assert.equal(await page.getByLabel('Path match type of permission 1').inputValue(), 'PathRegex')
   await page.getByLabel('Path of permission 1', { exact: true }).fill('/v[12]/.*')
   await page.getByLabel('Only').selectOption('GET')
   await button(page, 'Add a permission').press('Enter')

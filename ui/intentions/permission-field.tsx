@@ -84,7 +84,7 @@ interface CardProps {
 
 function PermissionCard({ number, permission, onChange }: CardProps) {
   const http: RequestConditions = permission.HTTP ?? {}
-  const pathField = PATH_FIELDS.find((field) => http[field])
+  const pathField = PATH_FIELDS.find((field) => http[field] !== undefined)
   const headers = http.Header ?? []
   const change = (changed: RequestConditions) => onChange({ ...permission, HTTP: { ...http, ...changed } })
   const setPath = (field: string, path: string) => {
