@@ -357,3 +357,13 @@ test("the caller's SPIFFE ID is parsed into metadata only if tracing or an exten
     assert.deepEqual(await filterOf(said), expected)
   }
 })
+
+test("an extension's local target keeps the default port of its scheme", async () => {
+  const ports = { 'localhost:80': 80, 'http://[::1]:80/a': 80, 'https://localhost:443': 443, 'localhost:443': 443 }
+  for (const [URI, port] of Object.entries(ports)) {
+    const Arguments = { Config: { GrpcService: { Target: { URI } } } }
+    const { resources } = await told({ extensions: [{ Name: 'builtin/ext-authz', Arguments }] })
+    const cluster = resources.clusters.find(({ name }) => name?.includes('authz'))
+    assert.match(JSON.stringify(cluster), new RegExp(`"port_value":${port}\\b`), URI)
+  }
+})

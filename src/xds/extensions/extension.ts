@@ -139,9 +139,10 @@ export function resolveTargetCluster(
     if (!cluster) throw new Error(`"${Service.Name}" is not an upstream of this proxy`)
     return { cluster, timeout, clusters: [] }
   }
-  const { hostname, port } = new URL(URI.includes('://') ? URI : `http://${URI}`)
+  const { hostname, port, protocol: scheme } = new URL(URI.includes('://') ? URI : `http://${URI}`)
   const Address = hostname === 'localhost' ? '127.0.0.1' : hostname.replace(/^\[|\]$/g, '')
-  const address = addressOf({ Address, Port: Number(port) })
+  // URL omits the port if it is the scheme's default.
+  const address = addressOf({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
   const name = local + clusterSuffix
   const cluster: Cluster = {
     name,
