@@ -34,7 +34,12 @@ export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
-export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
+export {
+  LAMBDA_ARN,
+  type ParsedExtension,
+  parseExtension,
+  targetsOutboundListeners,
+} from './extensions/parse-extension.ts'
 export {
   estimateRouteBytesPerHost,
   kubernetesGatewayEnvoyProblem,

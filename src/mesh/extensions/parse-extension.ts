@@ -45,6 +45,15 @@ export const appliesToProxyKind = (
   kind: string,
 ): boolean => (Arguments?.['ProxyType'] || PROXY_TYPE_DEFAULT) === kind
 
+/** Whether an extension selects the outbound listeners, even if its other arguments are invalid. */
+export function targetsOutboundListeners({ Name, Arguments }: Parameters<typeof parseExtension>[0]): boolean {
+  const problems: DecodeProblems = { unknown: [], errors: [] }
+  const options = { unknownKeys: 'refuse' as const, problems }
+  // Lua's schema decodes both fields in every accepted spelling. The other extensions have no `Listener` argument.
+  const { ListenerType, Listener } = LuaArguments.fromJson(Arguments ?? {}, '', options)
+  return (Name === 'builtin/lua' ? ListenerType || Listener : ListenerType) === 'outbound'
+}
+
 /** The names of the built-in extensions. */
 export const EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 

@@ -62,6 +62,10 @@ test('a required inbound extension that the headless Service lacks restricts eve
   assert.equal(admitted({ ...headless, extensions: [guard] }, etcd()).length, 3)
   assert.equal(admitted(headless, etcd({ Required: false })).length, 3)
   assert.equal(admitted(headless, etcd({ Arguments: { ListenerType: 'outbound' } })).length, 3)
+  const Arguments = { ListenerType: '', Listener: 'outbound' }
+  assert.equal(admitted(headless, etcd({ Name: 'builtin/lua', Arguments })).length, 3)
+  assert.equal(admitted(headless, etcd({ Arguments: { listener_type: 'outbound' } })).length, 3)
+  assert.deepEqual(admitted(headless, etcd({ Arguments: { Listener: 'outbound' } })), ['a_etcd'])
 })
 
 test('the enforced intentions decide as the rule does, for any intentions', () => {

@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { foldCase, isWildcardName, matchingIntentionPatterns, wildcardRank } from '#base'
 import { Intention, type NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
+import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { byPrecedence, winningRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
 import { HEADLESS_SERVICE_CONFIG } from '../pod-registration.ts'
@@ -85,7 +86,7 @@ const portsOf = ({ proxy }: PodService): readonly number[] =>
   [proxy.Proxy.LocalServicePort, ...namedPorts(proxy).map(({ Port }) => Port)].filter((port) => port > 0)
 
 const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
-  Required && GUARDS.includes(Name) && (Arguments['ListenerType'] ?? Arguments['Listener']) !== 'outbound'
+  Required && GUARDS.includes(Name) && !targetsOutboundListeners({ Name, Arguments })
 
 const isAlias = ({ Description }: Intention): boolean => Description === ALIAS_SOURCE_DESCRIPTION
 

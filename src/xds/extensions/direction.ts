@@ -1,7 +1,7 @@
 /**
  * The traffic direction that an Envoy extension targets.
  */
-import { type ProxyExtension, parseExtension } from '#mesh'
+import { type ProxyExtension, parseExtension, targetsOutboundListeners } from '#mesh'
 
 export type Direction = 'inbound' | 'outbound'
 
@@ -9,9 +9,8 @@ export type Direction = 'inbound' | 'outbound'
  * Returns the direction (inbound or outbound) of the listeners that an extension targets. Makes a best effort if the
  * extension's arguments are invalid.
  */
-export function directionOf({ Arguments }: ProxyExtension, upstream: string): Direction {
-  const type = Arguments['ListenerType'] ?? Arguments['Listener']
-  return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
+export function directionOf(configured: ProxyExtension, upstream: string): Direction {
+  return upstream !== '' || targetsOutboundListeners(configured) ? 'outbound' : 'inbound'
 }
 
 /**
