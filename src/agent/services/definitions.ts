@@ -3,7 +3,7 @@
  * I/O.
  */
 import { serviceCheckDefinitions } from '#api'
-import { formatDuration } from '#base'
+import { formatDuration, formatHostPort } from '#base'
 import { type CheckKind, checkKindOf, isProbedCheckKind } from '#checks'
 import {
   type AgentCheckDefinition,
@@ -186,8 +186,10 @@ function freePort(service: string, taken: ReadonlySet<number>, before: number | 
 }
 
 function defaultSidecarChecks(id: string, host: string, port: number): readonly AgentCheckType[] {
+  // A registered IPv6 address may already have brackets.
+  const TCP = formatHostPort(host.replace(/^\[|\]$/g, ''), port)
   return [
-    AgentCheckType.of({ Name: 'Connect Sidecar Listening', TCP: `${host}:${port}`, Interval: SIDECAR_CHECK_NS }),
+    AgentCheckType.of({ Name: 'Connect Sidecar Listening', TCP, Interval: SIDECAR_CHECK_NS }),
     AgentCheckType.of({ Name: `Connect Sidecar Aliasing ${id}`, AliasService: id }),
   ]
 }

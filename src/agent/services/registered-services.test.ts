@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { HealthCheck, NodeService, ProxyDefaults, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
+import { expandSidecarDefinition } from './definitions.ts'
 import type { RegisteredServices } from './registered-services.ts'
 import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 
@@ -299,4 +300,11 @@ test('invalid and reserved IDs are rejected', async (context) => {
     "serfHealth is the server's own liveness check",
   )
   assert.deepEqual([agent.services(), agent.checks()], [[], []])
+})
+
+test('the default sidecar check has brackets around an IPv6 address', () => {
+  for (const Address of ['::1', '[::1]']) {
+    const service = serviceOf({ Name: 'web', Address, Port: 80, Connect: { SidecarService: {} } })
+    assert.equal(expandSidecarDefinition(service, new Set())?.Checks?.[0]?.TCP, '[::1]:21000')
+  }
 })
