@@ -43,10 +43,14 @@ export function startGrpcServices(
     ])
     if (traffic) {
       const { DenialCollector, EnvoyTrafficCollector, gatewayReporter, ReportStreams } = handlers
-      const { nodeName, acl } = options.config
+      const { nodeName, acl, domain } = options.config
       const reports = new ReportStreams({ nodeName, endpoints, state, renewal, clock, metrics })
-      const onGateway = gatewayReporter((report) => endpoints.call(federation.trafficOperation, report), delta.log)
-      const collector = new EnvoyTrafficCollector({ sink: traffic, state, clock, onGateway })
+      const onGateway = gatewayReporter(
+        domain,
+        (report) => endpoints.call(federation.trafficOperation, report),
+        delta.log,
+      )
+      const collector = new EnvoyTrafficCollector({ sink: traffic, state, clock, domain, onGateway })
       const defaultAllow = allowsWithoutIntention(acl)
       const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
       methods.set(ACCESS_LOG_PATH, (call) => reports.serve(call, (message, proxy) => denials.collect(message, proxy)))

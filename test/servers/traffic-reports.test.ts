@@ -19,6 +19,7 @@ const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 test('reports of Envoys', async (context) => {
   const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
   const servers = await testServers(context, {
+    domain: 'Mesh.example.',
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
     ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
   })
@@ -88,7 +89,7 @@ test('reports of Envoys', async (context) => {
     const { SecretID } = await client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body })
     const recorded = context.mock.method(agent.core.federation.trafficOperation, 'run').mock
     const dc2 = { upstream_cx_active: 1, upstream_cx_tx_bytes_total: 20, upstream_cx_rx_bytes_total: 300 }
-    const clusters = { 'dc2.internal.mesh.consul': dc2, 'server.dc2.consul': dc2, [clusterOf('web')]: dc2 }
+    const clusters = { 'dc2.internal.mesh.consul': dc2, 'server.dc2.mesh.example': dc2, [clusterOf('server')]: dc2 }
     const report = metricsReport(clusters, { id: 'mesh-gateway', node: 'n1' })
     assert.equal((await refusal(web, report)).status, String(GRPC_STATUS.permissionDenied))
     assert.equal((await refusal(SecretID, callOf('web', 'vault'))).status, String(GRPC_STATUS.permissionDenied))

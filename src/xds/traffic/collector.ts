@@ -7,7 +7,7 @@ import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { proxyKey, type TrafficSink } from '#traffic'
 import { type Callee, calleeOfCluster } from './callees.ts'
-import { type ClusterStats, readMetricsReport } from './metrics-report.ts'
+import { type ClusterStats, readMetricsReport, type StatSuffixes, statSuffixes } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { clusterStatsToSamples } from './samples.ts'
 
@@ -29,6 +29,8 @@ export interface CollectorDependencies {
   readonly sink: TrafficSink
   readonly state: State
   readonly clock: Clock
+  /** The configured domain, which ends the names of a mesh gateway's server clusters. */
+  readonly domain?: string
   /** Receives the statistics of a mesh gateway, whose connections belong to no single caller. */
   readonly onGateway?: (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>) => void
 }
@@ -36,6 +38,7 @@ export interface CollectorDependencies {
 /** Delivers the reports of one server's Envoys to its traffic store. */
 export class EnvoyTrafficCollector {
   readonly #dependencies: CollectorDependencies
+  readonly #gatewaySuffixes: StatSuffixes
   readonly #callees = new Map<string, KnownCallee>()
   /**
    * Prunes `#callees`. A timer is needed so that these client-supplied names are freed even if no more reports arrive.
@@ -44,13 +47,14 @@ export class EnvoyTrafficCollector {
 
   constructor(dependencies: CollectorDependencies) {
     this.#dependencies = dependencies
+    this.#gatewaySuffixes = statSuffixes(dependencies.domain)
   }
 
   /** Handles one StreamMetricsMessage. @throws Error if it is malformed */
   receive(message: Buffer, proxy: ReportingProxy): void {
     const { sink, clock, onGateway } = this.#dependencies
     const { node, service } = proxy
-    const clusters = readMetricsReport(message)
+    const clusters = readMetricsReport(message, service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes : undefined)
     if (service.Kind === 'mesh-gateway') {
       onGateway?.(proxy, clusters)
       return

@@ -4,11 +4,18 @@
  */
 import { formatHostPort, type Logger, messageOf } from '#base'
 import { GatewayTrafficRequest } from '#codec'
+import { serverSni } from '#mesh'
 import type { ClusterStats } from './metrics-report.ts'
 import type { ReportingProxy } from './report-streams.ts'
 
-/** The clusters for the services and for the servers of a datacenter (resources/mesh-gateway.ts). */
-const DATACENTER_CLUSTER = /^(?:([^.]+)\.internal\.[^.]+|server\.([^.]+))\.consul$/
+/** The cluster for a datacenter's services. A trust domain ends in ".consul", whatever the configured domain is. */
+const SERVICES_CLUSTER = /^([^.]+)\.internal\.[^.]+\.consul$/
+
+/** Returns the datacenter whose servers or services a cluster reaches (resources/mesh-gateway.ts). */
+function datacenterOfCluster(cluster: string, domain: string): string | undefined {
+  const [, datacenter = ''] = cluster.split('.', 2)
+  return cluster === serverSni(domain, datacenter) ? datacenter : SERVICES_CLUSTER.exec(cluster)?.[1]
+}
 
 type Passed = { Connections: number; BytesSent: number; BytesReceived: number }
 
@@ -19,10 +26,11 @@ type Passed = { Connections: number; BytesSent: number; BytesReceived: number }
 function gatewayReport(
   { node, service, token }: ReportingProxy,
   clusters: ReadonlyMap<string, ClusterStats>,
+  domain: string,
 ): GatewayTrafficRequest {
   const passed = new Map<string, Passed>()
   for (const [cluster, { openConnections, bytesSent, bytesReceived }] of clusters) {
-    const [, ofServices, datacenter = ofServices] = DATACENTER_CLUSTER.exec(cluster) ?? []
+    const datacenter = datacenterOfCluster(cluster, domain)
     if (datacenter === undefined) continue
     const sum = passed.get(datacenter) ?? { Connections: 0, BytesSent: 0, BytesReceived: 0 }
     sum.Connections += Math.round(openConnections)
@@ -43,13 +51,17 @@ function gatewayReport(
  * Returns a function that passes a gateway's statistics on to the leader. Each gateway has at most one report in
  * flight, so that reports do not pile up while there is no leader.
  */
-export function gatewayReporter(send: (report: GatewayTrafficRequest) => Promise<unknown>, log: Logger) {
+export function gatewayReporter(
+  domain: string,
+  send: (report: GatewayTrafficRequest) => Promise<unknown>,
+  log: Logger,
+) {
   const pending = new Set<string>()
   return (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>): void => {
     const gateway = `${proxy.node}/${proxy.service.ID}`
     if (pending.has(gateway)) return
     pending.add(gateway)
-    void send(gatewayReport(proxy, clusters))
+    void send(gatewayReport(proxy, clusters, domain))
       .catch((error) => log.debug("failed to record a mesh gateway's traffic", { gateway, error: messageOf(error) }))
       .finally(() => pending.delete(gateway))
   }

@@ -38,15 +38,17 @@ const PREFIX = 'cluster.'
 const GRPC_INFIX = '.consul.grpc.'
 const GRPC_UNAVAILABLE = 14
 /**
- * The name suffixes of the statistics to read. Non-gRPC suffixes start with `.consul`, the end of the trust domain,
+ * The name suffixes of the statistics to read. Non-gRPC suffixes start with the domain that ends a cluster's name,
  * which excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
-const ENDINGS = [
-  ...Object.entries(REPORTED_STATS).map(([name, stat]) => ({
-    stat,
-    bytes: Buffer.from(`.consul.${name}`),
-    nameBytes: name.length,
-  })),
+const endingsOf = (domains: readonly string[]) => [
+  ...domains.flatMap((domain) =>
+    Object.entries(REPORTED_STATS).map(([name, stat]) => ({
+      stat,
+      bytes: Buffer.from(`.${domain}.${name}`),
+      nameBytes: name.length,
+    })),
+  ),
   ...GRPC_SERVER_ERRORS.map((code) => ({
     stat: code === GRPC_UNAVAILABLE ? ('grpcUnavailable' as const) : ('grpcErrors' as const),
     bytes: Buffer.from(`.${code}`),
@@ -56,11 +58,20 @@ const ENDINGS = [
 const isGrpc = (stat: Stat): stat is GrpcStat => stat === 'grpcErrors' || stat === 'grpcUnavailable'
 /** Hashes the last two bytes of a name. */
 const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + name[end - 1]!) & 1023
-/** Lookup table from endingKey() to the matching ENDINGS. Most slots are empty. */
-const ENDINGS_BY_KEY = Array.from({ length: 1024 }, (_, key) => {
-  const endings = ENDINGS.filter(({ bytes }) => endingKey(bytes, bytes.length) === key)
-  return endings.length > 0 ? endings : undefined
-})
+
+/**
+ * Builds the lookup table from endingKey() to the matching suffixes. Most slots are empty. The table covers clusters
+ * whose names end in `domain` or in `.consul`, the end of every trust domain.
+ */
+export function statSuffixes(domain = 'consul') {
+  const all = endingsOf([...new Set(['consul', domain.replace(/\.+$/, '').toLowerCase()])])
+  return Array.from({ length: 1024 }, (_, key) => {
+    const endings = all.filter(({ bytes }) => endingKey(bytes, bytes.length) === key)
+    return endings.length > 0 ? endings : undefined
+  })
+}
+export type StatSuffixes = ReturnType<typeof statSuffixes>
+const SERVICE_SUFFIXES = statSuffixes()
 
 /** Protobuf tags: the field number, shifted, and the wire type. */
 const TAG = {
@@ -88,10 +99,12 @@ interface Scope {
 class Cursor {
   readonly #bytes: Buffer
   readonly #view: DataView
+  readonly #suffixes: StatSuffixes
   readonly #scopes = new Map<number, Scope>()
   at = 0
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, suffixes: StatSuffixes) {
+    this.#suffixes = suffixes
     this.#bytes = bytes
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   }
@@ -131,7 +144,7 @@ class Cursor {
     const name = this.#bytes
     this.at = stop
     if (stop - start < PREFIX.length || stop - start > MAX_NAME_BYTES) return undefined
-    const endings = ENDINGS_BY_KEY[endingKey(name, stop)]
+    const endings = this.#suffixes[endingKey(name, stop)]
     if (endings === undefined) return undefined
     for (let each = 0; each < endings.length; each++) {
       const { stat, bytes, nameBytes } = endings[each]!
@@ -205,10 +218,10 @@ const noStats = (): ClusterStats => ({
  *
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
-export function readMetricsReport(message: Buffer): Map<string, ClusterStats> {
+export function readMetricsReport(message: Buffer, suffixes = SERVICE_SUFFIXES): Map<string, ClusterStats> {
   const clusters = new Map<string, ClusterStats>()
   const grpcCounts: GrpcCount[] = []
-  const cursor = new Cursor(message)
+  const cursor = new Cursor(message, suffixes)
   const end = message.length
   while (cursor.at < end) {
     const tag = cursor.varint(end)
