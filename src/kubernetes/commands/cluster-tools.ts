@@ -87,13 +87,13 @@ export class ClusterTools {
     const child = spawn(program, [...args], { signal, env: environment(), stdio: ['pipe', 'pipe', 'pipe'] })
     const output: Buffer[] = []
     const errors: Buffer[] = []
-    let length = 0
-    const collect = (into: Buffer[]) => (chunk: Buffer) => {
-      length += chunk.length
-      if (length <= MAX_OUTPUT_BYTES) into.push(chunk)
+    const bytes = { stdout: 0, stderr: 0 }
+    const collect = (stream: keyof typeof bytes, into: Buffer[]) => (chunk: Buffer) => {
+      bytes[stream] += chunk.length
+      if (bytes[stream] <= MAX_OUTPUT_BYTES) into.push(chunk)
     }
-    child.stdout.on('data', collect(output))
-    child.stderr.on('data', collect(errors))
+    child.stdout.on('data', collect('stdout', output))
+    child.stderr.on('data', collect('stderr', errors))
     child.stdin.on('error', () => {
       // The process exited without reading stdin; its exit status reports the cause.
     })
@@ -109,6 +109,10 @@ export class ClusterTools {
       else reject(kubernetesError('TOOL_FAILED', { program, command, reason: error.message }, error))
     })
     child.on('close', (code, killed) => {
+      if (code === 0 && bytes.stdout > MAX_OUTPUT_BYTES) {
+        const reason = `the output exceeds the limit of ${MAX_OUTPUT_BYTES} bytes`
+        return reject(kubernetesError('TOOL_FAILED', { program, command, reason }))
+      }
       if (code === 0) return resolve(Buffer.concat(output).toString('utf8'))
       if (this.signal.aborted) return reject(this.signal.reason)
       const stderr = Buffer.concat(errors).toString('utf8').trim() || `exited with ${code ?? killed}`

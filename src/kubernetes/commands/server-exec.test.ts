@@ -1,7 +1,10 @@
 /**
- * Tests translating a server's error into a hint for the cluster operator.
+ * Tests running kubectl, and translating a server's error into a hint for the cluster operator.
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { ControllerSettings } from '../controller/settings.ts'
 import { ClusterTools } from './cluster-tools.ts'
@@ -21,4 +24,19 @@ test('if the primary was replaced, the hint is a command for this context and na
     answer.hint ?? '',
     /kubectl --context second --namespace mesh exec consul-server-0 --container consul -- hanse /,
   )
+})
+
+test('kubectl fails if its stdout exceeds the limit, but not if its stderr does', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-kubectl-'))
+  const { PATH } = process.env
+  context.after(() => {
+    process.env.PATH = PATH
+    rmSync(directory, { recursive: true })
+  })
+  writeFileSync(join(directory, 'kubectl'), '#!/bin/sh\nexec sh\n', { mode: 0o755 })
+  process.env.PATH = `${directory}:${PATH}`
+  const tools = new ClusterTools({ context: undefined, namespace: 'mesh', signal: context.signal })
+  const input = 'head -c 70000000 /dev/zero'
+  await assert.rejects(tools.kubectl(['get'], { input }), { code: 'TOOL_FAILED', message: /exceeds the limit/ })
+  assert.equal(await tools.kubectl(['get'], { input: `${input} >&2; echo done` }), 'done\n')
 })
