@@ -61,7 +61,8 @@ export const gossipError = errorTable({
   },
   GOSSIP_QUERY_TOO_LARGE: {
     status: 400,
-    message: ({ limit }: { limit: number }) => `query exceeds limit of ${limit} bytes`,
+    message: ({ limit, unit }: { limit: number; unit: 'bytes' | 'pending queries' }) =>
+      `query exceeds limit of ${limit} ${unit}`,
   },
   GOSSIP_STOPPED: {
     status: 500,

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { ipToBytes, seededRandom } from '#base'
 import { decode } from '#codec'
 import { MAX_LEAVING_MS } from '../serf/member-table.ts'
+import { MAX_OPEN_QUERIES } from '../serf/queries.ts'
 import {
   encodeSerf,
   encodeTags,
@@ -413,4 +414,13 @@ test("a member's move to an address outside the allowed networks is ignored", ()
   assert.equal(core.members().find(({ name }) => name === 'you')?.address, '10.0.0.3')
   receive(core, aliveMessage('other', '192.0.2.3'), 3)
   assert.equal(status(core, 'other'), undefined)
+})
+
+test('a rejected query names the limit that it exceeds', () => {
+  const core = agent()
+  const query = (bytes: number) => core.query('q', Buffer.alloc(bytes), {}, () => undefined)
+  const code = 'GOSSIP_QUERY_TOO_LARGE'
+  assert.throws(() => query(2_000), { code, message: 'query exceeds limit of 1024 bytes' })
+  for (let n = 0; n < MAX_OPEN_QUERIES; n++) query(1)
+  assert.throws(() => query(1), { code, message: /1024 pending queries/ })
 })

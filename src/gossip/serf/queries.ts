@@ -110,8 +110,11 @@ export class Queries {
     const timeoutMs = options.timeoutMs ?? this.defaultTimeoutMs()
     const message = this.#buildQuery(name, payload, options, timeoutMs)
     const encoded = encodeSerf(SERF_MESSAGE.query, SerfQuery, message)
-    if (encoded.length > MAX_QUERY_BYTES || this.#pending.size >= MAX_OPEN_QUERIES) {
-      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_BYTES })
+    if (encoded.length > MAX_QUERY_BYTES) {
+      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_BYTES, unit: 'bytes' })
+    }
+    if (this.#pending.size >= MAX_OPEN_QUERIES) {
+      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_OPEN_QUERIES, unit: 'pending queries' })
     }
     queryClock.increment()
     const key = `${message.LTime}/${message.ID}`
@@ -203,7 +206,7 @@ export class Queries {
     const incoming = this.#incoming.get(id)
     if (!incoming) return
     if (this.#response(incoming.message, 0, payload).length > MAX_QUERY_RESPONSE_BYTES) {
-      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_RESPONSE_BYTES })
+      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_RESPONSE_BYTES, unit: 'bytes' })
     }
     incoming.expiry.cancel()
     this.#incoming.delete(id)
