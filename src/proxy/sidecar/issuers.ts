@@ -28,22 +28,30 @@ const canonical = (subject: string) => subject.replace(/\\[0-9a-f]{2}|\\?\s/gi, 
 
 /** Checks a peer's certificate against the issuer policy, after the TLS handshake. */
 export function checkPeerIssuer(peer: TlsPeerIdentity, policy: ProxyIssuerPolicy | null): PeerIssuer {
-  const { certificate: leaf, spiffeId: uri, dnsNames } = peer
+  const { certificate: leaf, spiffeId: uri } = peer
   const datacenter = parseServiceSpiffeId(uri)?.datacenter.toLowerCase() ?? ''
   const subject = leaf?.issuer ?? ''
   // Verify the signature as well as the issuer name, because another CA could create a sub-CA with the same subject.
   const hasSigned = (issuer: ProxyIssuer) =>
     issuer.Datacenter === datacenter && issuer.Subject === subject && !!leaf?.verify(certificateOf(issuer).publicKey)
   const isBound = policy?.Issuers.some(hasSigned) ?? false
-  // Require that the URI contains the datacenter without percent-encoding, and that no DNS SAN contains a slash. Envoy
-  // sidecars enforce the same two rules, because Envoy's RBAC filter does not decode URIs and does not distinguish DNS
-  // SANs from URI SANs.
-  const isPlain = uri.toLowerCase().includes(`/dc/${datacenter}/svc/`) && !dnsNames.some((name) => name.includes('/'))
-  const mismatch =
-    !policy?.Enforced || (isBound && isPlain)
-      ? undefined
-      : `the certificate of ${JSON.stringify(uri)} was issued by ${JSON.stringify(subject)}, which is not an accepted issuer for the datacenter in the certificate's SPIFFE ID`
+  const problem = isBound
+    ? sanProblem(peer, datacenter)
+    : `was issued by ${JSON.stringify(subject)}, which is not an accepted issuer for the datacenter in the certificate's SPIFFE ID`
+  const mismatch = policy?.Enforced && problem ? `the certificate of ${JSON.stringify(uri)} ${problem}` : undefined
   return { subject: canonical(subject), datacenter, isBound, mismatch }
+}
+
+/**
+ * Requires that the URI contains the datacenter without percent-encoding, and that no DNS SAN contains a slash. Envoy
+ * sidecars enforce the same two rules, because Envoy's RBAC filter does not decode URIs and does not distinguish DNS
+ * SANs from URI SANs.
+ */
+function sanProblem({ spiffeId, dnsNames }: TlsPeerIdentity, datacenter: string): string | undefined {
+  if (!spiffeId.toLowerCase().includes(`/dc/${datacenter}/svc/`)) {
+    return 'uses percent-encoding in the datacenter of its SPIFFE ID'
+  }
+  return dnsNames.some((name) => name.includes('/')) ? 'has a DNS SAN that contains a slash' : undefined
 }
 
 /**

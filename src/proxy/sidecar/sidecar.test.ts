@@ -2,6 +2,7 @@
  * Tests two sidecars over real sockets: forwarded connections, refused connections, and cleanup.
  */
 import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
@@ -11,6 +12,7 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { isResumed } from '../../../test/support/resumption.ts'
+import { checkPeerIssuer } from './issuers.ts'
 import { UNVERIFIED_ISSUER_DRAIN_MS } from './peer-connections.ts'
 import {
   call,
@@ -261,4 +263,19 @@ test('a connection whose issuer was never checked stays open for ten minutes onc
   clock.advance(1)
   await cut
   open.destroy()
+})
+
+test('the issuer policy names the rule that rejects a certificate', () => {
+  const { Leaf, Roots } = sidecarConfigOf({ service: 'web', port: 0 })
+  const certificate = new X509Certificate(Leaf.CertPEM)
+  const Issuers = Roots.map((CertPEM) => ({ Datacenter: 'dc1', Subject: certificate.issuer, CertPEM }))
+  const policy = { Enforced: true, Issuers, RevokedSubjects: [], RevokedDatacenters: [] }
+  const mismatch = (datacenter: string, ...dnsNames: string[]) => {
+    const spiffeId = spiffe('web').replace('dc1', datacenter)
+    return checkPeerIssuer({ certificate, spiffeId, dnsNames }, policy).mismatch ?? ''
+  }
+  assert.equal(mismatch('dc1'), '')
+  assert.match(mismatch('dc2'), /not an issuer/)
+  assert.match(mismatch('dc1', 'a/b'), /DNS SAN/)
+  assert.match(mismatch('dc%31'), /percent-encoding/)
 })
