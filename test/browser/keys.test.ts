@@ -160,6 +160,14 @@ test('a binary value is shown as hex and cannot be edited', async () => {
   await assertUsable(page, 'a binary value')
 })
 
+test('text with flags that JavaScript would round is shown and cannot be edited', async () => {
+  await federation.client.expect('PUT', '/v1/kv/flagged', { query: { flags: '9007199254740993' }, body: 'some text' })
+  const page = await federation.open('/ui/dc1/kv/flagged/edit')
+  await shows(page, 'flags are too large')
+  await shows(page, 'some text')
+  assert.equal(await button(page, 'Save').count(), 0)
+})
+
 test('a token that can only read keys sees a notice before the user edits anything', async () => {
   const { client, browser } = federation
   await client.expect('PUT', '/v1/kv/seen', { body: 'yes' })

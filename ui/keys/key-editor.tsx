@@ -34,9 +34,10 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const [chosen, setChosen] = useState<Language | 'text'>()
   const path = keyPath(datacenter, name)
   const bytes = decodeBase64(entry.Value)
+  const decoded = decodeUtf8(bytes)
   // A key whose `Flags` exceeds Number.MAX_SAFE_INTEGER is read-only: JavaScript rounds the number, and saving would
   // write the rounded value.
-  const text = Number.isSafeInteger(entry.Flags) ? decodeUtf8(bytes) : undefined
+  const text = Number.isSafeInteger(entry.Flags) ? decoded : undefined
   const language = chosen ?? guessLanguage(name, text ?? '') ?? 'text'
   return (
     <>
@@ -52,7 +53,7 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
         label="Value"
         what={entry.Key}
         text={text}
-        instead={<Bytes bytes={bytes} />}
+        instead={decoded === undefined ? <Bytes bytes={bytes} /> : <TextWithLargeFlags text={decoded} />}
         language={language === 'text' ? undefined : language}
         aside={<Languages chosen={language} onChoose={setChosen} />}
         version={entry.ModifyIndex}
@@ -120,6 +121,15 @@ function Bytes({ bytes }: { readonly bytes: Uint8Array }) {
         {shown.join(' ')}
         {bytes.length > MAX_BYTES_SHOWN && ' …'}
       </pre>
+    </section>
+  )
+}
+
+function TextWithLargeFlags({ text }: { readonly text: string }) {
+  return (
+    <section aria-label="Value">
+      <p>This key’s flags are too large for the UI to preserve. To edit the value, use the CLI or the API.</p>
+      <pre>{text}</pre>
     </section>
   )
 }
