@@ -32,12 +32,15 @@ const ANY_FACT: unknown = new Proxy(() => undefined, {
   },
 })
 
+/** The object that holds the parameters. It is not a list, so a parameter named `length` also prints as `…`. */
+const ANY_FACTS: unknown = new Proxy({}, { get: () => ANY_FACT })
+
 /** Renders the errors of every table that a module exports. A table is a function with a `codes` list. */
 export function renderErrors(exports: Readonly<Record<string, unknown>>): ReadonlyMap<string, RenderedError> {
   return new Map(
     Object.values(exports).flatMap((table) => {
       if (typeof table !== 'function' || !('codes' in table) || !Array.isArray(table.codes)) return []
-      return table.codes.map((code): [string, RenderedError] => [String(code), table(code, ANY_FACT)])
+      return table.codes.map((code): [string, RenderedError] => [String(code), table(code, ANY_FACTS)])
     }),
   )
 }

@@ -102,6 +102,7 @@ test('renderErrors() reads the tables among the exports of a module, with … fo
   const table = errorTable({
     A: { status: 400, message: (facts: { names: readonly string[] }) => `Read ${facts.names.join(', ')}` },
     B: { status: 500, message: ({ count }: { count: number }) => `${JSON.stringify(count)} of ${count + 1}` },
+    C: { status: 400, message: ({ length }: { length: number }) => `At most ${length}` },
   })
   const shown = renderErrors({ table, other: () => undefined, limit: 5, list: { codes: ['C'] } })
   assert.deepEqual(
@@ -109,6 +110,7 @@ test('renderErrors() reads the tables among the exports of a module, with … fo
     [
       ['A', 400, 'Read …'],
       ['B', 500, '"…" of …1'],
+      ['C', 400, 'At most …'],
     ],
   )
 })
