@@ -51,16 +51,17 @@ export const ACL_KEYS: KeyTable = {
       ),
       replication: supportedKey('string', 'Token that a secondary datacenter uses to replicate from the primary', {
         secret: true,
+        reload: true,
       }),
-      default: supportedKey('string', 'Token used for requests without a token', { secret: true }),
-      dns: supportedKey('string', 'Token used for DNS queries', { secret: true }),
+      default: supportedKey('string', 'Token used for requests without a token', { secret: true, reload: true }),
+      dns: supportedKey('string', 'Token used for DNS queries', { secret: true, reload: true }),
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: supportedKey(
         'string',
         'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. At each start, the agent generates an additional recovery token and writes it to `recovery.token` in the data directory',
-        { secret: true },
+        { secret: true, reload: true },
       ),
-      agent_master: old('string', 'acl.tokens.agent_recovery', true),
+      agent_master: { ...old('string', 'acl.tokens.agent_recovery', true), reload: true },
       ...ignoredKeys('agent:s config_file_service_registration:s managed_service_provider:any'),
     }),
     msp_disable_bootstrap: fixedValueKey(
@@ -78,16 +79,17 @@ export const ACL_KEYS: KeyTable = {
   acl_master_token: old('string', 'acl.tokens.initial_management', true),
   acl_replication_token: supportedKey(
     'string',
-    'Legacy name of `acl.tokens.replication`. It also enables `acl.enable_token_replication`',
+    'Legacy name of `acl.tokens.replication`. It also enables `acl.enable_token_replication`, which requires a restart',
     {
       secret: true,
+      reload: true,
     },
   ),
-  acl_token: old('string', 'acl.tokens.default', true),
+  acl_token: { ...old('string', 'acl.tokens.default', true), reload: true },
   acl_ttl: old('duration', 'acl.token_ttl'),
   enable_acl_replication: old('bool', 'acl.enable_token_replication'),
   acl_enforce_version_8: fixedValueKey(true),
-  acl_agent_master_token: old('string', 'acl.tokens.agent_recovery', true),
+  acl_agent_master_token: { ...old('string', 'acl.tokens.agent_recovery', true), reload: true },
   ...ignoredKeys('acl_agent_token:s'),
   default_intention_policy: supportedKey(
     'string',

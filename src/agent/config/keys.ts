@@ -99,7 +99,9 @@ const JOIN_KEYS: KeyTable = {
   retry_max: supportedKey('int', 'Give up joining after `retry_max` × `retry_interval`; 0 retries forever', {
     default: 0,
   }),
-  primary_gateways: supportedKey('strings', 'In a secondary datacenter: `host:port` of the primary’s mesh gateways'),
+  primary_gateways: supportedKey('strings', 'In a secondary datacenter: `host:port` of the primary’s mesh gateways', {
+    reload: true,
+  }),
   federation: section('Trust between datacenters. This section is specific to Hanse', {
     invitation_file: supportedKey(
       'string',

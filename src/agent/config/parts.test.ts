@@ -173,6 +173,12 @@ test('every reloadable field is marked as reloadable in the key table', () => {
   for (const key of ['recursors', 'dns_config', 'log_level', 'services', 'checks', 'watches', 'ca_file']) {
     assert.ok(says(key), key)
   }
+  assert.ok(says('primary_gateways'))
+  const tokens = Object.entries(CONFIG_KEYS['acl']?.keys?.['tokens']?.keys ?? {})
+  assert.deepEqual(
+    tokens.filter(([, { reload }]) => reload).map(([name]) => name),
+    ['replication', 'default', 'dns', 'agent_recovery', 'agent_master'],
+  )
 })
 
 test('loadConfig() fuzz: random keys and values only produce coded errors', () => {

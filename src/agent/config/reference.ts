@@ -12,9 +12,9 @@ const INTRODUCTION = `# Configuration
 An agent reads its configuration from JSON or HCL files (\`-config-file\`, \`-config-dir\`) and from flags. The keys have the same
 names as in Consul. \`hanse validate FILE\` checks a file without starting anything.
 
-- **Precedence**, from lowest to highest: defaults, \`-dev\`, files and directories in the given order, \`-hcl\`, flags. Within a
-  directory, the \`.json\` and \`.hcl\` files load in name order. A later value replaces an earlier one, except that lists are
-  concatenated and objects are merged.
+- **Precedence**, from lowest to highest: defaults, \`-dev\`, files and directories in the given order, \`-hcl\`, \`-value-file\`,
+  other flags. Within a directory, the \`.json\` and \`.hcl\` files load in name order. A later value replaces an earlier one,
+  except that lists are concatenated and objects are merged.
 - **Duplicate keys in one file** (in JSON, or in two spellings such as \`acl\` and \`ACL\`) cause a warning that shows both lines.
   Duplicate sections are merged. For lists, services, checks and single values, the second occurrence wins.
 - **Unknown keys** are errors, reported with the file, the line and the closest known key. Consul keys that Hanse ignores cause
