@@ -18,7 +18,11 @@ export const CLIENT_FLAGS: FlagSpecs = {
     value: 'address',
     help: 'HTTP address of the agent (CONSUL_HTTP_ADDR; default: 127.0.0.1:8500)',
   },
-  token: { kind: 'string', value: 'token', help: 'ACL token (CONSUL_HTTP_TOKEN)' },
+  token: {
+    kind: 'string',
+    value: 'token',
+    help: 'ACL token (CONSUL_HTTP_TOKEN). Ignored if -token-file or CONSUL_HTTP_TOKEN_FILE is set',
+  },
   'token-file': { kind: 'string', value: 'file', help: 'File containing the ACL token (CONSUL_HTTP_TOKEN_FILE)' },
   'ca-file': { kind: 'string', value: 'file', help: 'CA certificate used to verify the agent (CONSUL_CACERT)' },
   'ca-path': {
