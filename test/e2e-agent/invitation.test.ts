@@ -1,6 +1,6 @@
 /**
  * Runs the commands of docs/trust/join.md with three real datacenters and ACLs: dc3 joins by invitation, dc2 is
- * converted, and the CA of the servers is rotated while calls go on.
+ * converted, and the server CA is rotated while calls go on.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -275,7 +275,7 @@ test('the issuer policy names the rule that rejects a certificate', () => {
     return checkPeerIssuer({ certificate, spiffeId, dnsNames }, policy).mismatch ?? ''
   }
   assert.equal(mismatch('dc1'), '')
-  assert.match(mismatch('dc2'), /not an issuer/)
+  assert.match(mismatch('dc2'), /not an accepted issuer/)
   assert.match(mismatch('dc1', 'a/b'), /DNS SAN/)
   assert.match(mismatch('dc%31'), /percent-encoding/)
 })

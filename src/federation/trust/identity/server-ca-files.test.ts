@@ -1,5 +1,5 @@
 /**
- * Tests which files are accepted as the operator's CA of the servers.
+ * Tests which files are accepted as the operator's server CA.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
