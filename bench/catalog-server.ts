@@ -9,10 +9,10 @@ import { mkdtempSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type AgentPort, createHttpApi, DnsServer, WorkerPool } from '#api'
+import { type AgentBackend, createHttpApi, DnsServer, WorkerPool } from '#api'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { DirEntry, HealthCheck, KVSRequest, NodeService, RegisterRequest } from '#codec'
-import { catalog, Endpoints, kvs, NO_ACLS, type Router } from '#endpoints'
+import { ACLS_DISABLED_SETTINGS, catalog, kvs, RpcEndpoints, type RpcRouter } from '#endpoints'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 
@@ -58,11 +58,11 @@ function tell(report: Report): void {
 }
 
 /** Starts two servers on the same state, one without ACLs and one with ACLs. */
-async function startEndpoints(): Promise<{ readonly open: Endpoints; readonly guarded: Endpoints }> {
+async function startEndpoints(): Promise<{ readonly open: RpcEndpoints; readonly guarded: RpcEndpoints }> {
   const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })
-  const router: Router = {
+  const router: RpcRouter = {
     datacenter: 'dc1',
     primaryDatacenter: 'dc1',
     forward: async () => {
@@ -87,8 +87,8 @@ async function startEndpoints(): Promise<{ readonly open: Endpoints; readonly gu
     random: systemRandom,
     ports,
   }
-  const acl = { ...NO_ACLS, enabled: true }
-  return { open: new Endpoints(options), guarded: new Endpoints({ ...options, acl }) }
+  const acl = { ...ACLS_DISABLED_SETTINGS, enabled: true }
+  return { open: new RpcEndpoints(options), guarded: new RpcEndpoints({ ...options, acl }) }
 }
 
 const serviceName = (index: number) => `service-${String(index).padStart(3, '0')}`
@@ -121,7 +121,7 @@ function registration(instance: number, service: number, port: number): Register
   })
 }
 
-async function fill(endpoints: Endpoints): Promise<void> {
+async function fill(endpoints: RpcEndpoints): Promise<void> {
   const writes: Promise<unknown>[] = []
   for (let instance = 0; instance < INSTANCES; instance++) {
     const service = instance < LARGE ? 0 : 1 + (Math.floor((instance - LARGE) / SMALL) % (SERVICES - 1))
@@ -134,7 +134,7 @@ async function fill(endpoints: Endpoints): Promise<void> {
 }
 
 /** Stub agent: the benchmarks do not call the agent endpoints. */
-function noAgent(): AgentPort {
+function noAgent(): AgentBackend {
   const absent = (): never => {
     throw new Error('no agent')
   }

@@ -9,7 +9,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { ChaosWorld } from '../test/compat/chaos-world.ts'
 import { ENVOY } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
@@ -52,7 +52,7 @@ async function ask(connections: readonly Connection[], runMs: number): Promise<R
 export async function run(): Promise<readonly BenchResult[]> {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
   const programs = new Programs()
-  const [answering = 0, calling = 0, first = 0, second = 0, called = 0] = await freePorts(5)
+  const [answering = 0, calling = 0, first = 0, second = 0, called = 0] = await findFreePorts(5)
   const world = new ChaosWorld(answering)
   const start = async (name: string, port: number, config: object) => {
     const file = join(folder, `${name}.json`)

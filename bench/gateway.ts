@@ -11,7 +11,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { ServerProcess } from '../test/e2e-agent/server-process.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { HANSE, type Program, Programs } from '../test/support/programs.ts'
@@ -76,7 +76,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
   const programs = new Programs()
   const server = await ServerProcess.start({ connect: { enabled: true } })
-  const [ours = 0, bare = 0] = await freePorts(2)
+  const [ours = 0, bare = 0] = await findFreePorts(2)
   const ends = [await end('server'), await end('client')] as const
   const [{ said: to }, { child: client }] = ends
   const isGone = once(client, 'exit').then(() => Promise.reject(new Error('the client exited')))

@@ -12,7 +12,7 @@ import { request } from 'node:https'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { HttpClient } from '#client'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { CATALOG_RESYNC_MS, type PodTasksOptions } from '../src/kubernetes/testing/pod-tasks-fixture.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { TestBed } from '../test/support/federation.ts'
@@ -89,7 +89,7 @@ async function withRig<T>(work: (rig: Rig) => Promise<T>): Promise<T> {
     datacenter.startServer()
     await datacenter.ready()
     const startController = async (qualifiedNames: boolean) => {
-      const [webhookPort = 0] = await freePorts(1)
+      const [webhookPort = 0] = await findFreePorts(1)
       const { server, caPem } = kube.optionsOf('controller')
       const started = once(controller, 'message')
       const told: PodTasksOptions = {

@@ -9,7 +9,7 @@
 import { Metrics, silentLogger, systemClock } from '#base'
 import { encode, HealthCheck, Node, NodeService } from '#codec'
 import { State, type WriteTx } from '#state'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { type BenchResult, benchResult } from './result.ts'
 
 const NODES = 1_000
@@ -79,7 +79,7 @@ function writing(write: (turn: number) => Promise<unknown>): Promise<number> {
   })
 }
 
-async function writes(state: State, engine: Engine): Promise<BenchResult> {
+async function writes(state: State, engine: StoreEngine): Promise<BenchResult> {
   const record = (turn: number) => NodeService.of({ ID: `w${turn % 1000}`, Service: 'w', Port: turn, Tags: ['v1'] })
   const commit = (turn: number) =>
     engine.commit({ writes: [{ key: `bench/${turn % 1000}`, value: encode(NodeService, record(turn)) }] })
@@ -144,7 +144,7 @@ async function watches(state: State): Promise<readonly BenchResult[]> {
   ]
 }
 
-async function load(engine: Engine): Promise<BenchResult> {
+async function load(engine: StoreEngine): Promise<BenchResult> {
   let records = 0
   const bare = new Map<string, object>()
   const baseline = await cpuUs(async () => {
@@ -161,7 +161,7 @@ async function load(engine: Engine): Promise<BenchResult> {
   return benchResult(`${records} records loaded into tables; baseline: a Map of their bytes`, 'ms', value, baseline)
 }
 
-function openState(engine: Engine): Promise<State> {
+function openState(engine: StoreEngine): Promise<State> {
   return State.open({ engine, clock: systemClock, log: silentLogger, metrics: new Metrics(), datacenter: 'dc1' })
 }
 

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { type Engine, openSqlite } from '#store'
+import { openSqlite, type StoreEngine } from '#store'
 import { type BenchResult, benchResult } from './result.ts'
 
 const RUN_MS = 1_000
@@ -44,7 +44,7 @@ function bareSqlite(path: string): Promise<Figures> {
   })
 }
 
-function commits(engine: Engine, writers: number): Promise<Figures> {
+function commits(engine: StoreEngine, writers: number): Promise<Figures> {
   return measure(async (until) => {
     let count = 0
     const write = async () => {

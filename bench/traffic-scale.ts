@@ -4,9 +4,9 @@
  */
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
-import { freePorts } from '#local'
-import { MAX_WINDOW_MS, REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
-import { METRICS_PATH } from '#xds'
+import { findFreePorts } from '#local'
+import { MAX_QUERY_WINDOW_MS, TRAFFIC_REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
+import { STREAM_METRICS_METHOD_PATH } from '#xds'
 import { framed, GrpcTestCall, grpcSession } from '../src/net/testing/grpc-fixture.ts'
 import { metricsReport, pointsOf } from '../src/xds/traffic/testing/report-fixture.ts'
 import { TestBed } from '../test/support/federation.ts'
@@ -37,7 +37,7 @@ const registration = (at: number) => {
  */
 export async function serverCost(proxies: number, intervals = 8) {
   const bed = new TestBed()
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   const datacenter = await bed.make({ name: 'dc1', ports, settings: { limits: { http_max_conns_per_client: 0 } } })
   const sessions: ReturnType<typeof grpcSession>[] = []
@@ -55,7 +55,7 @@ export async function serverCost(proxies: number, intervals = 8) {
       return (cpuUsOf(pid) - beforeUs) / 10 / (performance.now() - beforeMs)
     }
     await setTimeout(SETTLE_MS)
-    const idle = await percentDuring(() => setTimeout(REPORT_INTERVAL_MS))
+    const idle = await percentDuring(() => setTimeout(TRAFFIC_REPORT_INTERVAL_MS))
     const before = memoryOf(pid)
     let ended = 0
     const envoys = numbers(proxies).map((at) => {
@@ -68,7 +68,7 @@ export async function serverCost(proxies: number, intervals = 8) {
           sessions[at]?.destroy()
           const session = grpcSession(connect({ port: grpc, host: '127.0.0.1', noDelay: true }))
           sessions[at] = session
-          call = new GrpcTestCall(session, METRICS_PATH, undefined)
+          call = new GrpcTestCall(session, STREAM_METRICS_METHOD_PATH, undefined)
           call.send(metricsReport({}, { id: `p${at}`, node: NODE }))
         }
         call.stream.write(report)
@@ -78,7 +78,7 @@ export async function serverCost(proxies: number, intervals = 8) {
       const beginMs = performance.now()
       for (const tick of numbers(intervals * TICKS)) {
         for (let at = tick % TICKS; at < proxies; at += TICKS) envoys[at]?.()
-        await setTimeout(Math.max(0, beginMs + ((tick + 1) * REPORT_INTERVAL_MS) / TICKS - performance.now()))
+        await setTimeout(Math.max(0, beginMs + ((tick + 1) * TRAFFIC_REPORT_INTERVAL_MS) / TICKS - performance.now()))
       }
     }
     await report()
@@ -86,7 +86,7 @@ export async function serverCost(proxies: number, intervals = 8) {
     const beginMs = performance.now()
     const busy = await percentDuring(report)
     // A load generator that falls behind sends fewer reports per second.
-    const slowdown = (performance.now() - beginMs) / (intervals * REPORT_INTERVAL_MS)
+    const slowdown = (performance.now() - beginMs) / (intervals * TRAFFIC_REPORT_INTERVAL_MS)
     return {
       percent: (busy - idle) * slowdown,
       mb: (memoryOf(pid) - before) / 1e6,
@@ -107,7 +107,7 @@ export function hourOfHistory(proxies = 50): number {
   const store = new TrafficStore({ datacenter: 'dc1', wallMs: () => nowMs })
   const counts = { Requests: TIMES.count, Errors: 3, OpenConnections: 4, BytesSent: 120_000, BytesReceived: 900_000 }
   const rest = { PeerDatacenter: '', IsInbound: false, Denied: 0, Connections: 1, FailedConnections: 0 }
-  for (; nowMs < MAX_WINDOW_MS * 1.1; nowMs += REPORT_INTERVAL_MS) {
+  for (; nowMs < MAX_QUERY_WINDOW_MS * 1.1; nowMs += TRAFFIC_REPORT_INTERVAL_MS) {
     for (const at of numbers(proxies)) {
       const samples = upstreamsOf(at, proxies).map((Peer) => {
         const factor = 0.7 + 0.6 * Math.random()

@@ -7,10 +7,10 @@ import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { HttpClient, TRAFFIC } from '#client'
+import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { ProxyDefaults } from '#codec'
-import { freePorts } from '#local'
-import { REPORT_INTERVAL_MS } from '#traffic'
+import { findFreePorts } from '#local'
+import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { buildBootstrap } from '#xds'
 import { type Datacenter, readEachOther } from '../test/support/datacenter.ts'
 import { ENVOY } from '../test/support/envoy.ts'
@@ -40,7 +40,7 @@ class Mesh {
       ['dc1', first],
       ['dc2', await this.bed.address()],
     ] as const) {
-      const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+      const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
       const ports = { http, dns, server, serf_lan, serf_wan, grpc }
       const datacenter = await this.bed.make({ name, ports, ...(name === 'dc1' ? {} : { primaryGateways: [first] }) })
       datacenter.startServer()
@@ -61,7 +61,7 @@ class Mesh {
 
   /** Starts the sidecars of `<name>-caller` and of `<name>`, and returns the port that leads through both. */
   async startPair(name: string, appPort: number, reports: boolean): Promise<number> {
-    const [port = 0] = await freePorts(1)
+    const [port = 0] = await findFreePorts(1)
     await this.#startSidecar(name, appPort, [], reports)
     await this.#startSidecar(`${name}-caller`, appPort, [{ DestinationName: name, LocalBindPort: port }], reports)
     return port
@@ -69,12 +69,14 @@ class Mesh {
 
   /** Returns the figures of the calls to a service, as the other datacenter sees them. */
   async figuresOf(service: string) {
-    const { Edges } = await this.datacenters[1]!.client.get(TRAFFIC, { query: { service, window: '5m' } })
+    const { Edges } = await this.datacenters[1]!.client.get(TRAFFIC_SUMMARY_RESOURCE, {
+      query: { service, window: '5m' },
+    })
     return Edges?.[0]?.Figures
   }
 
   async #startSidecar(service: string, appPort: number, Upstreams: readonly object[], reports: boolean): Promise<void> {
-    const [Port, admin = 0] = await freePorts(2)
+    const [Port, admin = 0] = await findFreePorts(2)
     const proxyId = `${service}-proxy`
     const proxy = { DestinationServiceName: service, LocalServicePort: appPort, Upstreams }
     const Service = { Kind: 'connect-proxy', Service: proxyId, Port, Proxy: proxy }
@@ -100,13 +102,13 @@ class Mesh {
 
 /** The two pairs are loaded alternately, because machine speed drifts. */
 async function requestRate(mesh: Mesh, rounds: number): Promise<BenchResult> {
-  const [appPort = 0] = await freePorts(1)
+  const [appPort = 0] = await findFreePorts(1)
   mesh.startEnvoy('application', application(appPort))
   const on = await open(await mesh.startPair('on', appPort, true), '/', CONNECTIONS)
   const off = await open(await mesh.startPair('off', appPort, false), '/', CONNECTIONS)
   const rates: (readonly [number, number])[] = []
   const rate = async (connections: typeof on) =>
-    ((await load(connections, REPORT_INTERVAL_MS)) * 1_000) / REPORT_INTERVAL_MS
+    ((await load(connections, TRAFFIC_REPORT_INTERVAL_MS)) * 1_000) / TRAFFIC_REPORT_INTERVAL_MS
   while (rates.length <= rounds) rates.push([await rate(on), await rate(off)])
   for (const connection of [...on, ...off]) connection.close()
   // The first round warms up.
@@ -117,7 +119,7 @@ async function requestRate(mesh: Mesh, rounds: number): Promise<BenchResult> {
 
 /** Of the requests, 5 % fail and 8 % take 400 to 500 ms. The others take 30 to 90 ms. */
 async function knownLoad(mesh: Mesh, changes: number): Promise<BenchResult[]> {
-  const [appPort = 0] = await freePorts(1)
+  const [appPort = 0] = await findFreePorts(1)
   const app = createServer(({ url = '' }, response) => {
     const at = Number(url.slice(1))
     response.statusCode = at % 20 === 7 ? 500 : 200
@@ -140,7 +142,7 @@ async function knownLoad(mesh: Mesh, changes: number): Promise<BenchResult[]> {
         while (sent < KNOWN_REQUESTS) await call()
       }),
     )
-    await setTimeout(2 * REPORT_INTERVAL_MS)
+    await setTimeout(2 * TRAFFIC_REPORT_INTERVAL_MS)
     const seen = await mesh.figuresOf('known')
     if (!seen) throw new Error('the other datacenter sees no traffic')
     const sorted = tookMs.toSorted((left, right) => left - right)

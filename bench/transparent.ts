@@ -4,8 +4,8 @@
  */
 import { HttpClient } from '#client'
 import { ProxyDefaults } from '#codec'
-import { freePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG } from '#mesh'
+import { findFreePorts } from '#local'
+import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import { buildBootstrap } from '#xds'
 import { ENVOY, type Envoy } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
@@ -39,9 +39,9 @@ const record = (service: number) => ({
 
 /** Starts Envoy with the bootstrap of a namespaced pod, and waits until it is ready. */
 async function startSidecar(bed: TestBed, xdsPort: number): Promise<Envoy> {
-  const [port = 0] = await freePorts(1)
+  const [port = 0] = await findFreePorts(1)
   const bootstrap = buildBootstrap({
-    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', config: { [ADDITIONAL_PROXIES_CONFIG]: [] } },
+    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [] } },
     server: { at: { host: '127.0.0.1', port: xdsPort }, token: '' },
     admin: { host: '127.0.0.1', port },
     prometheus: { path: '/metrics' },
@@ -58,7 +58,8 @@ async function startSidecar(bed: TestBed, xdsPort: number): Promise<Envoy> {
 export async function run(): Promise<readonly BenchResult[]> {
   const bed = new TestBed()
   try {
-    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, inbound, outbound] = await freePorts(8)
+    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, inbound, outbound] =
+      await findFreePorts(8)
     const datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
     datacenter.startServer()
     await datacenter.ready()

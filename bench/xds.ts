@@ -11,7 +11,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { ConnectedProxies, loadXdsHandlers } from '#xds'
 import { type Datacenter, federation } from '../src/endpoints/testing/datacenters-fixture.ts'
@@ -45,14 +45,14 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
     tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
   })
   const { proxies: proxyConfigs } = proxyWatcherFor(datacenter)
-  const { ResourceEncoder, serveDelta } = await loadXdsHandlers()
+  const { ResourceEncoder, serveDeltaXds } = await loadXdsHandlers()
   const encoder = ResourceEncoder.load()
   const proxies = new ConnectedProxies({ clock: systemClock, metrics: new Metrics() })
   const dependencies = { proxyConfigs, proxies, encoder: () => encoder, clock: systemClock, log: silentLogger }
   const streams: EnvoyStream[] = []
   const connect = async (ids: readonly string[], extensions?: Uint8Array) => {
     const fresh = ids.map((id) => new EnvoyStream(id, extensions))
-    for (const stream of fresh) stream.connect((call) => serveDelta(dependencies, call))
+    for (const stream of fresh) stream.connect((call) => serveDeltaXds(dependencies, call))
     streams.push(...fresh)
     await Promise.all(fresh.map((stream) => stream.settled('listeners')))
     return fresh
@@ -151,7 +151,7 @@ const manyEntries = () =>
     const names = numbers(SERVICES).map((at) => `s${at}`)
     const put = (...entries: readonly object[]) =>
       datacenter.state.write((tx) => {
-        for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+        for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
       })
     const resolver = (Name: string, seconds: number) => ({
       ...{ Kind: 'service-resolver', Name, ConnectTimeout: `${seconds}s` },

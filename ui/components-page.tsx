@@ -7,45 +7,45 @@ import {
   EXAMPLE_COORDINATES,
   EXAMPLE_DISCOVERY_CHAIN,
   EXAMPLE_FAILURES,
+  EXAMPLE_LONG_NAME,
   exampleTargetHealth,
-  LONG_NAME,
 } from './examples.ts'
 import { RoundTripChart } from './nodes/round-trips.tsx'
-import { Code, CodeField } from './parts/code-field.tsx'
+import { CodeBlock, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'
-import { Checks, HEALTH_LABELS, type Health, HealthMark } from './parts/health.tsx'
-import { ManagedByKubernetes } from './parts/kubernetes.tsx'
+import { HEALTH_LABELS, type Health, HealthCheckList, HealthIcon } from './parts/health.tsx'
+import { ManagedByKubernetesNotice } from './parts/kubernetes.tsx'
 import { MultiSelect } from './parts/multi-select.tsx'
-import { Copyable, DefinitionList, Notice, Page, QueryResult, RelativeTime } from './parts/parts.tsx'
-import { MissingPermission } from './parts/permissions.tsx'
-import { Rows } from './parts/rows.tsx'
+import { CopyableText, DefinitionList, Notice, Page, QueryResultView, RelativeTime } from './parts/parts.tsx'
+import { MissingPermissionBanner } from './parts/permissions.tsx'
+import { RowList } from './parts/rows.tsx'
 import { RequestError } from './server/request.ts'
-import { ChainDrawing } from './services/routing.tsx'
-import { ExternalSourceBadge, InMesh } from './services/service-badges.tsx'
+import { DiscoveryChainDiagram } from './services/routing.tsx'
+import { ExternalSourceBadge, InMeshBadge } from './services/service-badges.tsx'
 import { TopologyDiagram } from './services/topology.tsx'
 
 const COLOURS = ['ground', 'paper', 'line', 'edge', 'soft', 'ink', 'accent', 'good', 'warn', 'bad']
 const HEALTHS = Object.keys(HEALTH_LABELS) as readonly Health[]
 
 /** Shows every component in each of its states, without any API requests. */
-export function ComponentsPage({ datacenter }: { readonly datacenter: string }) {
+export function ComponentGalleryPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Components" datacenter={datacenter}>
       <Words />
       <Controls />
       <section>
         <h2>Lists</h2>
-        <Rows label="Rows" items={['web', LONG_NAME]} keyOf={(name) => name}>
+        <RowList label="Rows" items={['web', EXAMPLE_LONG_NAME]} keyOf={(name) => name}>
           {(name) => (
             <a href="#page">
-              <HealthMark health={name === LONG_NAME ? 'critical' : 'passing'} />
+              <HealthIcon health={name === EXAMPLE_LONG_NAME ? 'critical' : 'passing'} />
               <bdi class="name">{name}</bdi>
-              <span class="notes soft">{name === LONG_NAME ? LONG_NAME : 'v1 · public'}</span>
+              <span class="notes soft">{name === EXAMPLE_LONG_NAME ? EXAMPLE_LONG_NAME : 'v1 · public'}</span>
               <span class="count">3 instances</span>
             </a>
           )}
-        </Rows>
-        <Checks
+        </RowList>
+        <HealthCheckList
           checks={HEALTHS.slice(0, 3).map((Status) => ({
             CheckID: Status,
             Name: `A check that is ${Status}`,
@@ -60,7 +60,7 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       <section>
         <h2>Diagrams</h2>
         <TopologyDiagram datacenter="dc1" service="web" health="passing" {...EXAMPLE_CALLS} />
-        <ChainDrawing datacenter="dc1" chain={EXAMPLE_DISCOVERY_CHAIN} reachOf={exampleTargetHealth} />
+        <DiscoveryChainDiagram datacenter="dc1" chain={EXAMPLE_DISCOVERY_CHAIN} reachOf={exampleTargetHealth} />
         <RoundTripChart datacenter="dc1" node="a" all={EXAMPLE_COORDINATES} />
       </section>
       <Texts />
@@ -87,23 +87,23 @@ function Words() {
       </p>
       <p class="summary">
         {HEALTHS.map((health) => (
-          <HealthMark key={health} health={health} words={HEALTH_LABELS[health]} />
+          <HealthIcon key={health} health={health} words={HEALTH_LABELS[health]} />
         ))}
         <ExternalSourceBadge source="kubernetes" hasWords />
-        <InMesh hasWords />
+        <InMeshBadge hasWords />
       </p>
       <p class="tags">
         <span class="badge">Primary</span>
         <span class="badge allow">allowed</span>
         <span class="badge deny">denied</span>
         <ExternalSourceBadge source="nomad" />
-        <span class="badge">{LONG_NAME}</span>
+        <span class="badge">{EXAMPLE_LONG_NAME}</span>
       </p>
       <DefinitionList
         rows={[
-          ['Address', <Copyable key="address" text="10.0.0.1:8080" />],
+          ['Address', <CopyableText key="address" text="10.0.0.1:8080" />],
           ['Changed', <RelativeTime key="changed" at="2026-01-01T12:00:00Z" />],
-          ['A long value', LONG_NAME],
+          ['A long value', EXAMPLE_LONG_NAME],
         ]}
       />
     </section>
@@ -162,21 +162,21 @@ function Controls() {
 
 function Texts() {
   const [text, setText] = useState('{\n  "Name": "web",\n  "Port": 8080,\n}')
-  const [values, setValues] = useState<readonly string[]>(['dc1', LONG_NAME])
+  const [values, setValues] = useState<readonly string[]>(['dc1', EXAMPLE_LONG_NAME])
   return (
     <section>
       <h2>Editors and pickers</h2>
       <CodeField label="A JSON document" text={text} language="json" onInput={setText} />
-      <Code text={'service_prefix "" {\n  policy = "read" # of all\n}'} language="hcl" />
+      <CodeBlock text={'service_prefix "" {\n  policy = "read" # of all\n}'} language="hcl" />
       <MultiSelect
         label="Multiple selection"
         addLabel="Add a datacenter"
         values={values}
-        options={new Map(['dc1', 'dc2', LONG_NAME].map((name) => [name, name]))}
+        options={new Map(['dc1', 'dc2', EXAMPLE_LONG_NAME].map((name) => [name, name]))}
         onChange={setValues}
       />
-      <MissingPermission right="key:write" on="app/colour" />
-      <ManagedByKubernetes kind="service-resolver" name="web" meta={{ 'external-source': 'kubernetes' }} />
+      <MissingPermissionBanner right="key:write" on="app/colour" />
+      <ManagedByKubernetesNotice kind="service-resolver" name="web" meta={{ 'external-source': 'kubernetes' }} />
     </section>
   )
 }
@@ -185,23 +185,23 @@ function LoadStates() {
   return (
     <section>
       <h2>Loading, empty and error states</h2>
-      <QueryResult live={{}} needs="node:read">
+      <QueryResultView live={{}} needs="node:read">
         {() => null}
-      </QueryResult>
+      </QueryResultView>
       <Notice title="Nothing here yet">
         <p>This text explains how to get started.</p>
       </Notice>
       {EXAMPLE_FAILURES.map(([status, message]) => (
-        <QueryResult key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
+        <QueryResultView key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
           {() => null}
-        </QueryResult>
+        </QueryResultView>
       ))}
-      <QueryResult
+      <QueryResultView
         live={{ value: 'web', error: new RequestError(0, 'The server is not responding') }}
         needs="node:read"
       >
         {(value) => <p>{value}</p>}
-      </QueryResult>
+      </QueryResultView>
       <p class="banner critical" role="alert">
         An error that affects every page.
       </p>

@@ -2,14 +2,14 @@
  * Sample data for the component gallery.
  */
 
-import type { Decision, ServicePair } from './intentions/decisions.ts'
+import type { IntentionDecision, ServicePair } from './intentions/decisions.ts'
 import type { NodeCoordinate } from './nodes/round-trips.tsx'
 import type { Health } from './parts/health.tsx'
 import type { ChainTarget, DiscoveryChain } from './server/responses.ts'
 import type { TargetHealth } from './services/target-health.ts'
 
 /** An extremely long name, to test overflow. */
-export const LONG_NAME = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
+export const EXAMPLE_LONG_NAME = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
 
 /** HTTP status codes and messages of sample failures. */
 export const EXAMPLE_FAILURES = [
@@ -31,10 +31,14 @@ export const EXAMPLE_CALLS = {
   upstreams: [
     neighbour('basket', 'dc1', 'critical', { source: 'web', sourceDatacenter: 'dc1', destination: 'basket' }),
     neighbour('payments', 'dc2', 'warning', { source: 'web', sourceDatacenter: 'dc1', destination: 'payments' }),
-    neighbour(LONG_NAME, 'dc2', 'unknown', { source: 'web', sourceDatacenter: 'dc1', destination: LONG_NAME }),
+    neighbour(EXAMPLE_LONG_NAME, 'dc2', 'unknown', {
+      source: 'web',
+      sourceDatacenter: 'dc1',
+      destination: EXAMPLE_LONG_NAME,
+    }),
   ],
-  decide: ({ destination }: ServicePair): Decision => ({
-    verdict: destination === 'payments' ? 'denied' : destination === LONG_NAME ? 'unknown' : 'allowed',
+  decide: ({ destination }: ServicePair): IntentionDecision => ({
+    verdict: destination === 'payments' ? 'denied' : destination === EXAMPLE_LONG_NAME ? 'unknown' : 'allowed',
   }),
 }
 
@@ -47,7 +51,7 @@ export const EXAMPLE_DISCOVERY_CHAIN: DiscoveryChain = {
       Name: 'web',
       Routes: [
         { Definition: { Match: { HTTP: { PathPrefix: '/admin', Methods: ['GET'] } } }, NextNode: 'admin' },
-        { Definition: { Match: { HTTP: { PathRegex: LONG_NAME } } }, NextNode: 'admin' },
+        { Definition: { Match: { HTTP: { PathRegex: EXAMPLE_LONG_NAME } } }, NextNode: 'admin' },
         { NextNode: 'splitter' },
       ],
     },

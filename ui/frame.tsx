@@ -3,23 +3,23 @@
  */
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { AccessPage, AccessRecordPage, parseAclKind } from './access/access-page.tsx'
+import { AclListPage, AclRecordPage, parseAclKind } from './access/access-page.tsx'
 import { AuthMethodPage, AuthMethodsPage } from './access/auth-methods.tsx'
-import { ComponentsPage } from './components-page.tsx'
+import { ComponentGalleryPage } from './components-page.tsx'
 import { ConfigEntryPage, CreateConfigEntry } from './config/config-entry-page.tsx'
 import { ConfigPage } from './config/config-page.tsx'
 import { DatacenterMenu } from './federation/datacenter-menu.tsx'
 import { FederationPage } from './federation/federation-page.tsx'
-import { PrimaryBanner } from './federation/federation-problems.tsx'
+import { PrimaryUnreachableBanner } from './federation/federation-problems.tsx'
 import { IntentionPage } from './intentions/intention-page.tsx'
 import { IntentionsPage } from './intentions/intentions-page.tsx'
-import { KeysPage } from './keys/keys-page.tsx'
+import { KvPage } from './keys/keys-page.tsx'
 import { NodePage } from './nodes/node-page.tsx'
 import { NodesPage } from './nodes/nodes-page.tsx'
 import { PageIcon } from './page-icon.tsx'
-import { Account, Login } from './parts/login.tsx'
+import { LoginDialog, LoginStatus } from './parts/login.tsx'
 import { Notice, Page } from './parts/parts.tsx'
-import { currentRoute, PAGES, type PageName, pathTo, type UiRoute } from './parts/router.ts'
+import { currentRoute, PAGES, type PageName, pageUrl, type UiRoute } from './parts/router.ts'
 import { serverInfo } from './server/facts.ts'
 import { InstancePage } from './services/instance-page.tsx'
 import { ServicePage } from './services/service-page.tsx'
@@ -39,7 +39,7 @@ const TITLES: Readonly<Record<PageName, string>> = {
   settings: 'Settings',
 }
 
-export function Frame() {
+export function AppShell() {
   const { datacenter, page } = currentRoute.value
   return (
     <>
@@ -52,7 +52,7 @@ export function Frame() {
           <ul>
             {PAGES.filter((name) => name !== 'acls' || serverInfo.accessControl).map((name) => (
               <li key={name}>
-                <a href={pathTo(datacenter, name)} aria-current={name === page ? 'page' : undefined}>
+                <a href={pageUrl(datacenter, name)} aria-current={name === page ? 'page' : undefined}>
                   <PageIcon page={name} />
                   {TITLES[name]}
                 </a>
@@ -61,7 +61,7 @@ export function Frame() {
           </ul>
         </nav>
         <div class="user">
-          <Account />
+          <LoginStatus />
           <p class="soft version">
             <svg class="logo" viewBox="0 0 32 32" aria-hidden="true">
               <path d="M9 9v14M23 9v14M9 16h14" />
@@ -73,10 +73,10 @@ export function Frame() {
         </div>
       </header>
       <main id="page">
-        <PrimaryBanner />
+        <PrimaryUnreachableBanner />
         <CurrentPage />
       </main>
-      <Login />
+      <LoginDialog />
     </>
   )
 }
@@ -112,7 +112,7 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
       if (first === '') return <IntentionsPage datacenter={datacenter} />
       return <IntentionPage datacenter={datacenter} names={names} />
     case 'kv':
-      return <KeysPage datacenter={datacenter} names={names} />
+      return <KvPage datacenter={datacenter} names={names} />
     case 'config':
       if (first === 'create') return <CreateConfigEntry datacenter={datacenter} />
       if (first === '' || second === '') return <ConfigPage datacenter={datacenter} />
@@ -123,11 +123,11 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
         return <AuthMethodPage datacenter={datacenter} name={second} like={query.get('like') ?? ''} />
       }
       const kind = parseAclKind(first)
-      if (second === '') return <AccessPage datacenter={datacenter} kind={kind} />
-      return <AccessRecordPage datacenter={datacenter} kind={kind} id={second} like={query.get('like') ?? ''} />
+      if (second === '') return <AclListPage datacenter={datacenter} kind={kind} />
+      return <AclRecordPage datacenter={datacenter} kind={kind} id={second} like={query.get('like') ?? ''} />
     }
     case 'components':
-      return <ComponentsPage datacenter={datacenter} />
+      return <ComponentGalleryPage datacenter={datacenter} />
     case 'settings':
       return <SettingsPage datacenter={datacenter} />
     default:
@@ -135,7 +135,7 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
         <Page title="Page not found" datacenter={datacenter}>
           <Notice title={`There is no page named "${page}"`}>
             <p>
-              <a href={pathTo(datacenter, 'federation')}>Go to the federation overview</a>
+              <a href={pageUrl(datacenter, 'federation')}>Go to the federation overview</a>
             </p>
           </Notice>
         </Page>

@@ -2,9 +2,9 @@
  * The settings page. Changes apply immediately and only to this browser.
  */
 import { Page } from './parts/parts.tsx'
-import { type Colours, settings, updateSettings } from './server/settings.ts'
+import { type ColourScheme, uiSettings, updateSettings } from './server/settings.ts'
 
-const COLOURS: Readonly<Record<Colours, string>> = { system: 'System', light: 'Light', dark: 'Dark' }
+const COLOURS: Readonly<Record<ColourScheme, string>> = { system: 'System', light: 'Light', dark: 'Dark' }
 
 export function SettingsPage({ datacenter }: { readonly datacenter: string }) {
   return (
@@ -23,7 +23,7 @@ function LiveSetting() {
       <label class="switch">
         <input
           type="checkbox"
-          checked={settings.value.isLive}
+          checked={uiSettings.value.isLive}
           aria-describedby="live-hint"
           onChange={({ currentTarget: { checked } }) => updateSettings({ isLive: checked })}
         />
@@ -41,12 +41,12 @@ function ColoursSetting() {
     <section class="card">
       <fieldset class="choices">
         <legend>Colours</legend>
-        {(Object.keys(COLOURS) as Colours[]).map((name) => (
+        {(Object.keys(COLOURS) as ColourScheme[]).map((name) => (
           <label key={name}>
             <input
               type="radio"
               name="colours"
-              checked={settings.value.colours === name}
+              checked={uiSettings.value.colours === name}
               onChange={() => updateSettings({ colours: name })}
             />
             {COLOURS[name]}

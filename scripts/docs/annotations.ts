@@ -13,9 +13,10 @@ import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, tab
 
 const PREFIX = 'consul.hashicorp.com/'
 /** Matches a call such as `annotations.bool('name', false)`. Captures the first argument. */
-const ACCESSOR = /(?:\bannotations|new Annotations\([^)]*\))\s*\.\w+\(\s*('[^']+'|`[^`]+`|\w+)/g
+const ACCESSOR = /(?:\bannotations|new AnnotationReader\([^)]*\))\s*\.\w+\(\s*('[^']+'|`[^`]+`|\w+)/g
 /** Matches a string literal that is a complete annotation or label key, including its prefix. */
-const KEY = /['`](?:(?:\$\{PREFIX\}|\$\{GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
+const KEY =
+  /['`](?:(?:\$\{ANNOTATION_PREFIX\}|\$\{CONSUL_API_GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
 const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
 /** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
 const NOT_ANNOTATIONS = new Set([

@@ -3,9 +3,9 @@
  * from custom-resource-table.ts.
  */
 import { stringify } from 'yaml'
-import { messageOf } from '#base'
-import { CUSTOM_RESOURCES, crdManifest } from '#kubernetes'
-import { entryKind } from '#mesh'
+import { errorMessageOf } from '#base'
+import { CUSTOM_RESOURCE_KINDS, crdManifest } from '#kubernetes'
+import { getEntryKindDefinition } from '#mesh'
 import { type CustomResourceKind, resourceToConfigEntry } from '../../src/kubernetes/definitions/custom-resources.ts'
 import {
   COMMON_FIELDS,
@@ -99,19 +99,19 @@ function exampleProblems(kind: CustomResourceKind, resource: ResourceDescription
     resourceToConfigEntry(kind, exampleOf(kind, resource), 'dc1')
     return []
   } catch (error) {
-    return [`the example of ${kind.kind} is invalid: ${messageOf(error)}`]
+    return [`the example of ${kind.kind} is invalid: ${errorMessageOf(error)}`]
   }
 }
 
 function overviewRow(kind: CustomResourceKind, { named }: ResourceDescription): readonly string[] {
-  const { read, write } = entryKind(kind.entryKind)
+  const { read, write } = getEntryKindDefinition(kind.entryKind)
   const toRead = read === 'anyone' ? 'none' : code(`${read}:read`)
   return [link(kind.kind), code(kind.entryKind), named, toRead, code(`${write}:write`)]
 }
 
 export function customResourceReference(resources = RESOURCES): ReferencePage {
   const kinds = Object.entries(resources).flatMap(([name, resource]) =>
-    CUSTOM_RESOURCES.filter(({ kind }) => kind === name).map((kind) => ({ kind, resource })),
+    CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === name).map((kind) => ({ kind, resource })),
   )
   const tables = new FieldTables()
   for (const { kind, resource } of kinds) tables.add(kind.kind, resource.fields, specOf(kind))
@@ -141,7 +141,7 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   const described = kinds.map(({ kind, resource }) => [kind.kind, resource.fields] as const)
   const problems = [
     ...findDocMismatches(
-      CUSTOM_RESOURCES.map(({ kind }) => kind),
+      CUSTOM_RESOURCE_KINDS.map(({ kind }) => kind),
       Object.keys(resources),
     ),
     ...tables.problems([...described, ...Object.entries(SHARED_TYPES)]),

@@ -3,7 +3,7 @@
  */
 import { Metrics } from '#base'
 import { TRAFFIC_METRICS } from '#traffic'
-import { prometheusText } from '../../src/api/routes/metrics.ts'
+import { formatPrometheusMetrics } from '../../src/api/routes/metrics.ts'
 import { BUILT_IN_PROXY_METRICS, METRIC_SECTIONS, type Metric, type MetricType } from './metric-table.ts'
 import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, table } from './reference.ts'
 
@@ -62,7 +62,7 @@ export function metricProblems(uses: readonly MetricUse[], described: Readonly<R
 function prometheusName(name: string): string {
   const metrics = new Metrics()
   metrics.gauge(name, 0)
-  return /^# TYPE (\S+)/m.exec(prometheusText(metrics))?.[1] ?? ''
+  return /^# TYPE (\S+)/m.exec(formatPrometheusMetrics(metrics))?.[1] ?? ''
 }
 
 export function metricReference(): ReferencePage {

@@ -9,11 +9,11 @@ import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
 import { jwtIdentitySchema, parseJwtConfig } from './jwt-config.ts'
-import { KeySource } from './jwt-keys.ts'
+import { JwtKeyCache } from './jwt-keys.ts'
 import { jwtLogin } from './jwt-login.ts'
 import { KUBERNETES_IDENTITY_SCHEMA, kubernetesLogin, parseKubernetesAuthConfig } from './kubernetes-login.ts'
 import { authMethodNameProblem } from './names.ts'
-import type { ExpirationBounds } from './prepare-token.ts'
+import type { TokenTtlBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
 
 /** The dependencies of a login: an HTTP transport to the identity provider, and a clock. */
@@ -34,7 +34,7 @@ export interface AuthMethod {
 }
 
 /** Maximum length of a bearer token. */
-export const MAX_BEARER_CHARACTERS = 64 * 1024
+export const MAX_BEARER_TOKEN_CHARACTERS = 64 * 1024
 
 const TYPES = ['jwt', 'kubernetes'] as const
 type AuthMethodType = (typeof TYPES)[number]
@@ -46,10 +46,10 @@ export function createAuthMethod(stored: ACLAuthMethod, dependencies: AuthMethod
     name: stored.Name,
     schema,
     login: async (bearerToken, signal) => {
-      if (bearerToken.length > MAX_BEARER_CHARACTERS) {
+      if (bearerToken.length > MAX_BEARER_TOKEN_CHARACTERS) {
         throw aclError('LOGIN_REFUSED', {
           method: stored.Name,
-          reason: `it has ${bearerToken.length} characters and the limit is ${MAX_BEARER_CHARACTERS}`,
+          reason: `it has ${bearerToken.length} characters and the limit is ${MAX_BEARER_TOKEN_CHARACTERS}`,
         })
       }
       return await login(bearerToken.trim(), signal)
@@ -58,7 +58,7 @@ export function createAuthMethod(stored: ACLAuthMethod, dependencies: AuthMethod
 }
 
 /** Returns the fields and variables that the method's binding rules may use in selectors and bind names. */
-export function identitySchemaOf(stored: ACLAuthMethod): IdentitySchema {
+export function authMethodIdentitySchema(stored: ACLAuthMethod): IdentitySchema {
   return typeOf(stored) === 'kubernetes' ? KUBERNETES_IDENTITY_SCHEMA : jwtIdentitySchema(parseJwtConfig(stored.Config))
 }
 
@@ -77,7 +77,7 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
   },
   jwt: (stored, dependencies) => {
     const config = parseJwtConfig(stored.Config)
-    const keys = new KeySource(config.keys, dependencies)
+    const keys = new JwtKeyCache(config.keys, dependencies)
     return {
       schema: jwtIdentitySchema(config),
       login: (bearerToken) => jwtLogin(stored.Name, config, bearerToken, keys, dependencies.clock.wallMs()),
@@ -92,7 +92,7 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
 const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt'])
 
 /** Redacts an auth method's secrets, for tokens with `acl:read` but not `acl:write`. */
-export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
+export function redactAuthMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
   if (method.Config === null) return method
   const shown = Object.entries(method.Config).map(([key, value]) =>
     SECRET_KEYS.has(key.toLowerCase()) ? [key, HIDDEN_SECRET] : [key, value],
@@ -106,7 +106,7 @@ export interface AuthMethodValidationContext {
   readonly before: ACLAuthMethod | undefined
   /** Whether this is the primary datacenter. */
   readonly primary: boolean
-  readonly bounds: ExpirationBounds
+  readonly bounds: TokenTtlBounds
 }
 
 /**
@@ -125,7 +125,7 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidat
   typeOf(method)
   const locality = localityProblem(method.TokenLocality, rules.primary) ?? ttlProblem(method.MaxTokenTTL, rules.bounds)
   if (locality !== undefined) throw invalid(locality)
-  identitySchemaOf(method)
+  authMethodIdentitySchema(method)
   if (Type === 'kubernetes') parseKubernetesAuthConfig(method.Config)
   return method
 }
@@ -136,7 +136,7 @@ function localityProblem(locality: string, primary: boolean): string | undefined
   return primary ? undefined : "TokenLocality 'global' can only be used in the primary datacenter"
 }
 
-function ttlProblem(ttlNs: number, { minTtlNs, maxTtlNs }: ExpirationBounds): string | undefined {
+function ttlProblem(ttlNs: number, { minTtlNs, maxTtlNs }: TokenTtlBounds): string | undefined {
   if (ttlNs === 0) return undefined
   if (ttlNs < minTtlNs) return `MaxTokenTTL ${formatDuration(ttlNs)} cannot be less than ${formatDuration(minTtlNs)}`
   return ttlNs > maxTtlNs

@@ -5,12 +5,12 @@
 import type { ACLPolicy } from '#codec'
 import type { Authorizer, DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
-import { type PolicyRules, parseRules } from './rules.ts'
+import { type PolicyRules, parsePolicyRules } from './rules.ts'
 
 /** Maximum cached authorizers. The least recently used is evicted. */
-export const MAX_AUTHORIZERS = 4096
+export const MAX_CACHED_AUTHORIZERS = 4096
 /** Maximum cached parsed policies. */
-export const MAX_PARSED_POLICIES = 8192
+export const MAX_CACHED_POLICIES = 8192
 
 /** Caches authorizers and the parsed rules of their policies. */
 export class AuthorizerCache {
@@ -37,9 +37,9 @@ export class AuthorizerCache {
       return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
     })
     const set = [...new Set(keys)].sort().join(' ')
-    return lruGetOrCreate(this.#sets, set, MAX_AUTHORIZERS, () => {
+    return lruGetOrCreate(this.#sets, set, MAX_CACHED_AUTHORIZERS, () => {
       const rules = policies.map((policy, index) =>
-        lruGetOrCreate(this.#parsed, keys[index] ?? '', MAX_PARSED_POLICIES, () => parseRules(policy.Rules)),
+        lruGetOrCreate(this.#parsed, keys[index] ?? '', MAX_CACHED_POLICIES, () => parsePolicyRules(policy.Rules)),
       )
       return compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
     })

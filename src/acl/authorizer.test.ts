@@ -9,11 +9,11 @@ import { ACLPolicy } from '#codec'
 import type { Authorizer } from './authorizer.ts'
 import { AuthorizerCache } from './authorizer-cache.ts'
 import { globalManagementPolicy, globalReadOnlyPolicy } from './builtin.ts'
-import { compileAuthorizer, manageAll } from './compile-authorizer.ts'
-import { type AccessLevel, parseRules } from './rules.ts'
+import { allowAllAuthorizer, compileAuthorizer } from './compile-authorizer.ts'
+import { type AccessLevel, parsePolicyRules } from './rules.ts'
 
 function authorizer(...rules: readonly string[]): Authorizer {
-  return compileAuthorizer(rules.map(parseRules), { defaultPolicy: 'deny' })
+  return compileAuthorizer(rules.map(parsePolicyRules), { defaultPolicy: 'deny' })
 }
 
 /** Every permission that takes no name. */
@@ -67,7 +67,7 @@ test('compileAuthorizer() without rules applies the default policy, except to AC
   const open = granted(compileAuthorizer([], { defaultPolicy: 'allow' }))
   const kept = ['aclRead', 'aclWrite', 'snapshot']
   assert.deepEqual(open, [...SCALARS, ...NAMED].filter((name) => !kept.includes(name)).sort())
-  assert.deepEqual(granted(manageAll), [...SCALARS, ...NAMED].sort())
+  assert.deepEqual(granted(allowAllAuthorizer), [...SCALARS, ...NAMED].sort())
 })
 
 test('the builtin policies grant full access and read-only access', () => {
@@ -264,7 +264,7 @@ test('a compiled authorizer agrees with a model that scans every rule', () => {
     }))
     const byDefault = random.int(2) === 0
     const policies = rules.map((rule) =>
-      parseRules(`key${rule.prefix ? '_prefix' : ''} "${rule.name}" { policy = "${rule.level}" }`),
+      parsePolicyRules(`key${rule.prefix ? '_prefix' : ''} "${rule.name}" { policy = "${rule.level}" }`),
     )
     const one = compileAuthorizer(policies, { defaultPolicy: byDefault ? 'allow' : 'deny' })
     const model = new Model(rules, byDefault)

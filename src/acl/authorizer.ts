@@ -12,52 +12,52 @@
  *
  * Source: the public ACL rules reference; test/vectors/http-acl.json.
  */
-import { DEFAULT_NAMESPACE, foldCase, isNamespaceWildcard, parseNamespaceWildcard, patternCoversName } from '#base'
+import { DEFAULT_NAMESPACE, foldCase, intentionPatternCovers, isNamespaceWildcard, parseNamespaceWildcard } from '#base'
 import { aclError } from './errors.ts'
 import type { RuleTable } from './rule-table.ts'
 import {
   type AccessLevel,
-  NAMED_RESOURCES,
-  type NamedResource,
-  SCALAR_RESOURCES,
-  type ScalarResource,
+  NAMED_ACL_RESOURCES,
+  type NamedAclResource,
+  UNNAMED_ACL_RESOURCES,
+  type UnnamedAclResource,
 } from './rules.ts'
 
 /** The decision when no rule matches: `acl.default_policy`. */
 export type DefaultPolicy = 'allow' | 'deny'
 /** The requested type of access. `list` applies only to keys. */
-export type Access = 'read' | 'list' | 'write'
+export type RequestedAccess = 'read' | 'list' | 'write'
 /**
  * Whether a token may read all, some or none of the records that a query could return. Determined from the ACL rules
  * alone, not from which records exist.
  */
-export type ReadCoverage = 'all' | 'some' | 'none'
+export type ReadPermissionScope = 'all' | 'some' | 'none'
 
 /** The exact and prefix rules of one resource type, both as written and with case-folded names. */
-export interface NamedRules {
+export interface ResourceRuleTables {
   readonly written: RuleTable
   /** The same rules with case-folded names. Undefined if the resource's names are case-sensitive. */
   readonly folded: RuleTable | undefined
 }
 
 /** The exact and prefix rules of each resource type, plus the rules for service intentions. */
-export type RulesByResource = Readonly<Record<NamedResource | 'intention', NamedRules>>
+export type RulesByResource = Readonly<Record<NamedAclResource | 'intention', ResourceRuleTables>>
 
 const grantsRead = (level: AccessLevel) => level !== 'deny'
 const grantsList = (level: AccessLevel) => level === 'list' || level === 'write'
 const grantsWrite = (level: AccessLevel) => level === 'write'
-const GRANT_CHECKS: Readonly<Record<Access, (level: AccessLevel) => boolean>> = {
+const GRANT_CHECKS: Readonly<Record<RequestedAccess, (level: AccessLevel) => boolean>> = {
   read: grantsRead,
   list: grantsList,
   write: grantsWrite,
 }
 
 /** The wildcard source or destination of an intention. */
-export const WILDCARD = '*'
+export const INTENTION_WILDCARD = '*'
 
 /** Decides what a set of policies permits. See the file header for rule precedence. */
 export class Authorizer {
-  readonly #scalars: ReadonlyMap<ScalarResource, AccessLevel>
+  readonly #scalars: ReadonlyMap<UnnamedAclResource, AccessLevel>
   readonly #tables: RulesByResource
   readonly #byDefault: boolean
   readonly #aclByDefault: boolean
@@ -67,7 +67,7 @@ export class Authorizer {
    *   server's internal requests
    */
   constructor(
-    scalars: ReadonlyMap<ScalarResource, AccessLevel>,
+    scalars: ReadonlyMap<UnnamedAclResource, AccessLevel>,
     tables: RulesByResource,
     byDefault: boolean,
     manages: boolean,
@@ -217,7 +217,7 @@ export class Authorizer {
    * Whether all, some or none of the keys under a prefix are readable, based only on the rules and not on which keys
    * exist.
    */
-  keyReadCoverage(prefix: string): ReadCoverage {
+  keyReadCoverage(prefix: string): ReadPermissionScope {
     if (this.#all('key', prefix, grantsRead)) return 'all'
     const { written } = this.#tables.key
     return this.#grants(written.prefixLevel(prefix), grantsRead) || written.someBelow(prefix, grantsRead)
@@ -229,7 +229,7 @@ export class Authorizer {
    * Whether all, some or none of the records with this name are readable. The result can be `some` because lookups
    * ignore case, whereas a rule grants access only to names that match it case-sensitively.
    */
-  readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadCoverage {
+  readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadPermissionScope {
     if (this.#named(resource, name, grantsRead)) return 'all'
     const { folded } = this.#tables[resource]
     return folded !== undefined && this.#grants(folded.level(foldCase(name)), grantsRead) ? 'some' : 'none'
@@ -259,9 +259,9 @@ export class Authorizer {
   intentionRead(name: string): boolean {
     if (isNamespaceWildcard(name)) {
       const samples = [name, ...this.#tables.intention.written.sampleNames()]
-      return samples.some((each) => patternCoversName(name, each) && this.#named('intention', each, grantsRead))
+      return samples.some((each) => intentionPatternCovers(name, each) && this.#named('intention', each, grantsRead))
     }
-    return name === WILDCARD
+    return name === INTENTION_WILDCARD
       ? this.#byDefault || this.#tables.intention.written.some(grantsRead)
       : this.#named('intention', name, grantsRead)
   }
@@ -273,9 +273,9 @@ export class Authorizer {
    */
   intentionWrite(name: string): boolean {
     const namespace = parseNamespaceWildcard(name)
-    if (name === WILDCARD || namespace === DEFAULT_NAMESPACE) return this.#all('intention', '', grantsWrite)
+    if (name === INTENTION_WILDCARD || namespace === DEFAULT_NAMESPACE) return this.#all('intention', '', grantsWrite)
     if (namespace === undefined) return this.#named('intention', name, grantsWrite)
-    return this.#all('intention', name.slice(0, -WILDCARD.length), grantsWrite)
+    return this.#all('intention', name.slice(0, -INTENTION_WILDCARD.length), grantsWrite)
   }
 
   /** Whether calls between two services are allowed when no intention matches. */
@@ -293,7 +293,7 @@ export class Authorizer {
     const grants = access === 'read' || access === 'write' || access === 'list' ? GRANT_CHECKS[access] : undefined
     const scalar = this.#scalarAllows(resource, access)
     if (scalar !== undefined) return scalar
-    const named = NAMED_RESOURCES.find((name) => name === resource)
+    const named = NAMED_ACL_RESOURCES.find((name) => name === resource)
     if (named === undefined && resource !== 'intention') throw aclError('RESOURCE_UNKNOWN', { resource })
     if (grants === undefined || (access === 'list' && named !== 'key')) {
       throw aclError('ACCESS_UNKNOWN', { resource, access })
@@ -307,7 +307,7 @@ export class Authorizer {
    * resource.
    */
   #scalarAllows(resource: string, access: string): boolean | undefined {
-    if (!SCALAR_RESOURCES.some((name) => name === resource)) return undefined
+    if (!UNNAMED_ACL_RESOURCES.some((name) => name === resource)) return undefined
     const reads = access === 'read'
     if (!reads && access !== 'write') throw aclError('ACCESS_UNKNOWN', { resource, access })
     switch (resource) {
@@ -324,7 +324,7 @@ export class Authorizer {
     }
   }
 
-  #scalar(resource: ScalarResource, grants: (level: AccessLevel) => boolean, otherwise: boolean): boolean {
+  #scalar(resource: UnnamedAclResource, grants: (level: AccessLevel) => boolean, otherwise: boolean): boolean {
     const level = this.#scalars.get(resource)
     return level === undefined ? otherwise : grants(level)
   }

@@ -22,7 +22,7 @@ const VARIABLE = /^[A-Za-z_][A-Za-z0-9_.-]*$/
  * @param variables - values by variable name, such as `serviceaccount.name`
  * @throws BindTemplateError
  */
-export function fillTemplate(template: string, variables: ReadonlyMap<string, string>): string {
+export function renderBindTemplate(template: string, variables: ReadonlyMap<string, string>): string {
   if (template.length > MAX_TEMPLATE_CHARACTERS) {
     throw new BindTemplateError(
       `the template has ${template.length} characters, but the limit is ${MAX_TEMPLATE_CHARACTERS}`,

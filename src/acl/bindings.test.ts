@@ -7,18 +7,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { ACLAuthMethod, ACLBindingRule, decode } from '#codec'
-import { identitySchemaOf } from './auth-methods.ts'
-import { BindTemplateError, fillTemplate, MAX_TEMPLATE_CHARACTERS } from './bind-template.ts'
+import { authMethodIdentitySchema } from './auth-methods.ts'
+import { BindTemplateError, MAX_TEMPLATE_CHARACTERS, renderBindTemplate } from './bind-template.ts'
 import {
   applyBindingRules,
   type IdentitySchema,
   type LoginIdentity,
-  matchingRules,
+  matchingBindingRules,
   prepareBindingRule,
 } from './bindings.ts'
 import { jwtIdentitySchema } from './jwt-config.ts'
 import { KUBERNETES_IDENTITY_SCHEMA } from './kubernetes-login.ts'
-import { buildLoginToken, loginDescription } from './login-token.ts'
+import { buildLoginToken, loginTokenDescription } from './login-token.ts'
 import { MemoryObjects, vector } from './testing/fixture.ts'
 
 const random = seededRandom(2)
@@ -44,12 +44,12 @@ function account(name: string, namespace = 'default'): LoginIdentity {
 
 function bound(identity: LoginIdentity, ...rules: Partial<ACLBindingRule>[]) {
   const all = rules.map((rule) => ACLBindingRule.of(rule))
-  return applyBindingRules(matchingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
+  return applyBindingRules(matchingBindingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
 }
 
 test('prepareBindingRule() rejects an unknown variable with the recorded message', () => {
   const method = ACLAuthMethod.of({ Type: 'jwt', Config: { JWKSURL: 'https://x/jwks' } })
-  assert.throws(() => prepared({ BindType: 'service', BindName: 'x-${value.foo}' }, identitySchemaOf(method)), {
+  assert.throws(() => prepared({ BindType: 'service', BindName: 'x-${value.foo}' }, authMethodIdentitySchema(method)), {
     message:
       'Invalid Binding Rule: invalid BindName or BindVars: failed to validate bindType "service": error interpreting template: 1:5: unknown variable accessed: value.foo',
     status: 500,
@@ -149,7 +149,8 @@ test('jwtIdentitySchema() exposes the mapped claims to selectors and bind names'
   }
   const rule = (Selector: string) => prepared({ Selector, BindType: 'service', BindName: 'svc-${value.user}' }, shape)
   const worth = (Selector: string) =>
-    applyBindingRules(matchingRules([rule(Selector)], identity, shape), identity, stored, 'dc1')?.ServiceIdentities
+    applyBindingRules(matchingBindingRules([rule(Selector)], identity, shape), identity, stored, 'dc1')
+      ?.ServiceIdentities
   assert.deepEqual(worth('value.user == alice and "b" in list.teams'), [
     { ServiceName: 'svc-alice', Datacenters: null },
   ])
@@ -170,7 +171,7 @@ test("JWT selectors can test for the presence of a claim, as Nomad's binding rul
   const login = (claims: Record<string, string>) => {
     const variables = new Map(Object.entries(claims).map(([name, value]) => [`value.${name}`, value]))
     const identity = { selectable: { value: claims, list: {} }, variables }
-    const links = applyBindingRules(matchingRules(rules, identity, shape), identity, stored, 'dc1')
+    const links = applyBindingRules(matchingBindingRules(rules, identity, shape), identity, stored, 'dc1')
     return [links?.ServiceIdentities?.[0]?.ServiceName, links?.Roles?.[0]?.Name]
   }
   assert.deepEqual(login({ nomad_namespace: 'default', nomad_service: 'api' }), ['api', undefined])
@@ -198,11 +199,11 @@ test('buildLoginToken() makes the recorded token', () => {
     [false, 'jwt-global', '2026-11-23T08:50:52Z', '2026-11-23T09:50:52Z'],
   )
   assert.equal(buildLoginToken({ ...method, TokenLocality: '' }, links, null, dependencies).Local, true)
-  assert.equal(loginDescription(null), 'token created via login')
+  assert.equal(loginTokenDescription(null), 'token created via login')
   assert.throws(() => buildLoginToken(method, links, { x: 'y'.repeat(600) }, dependencies), { code: 'LOGIN_INVALID' })
 })
 
-test('fillTemplate() substitutes variables, preserves escapes, and reports the position of errors', () => {
+test('renderBindTemplate() substitutes variables, preserves escapes, and reports the position of errors', () => {
   const variables = new Map([['a.b', 'X']])
   const cases: [template: string, filled: string][] = [
     ['', ''],
@@ -211,7 +212,7 @@ test('fillTemplate() substitutes variables, preserves escapes, and reports the p
     ['$${a.b}', '${a.b}'],
     ['x$${a.b}${a.b}', 'x${a.b}x'],
   ]
-  for (const [template, filled] of cases) assert.equal(fillTemplate(template, variables), filled, template)
+  for (const [template, filled] of cases) assert.equal(renderBindTemplate(template, variables), filled, template)
   const problems: [template: string, problem: string][] = [
     ['x-${value.foo}', '1:5: unknown variable accessed: value.foo'],
     ['x\n${ b }', '2:4: unknown variable accessed: b'],
@@ -220,19 +221,19 @@ test('fillTemplate() substitutes variables, preserves escapes, and reports the p
     ['${lower(a.b)}', '1:3: expected a variable, found "lower(a.b)"'],
   ]
   for (const [template, problem] of problems) {
-    assert.throws(() => fillTemplate(template, variables), { message: problem }, template)
+    assert.throws(() => renderBindTemplate(template, variables), { message: problem }, template)
   }
-  assert.throws(() => fillTemplate('x'.repeat(MAX_TEMPLATE_CHARACTERS + 1), variables), BindTemplateError)
+  assert.throws(() => renderBindTemplate('x'.repeat(MAX_TEMPLATE_CHARACTERS + 1), variables), BindTemplateError)
 })
 
-test('fillTemplate() throws only BindTemplateError for random input', () => {
+test('renderBindTemplate() throws only BindTemplateError for random input', () => {
   for (let round = 0; round < 3000; round++) {
     const text = Array.from(
       { length: random.int(12) },
       () => ['$', '{', '}', 'a', '.', 'b', ' ', '\n', '$${'][random.int(9)],
     ).join('')
     try {
-      fillTemplate(text, new Map([['a', '${b}']]))
+      renderBindTemplate(text, new Map([['a', '${b}']]))
     } catch (thrown) {
       assert.ok(thrown instanceof BindTemplateError, String(thrown))
     }

@@ -15,13 +15,13 @@ import {
   compileFilter,
   type FilterFields,
 } from '#codec'
-import { BindTemplateError, fillTemplate } from './bind-template.ts'
+import { BindTemplateError, renderBindTemplate } from './bind-template.ts'
 import { aclError } from './errors.ts'
-import { isIdentityName } from './names.ts'
+import { isValidIdentityName } from './names.ts'
 import { isPodBindingRule } from './pod-binding.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
 import type { AclObjectLookup } from './stored-objects.ts'
-import { checkTemplatedPolicy } from './templated-policies.ts'
+import { prepareTemplatedPolicy } from './templated-policies.ts'
 
 export const BIND_TYPES = ['service', 'node', 'role', 'policy', 'templated-policy'] as const
 /** The type of object that a binding rule links a new token to. */
@@ -110,7 +110,7 @@ function checkBindName(rule: ACLBindingRule, schema: IdentitySchema): void {
 }
 
 /** Returns the binding rules whose selector matches the login's identity. */
-export function matchingRules(
+export function matchingBindingRules(
   rules: readonly ACLBindingRule[],
   { selectable }: LoginIdentity,
   { fields }: IdentitySchema,
@@ -121,7 +121,7 @@ export function matchingRules(
 /**
  * Computes the policies, roles and identities to attach to the token that a login creates.
  *
- * @param matching - the binding rules that match the identity, from matchingRules()
+ * @param matching - the binding rules that match the identity, from matchingBindingRules()
  * @param datacenter - the datacenter of the login, to which node identities are scoped
  * @returns undefined if no rule grants anything, in which case the login is denied
  * @throws HanseError BIND_NAME_INVALID if a matching rule produces an invalid name
@@ -177,13 +177,13 @@ function loginTarget(rule: ACLBindingRule, identity: LoginIdentity): Target {
  */
 function targetOf(rule: ACLBindingRule, bindType: BindType, variables: ReadonlyMap<string, string>): Target {
   if (bindType === 'templated-policy') {
-    const vars = rule.BindVars === null ? null : { Name: fillTemplate(rule.BindVars.Name, variables) }
+    const vars = rule.BindVars === null ? null : { Name: renderBindTemplate(rule.BindVars.Name, variables) }
     const given = { TemplateID: '', TemplateName: rule.BindName, TemplateVariables: vars, Datacenters: null }
-    return { type: bindType, name: rule.BindName, templated: checkTemplatedPolicy(given, 'token') }
+    return { type: bindType, name: rule.BindName, templated: prepareTemplatedPolicy(given, 'token') }
   }
-  const name = fillTemplate(rule.BindName, variables)
+  const name = renderBindTemplate(rule.BindName, variables)
   const isIdentity = bindType === 'service' || bindType === 'node'
-  if (name === '' || (isIdentity && !isIdentityName(name))) throw aclError('BIND_NAME_INVALID', { bindType, name })
+  if (name === '' || (isIdentity && !isValidIdentityName(name))) throw aclError('BIND_NAME_INVALID', { bindType, name })
   return { type: bindType, name, templated: undefined }
 }
 

@@ -59,7 +59,7 @@ export function builtinPolicyById(id: string): ACLPolicy | undefined {
 }
 
 /** Creates the anonymous token, used for requests without a token. Users may attach policies to it. */
-export function anonymousToken(createTime: string): ACLToken {
+export function buildAnonymousToken(createTime: string): ACLToken {
   const token = ACLToken.of({
     AccessorID: ANONYMOUS_ACCESSOR,
     SecretID: ANONYMOUS_SECRET,
@@ -70,7 +70,12 @@ export function anonymousToken(createTime: string): ACLToken {
 }
 
 /** Creates a global management token, for a bootstrap or for the configured initial management token. */
-export function managementToken(token: { accessor: string; secret: string; description: string; createTime: string }) {
+export function buildManagementToken(token: {
+  accessor: string
+  secret: string
+  description: string
+  createTime: string
+}) {
   const made = ACLToken.of({
     AccessorID: token.accessor,
     SecretID: token.secret,
@@ -81,5 +86,5 @@ export function managementToken(token: { accessor: string; secret: string; descr
   return { ...made, Hash: tokenHash(made) }
 }
 
-export const BOOTSTRAP_DESCRIPTION = 'Bootstrap Token (Global Management)'
+export const BOOTSTRAP_TOKEN_DESCRIPTION = 'Bootstrap Token (Global Management)'
 export const INITIAL_MANAGEMENT_DESCRIPTION = 'Initial Management Token'

@@ -5,8 +5,8 @@
  */
 import type { ACLRole } from '#codec'
 import { aclError } from './errors.ts'
-import { isIdentityName } from './names.ts'
-import { checkTemplatedPolicy } from './templated-policies.ts'
+import { isValidIdentityName } from './names.ts'
+import { prepareTemplatedPolicy } from './templated-policies.ts'
 
 type Identities = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
@@ -25,7 +25,7 @@ export interface IdentityOwner {
  * @returns the identities, with each template's ID and name filled in, and null in place of empty lists
  * @throws HanseError IDENTITY_INVALID
  */
-export function checkIdentities(given: Identities, holder: IdentityOwner): Identities {
+export function prepareAclIdentities(given: Identities, holder: IdentityOwner): Identities {
   return {
     ServiceIdentities: each(given.ServiceIdentities, (identity) => {
       checkServiceName(identity.ServiceName, holder)
@@ -37,7 +37,7 @@ export function checkIdentities(given: Identities, holder: IdentityOwner): Ident
     NodeIdentities: each(given.NodeIdentities, (identity) => {
       if (identity.NodeName === '') reject(`Node identity is missing the node name field on this ${holder.kind}`)
       if (identity.Datacenter === '') reject(`Node identity is missing the datacenter field on this ${holder.kind}`)
-      if (!isIdentityName(identity.NodeName)) {
+      if (!isValidIdentityName(identity.NodeName)) {
         reject("Node identity has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed")
       }
       return identity
@@ -46,14 +46,14 @@ export function checkIdentities(given: Identities, holder: IdentityOwner): Ident
       if (holder.local && (templated.Datacenters ?? []).length > 0) {
         reject(`Templated Policy "${templated.TemplateName}" cannot specify a list of datacenters on a local token`)
       }
-      return { ...checkTemplatedPolicy(templated, holder.kind), Datacenters: distinct(templated.Datacenters) }
+      return { ...prepareTemplatedPolicy(templated, holder.kind), Datacenters: distinct(templated.Datacenters) }
     }),
   }
 }
 
 function checkServiceName(name: string, holder: IdentityOwner): void {
   if (name === '') reject(`Service identity is missing the service name field on this ${holder.kind}`)
-  if (!isIdentityName(name)) {
+  if (!isValidIdentityName(name)) {
     reject(
       `Service identity "${name}" has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`,
     )

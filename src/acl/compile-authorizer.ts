@@ -6,14 +6,14 @@
  * the service's access level.
  */
 import { foldCase } from '#base'
-import { Authorizer, type DefaultPolicy, type NamedRules, type RulesByResource } from './authorizer.ts'
-import { higherPrecedenceLevel, RuleTable, type TableEntry } from './rule-table.ts'
+import { Authorizer, type DefaultPolicy, type ResourceRuleTables, type RulesByResource } from './authorizer.ts'
+import { higherPrecedenceLevel, RuleTable, type RuleTableEntry } from './rule-table.ts'
 import {
   type AccessLevel,
-  NAMED_RESOURCES,
-  type NamedResource,
+  NAMED_ACL_RESOURCES,
+  type NamedAclResource,
   type PolicyRules,
-  type ScalarResource,
+  type UnnamedAclResource,
 } from './rules.ts'
 
 export interface AuthorizerOptions {
@@ -29,8 +29,8 @@ export function compileAuthorizer(policies: readonly PolicyRules[], options: Aut
 }
 
 /** Merges several policies for display, with one rule per name at its effective level. */
-export function mergeRules(policies: readonly PolicyRules[]): PolicyRules {
-  const named = NAMED_RESOURCES.flatMap((resource) =>
+export function mergePolicyRules(policies: readonly PolicyRules[]): PolicyRules {
+  const named = NAMED_ACL_RESOURCES.flatMap((resource) =>
     merged(policies, resource).map(({ entry: { name, prefix, level }, intentions }) => {
       const rule = { resource, name, prefix, policy: level }
       return resource === 'service' ? { ...rule, intentions } : rule
@@ -39,8 +39,8 @@ export function mergeRules(policies: readonly PolicyRules[]): PolicyRules {
   return { scalars: mergedScalars(policies), named }
 }
 
-function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarResource, AccessLevel> {
-  const scalars = new Map<ScalarResource, AccessLevel>()
+function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<UnnamedAclResource, AccessLevel> {
+  const scalars = new Map<UnnamedAclResource, AccessLevel>()
   for (const policy of policies) {
     for (const [resource, level] of policy.scalars)
       scalars.set(resource, higherPrecedenceLevel(scalars.get(resource), level))
@@ -49,21 +49,21 @@ function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarReso
 }
 
 /** Grants everything, including ACL access. Used when ACLs are disabled, and for a server's internal requests. */
-export const manageAll = new Authorizer(new Map(), tablesOf([]), true, true)
+export const allowAllAuthorizer = new Authorizer(new Map(), tablesOf([]), true, true)
 
-function levels(merges: readonly Merged[]): readonly TableEntry[] {
+function levels(merges: readonly Merged[]): readonly RuleTableEntry[] {
   return merges.map(({ entry }) => entry)
 }
 
-function intentionLevels(merges: readonly Merged[]): readonly TableEntry[] {
+function intentionLevels(merges: readonly Merged[]): readonly RuleTableEntry[] {
   return merges.map(({ entry, intentions }) => ({ ...entry, level: intentions }))
 }
 
 function tablesOf(policies: readonly PolicyRules[]): RulesByResource {
-  const written = (resource: NamedResource, entries = levels) => new RuleTable(entries(merged(policies, resource)))
+  const written = (resource: NamedAclResource, entries = levels) => new RuleTable(entries(merged(policies, resource)))
   const allFolded = policies.every(({ named }) => named.every(({ name }) => name === foldCase(name)))
-  const cased = (resource: NamedResource): NamedRules => ({ written: written(resource), folded: undefined })
-  const uncased = (resource: NamedResource, entries = levels): NamedRules => {
+  const cased = (resource: NamedAclResource): ResourceRuleTables => ({ written: written(resource), folded: undefined })
+  const uncased = (resource: NamedAclResource, entries = levels): ResourceRuleTables => {
     const table = written(resource, entries)
     return { written: table, folded: allFolded ? table : new RuleTable(entries(merged(policies, resource, foldCase))) }
   }
@@ -81,7 +81,7 @@ function tablesOf(policies: readonly PolicyRules[]): RulesByResource {
 }
 
 interface Merged {
-  readonly entry: TableEntry
+  readonly entry: RuleTableEntry
   /**
    * The access level for the service's intentions. If no rule for the service sets `intentions`, any access to the
    * service implies `read`.
@@ -95,10 +95,10 @@ interface Merged {
  */
 function merged(
   policies: readonly PolicyRules[],
-  resource: NamedResource,
+  resource: NamedAclResource,
   normalize = (name: string) => name,
 ): Merged[] {
-  const byName = new Map<string, { entry: TableEntry; explicit: AccessLevel | undefined; implied: boolean }>()
+  const byName = new Map<string, { entry: RuleTableEntry; explicit: AccessLevel | undefined; implied: boolean }>()
   for (const rule of policies.flatMap((policy) => policy.named)) {
     if (rule.resource !== resource) continue
     const { prefix } = rule

@@ -9,19 +9,19 @@ import { aclError } from './errors.ts'
 type Config = NonNullable<ACLAuthMethod['Config']>
 type ConfigValue = Config[string]
 
-export function invalidConfigError(problem: string): HanseError {
+export function authMethodConfigError(problem: string): HanseError {
   return aclError('AUTH_METHOD_INVALID', { problem })
 }
 
 /** Reads config values by key, and rejects values of the wrong type. */
-export class ConfigReader {
+export class AuthMethodConfigReader {
   readonly #values = new Map<string, ConfigValue>()
 
   /** @throws HanseError AUTH_METHOD_INVALID if a key is not in `known` */
   constructor(config: Config | null, known: readonly string[]) {
     for (const [key, value] of Object.entries(config ?? {})) {
       const name = known.find((candidate) => candidate.toLowerCase() === key.toLowerCase())
-      if (name === undefined) throw invalidConfigError(`Config has an unknown key "${key}"`)
+      if (name === undefined) throw authMethodConfigError(`Config has an unknown key "${key}"`)
       this.#values.set(name, value)
     }
   }
@@ -29,15 +29,15 @@ export class ConfigReader {
   /** Returns a string, which is empty if unset. */
   text(key: string): string {
     const value = this.#values.get(key) ?? ''
-    if (typeof value !== 'string') throw invalidConfigError(`Config.${key} should be a string`)
+    if (typeof value !== 'string') throw authMethodConfigError(`Config.${key} should be a string`)
     return value
   }
 
   texts(key: string): readonly string[] {
     const value = this.#values.get(key) ?? []
-    if (!isList(value)) throw invalidConfigError(`Config.${key} should be a list of strings`)
+    if (!isList(value)) throw authMethodConfigError(`Config.${key} should be a list of strings`)
     return value.map((item) => {
-      if (typeof item !== 'string') throw invalidConfigError(`Config.${key} should be a list of strings`)
+      if (typeof item !== 'string') throw authMethodConfigError(`Config.${key} should be a list of strings`)
       return item
     })
   }
@@ -50,7 +50,7 @@ export class ConfigReader {
       certificatesFromPem(pem, key)
       return pem
     } catch {
-      throw invalidConfigError(`error parsing Config.${key}: it contains no valid PEM certificate`)
+      throw authMethodConfigError(`error parsing Config.${key}: it contains no valid PEM certificate`)
     }
   }
 
@@ -58,11 +58,11 @@ export class ConfigReader {
   mapping(key: string): ReadonlyMap<string, string> {
     const value = this.#values.get(key) ?? {}
     if (typeof value !== 'object' || isList(value) || value instanceof Uint8Array) {
-      throw invalidConfigError(`Config.${key} should be a map of strings`)
+      throw authMethodConfigError(`Config.${key} should be a map of strings`)
     }
     return new Map(
       Object.entries(value).map(([from, to]) => {
-        if (typeof to !== 'string') throw invalidConfigError(`Config.${key} should be a map of strings`)
+        if (typeof to !== 'string') throw authMethodConfigError(`Config.${key} should be a map of strings`)
         return [from, to]
       }),
     )
@@ -72,7 +72,7 @@ export class ConfigReader {
   duration(key: string): number {
     const value = this.#values.get(key) ?? 0
     const ns = typeof value === 'string' ? (value === '' ? 0 : parseDuration(value)) : Number(value)
-    if (ns === undefined || !Number.isFinite(ns)) throw invalidConfigError(`Config.${key} should be a duration`)
+    if (ns === undefined || !Number.isFinite(ns)) throw authMethodConfigError(`Config.${key} should be a duration`)
     return ns
   }
 }

@@ -6,9 +6,9 @@
  */
 import { request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 
-export interface ProviderRequest {
+export interface IdentityProviderRequest {
   readonly method: 'GET' | 'POST'
   /** An `https://` URL. An auth method may also specify an `http://` URL on loopback. */
   readonly url: string
@@ -20,7 +20,7 @@ export interface ProviderRequest {
 }
 
 /** The provider's response, with any status. */
-export interface ProviderResponse {
+export interface IdentityProviderResponse {
   readonly status: number
   readonly body: string
 }
@@ -31,12 +31,12 @@ export interface ProviderResponse {
  * @throws Error with the network error's message: connection refused, unreachable, bad certificate, response too large,
  *   or timeout
  */
-export type HttpTransport = (providerRequest: ProviderRequest) => Promise<ProviderResponse>
+export type HttpTransport = (providerRequest: IdentityProviderRequest) => Promise<IdentityProviderResponse>
 
 /** Maximum response size. */
 export const MAX_PROVIDER_RESPONSE_BYTES = 1024 * 1024
 /** Timeout for one request, including connecting. */
-export const PROVIDER_TIMEOUT_MS = 10_000
+export const IDENTITY_PROVIDER_TIMEOUT_MS = 10_000
 
 const UNKNOWN_CA_CODES = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',
@@ -51,14 +51,14 @@ const UNKNOWN_CA_CODES = new Set([
  * needs to fix the auth method's configuration.
  */
 function explainUnknownCa(error: Error, caPem: string | undefined): Error {
-  if (!UNKNOWN_CA_CODES.has(codeOf(error) ?? '')) return error
+  if (!UNKNOWN_CA_CODES.has(errorCodeOf(error) ?? '')) return error
   const trusted = caPem === undefined ? 'a CA that this system trusts' : "the auth method's CA"
   return new Error(`the endpoint's TLS certificate is not signed by ${trusted}`, { cause: error })
 }
 
 /** The real network transport. Tests use other transports. */
 export const httpsTransport: HttpTransport = (providerRequest) => {
-  const limit = AbortSignal.timeout(PROVIDER_TIMEOUT_MS)
+  const limit = AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS)
   const signal = providerRequest.signal === undefined ? limit : AbortSignal.any([limit, providerRequest.signal])
   return new Promise((resolve, reject) => {
     const { method, url, headers, caPem } = providerRequest
@@ -79,7 +79,11 @@ export const httpsTransport: HttpTransport = (providerRequest) => {
       response.on('error', reject)
     })
     request.on('error', (error) => {
-      reject(limit.aborted ? new Error(`no response within ${PROVIDER_TIMEOUT_MS} ms`) : explainUnknownCa(error, caPem))
+      reject(
+        limit.aborted
+          ? new Error(`no response within ${IDENTITY_PROVIDER_TIMEOUT_MS} ms`)
+          : explainUnknownCa(error, caPem),
+      )
     })
     request.end(providerRequest.body)
   })

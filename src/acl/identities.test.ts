@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ACLPolicy, ACLRole, ACLToken, type Kind } from '#codec'
 import { blake2b256 } from './blake2b.ts'
-import { anonymousToken, builtinPolicies, managementToken } from './builtin.ts'
+import { buildAnonymousToken, buildManagementToken, builtinPolicies } from './builtin.ts'
 import { policyHash, roleHash, tokenHash } from './hashes.ts'
-import { syntheticPolicy } from './identities.ts'
-import { expandToken, isExpired, linksWithCurrentNames, policiesForDatacenter } from './resolve.ts'
-import { parseRules } from './rules.ts'
-import { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
+import { renderSyntheticPolicy } from './identities.ts'
+import { expandToken, isTokenExpired, policiesForDatacenter, refreshAclLinks } from './resolve.ts'
+import { parsePolicyRules } from './rules.ts'
+import { builtinPolicyTemplates, checkTemplateVariables, getPolicyTemplate } from './templated-policies.ts'
 import { MemoryObjects, recordedExchanges, vector } from './testing/fixture.ts'
 
 interface Expansion {
@@ -43,7 +43,7 @@ test('expandToken() expands every recorded token to the recorded policies: IDs, 
     const { policies, roles } = expandToken(token, stored)
     assert.deepEqual(policies.map(ACLPolicy.toJson), response.ExpandedPolicies, name)
     assert.deepEqual(roles.map(ACLRole.toJson), response.ExpandedRoles ?? [], name)
-    for (const policy of policies) parseRules(policy.Rules)
+    for (const policy of policies) parsePolicyRules(policy.Rules)
   }
   assert.ok(recorded.token_expansion.length >= 9)
 })
@@ -81,23 +81,23 @@ test('expandToken() grants an identity that both token and role have in the unio
 })
 
 test('templated policies and their previews are the recorded ones', () => {
-  assert.deepEqual(templatedPolicies(), recorded.templated_policies)
+  assert.deepEqual(builtinPolicyTemplates(), recorded.templated_policies)
   for (const { request, response } of recorded.templated_policy_previews) {
     const template = request.path.replace('/v1/acl/templated-policy/preview/', '')
     const name = request.body.Name ?? ''
     checkTemplateVariables(template, name)
-    assert.deepEqual(ACLPolicy.toJson(syntheticPolicy(template, name, null)), response)
+    assert.deepEqual(ACLPolicy.toJson(renderSyntheticPolicy(template, name, null)), response)
   }
 })
 
-test('templatedPolicy() and checkTemplateVariables() reject invalid input as recorded', () => {
+test('getPolicyTemplate() and checkTemplateVariables() reject invalid input as recorded', () => {
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     const preview = /^\/v1\/acl\/templated-policy\/preview\/(.*)/.exec(request.path)?.[1]
     const named = /^\/v1\/acl\/templated-policy\/name\/(.*)/.exec(request.path)?.[1]
     if (response.status !== 400 || (preview !== undefined && request.body === undefined)) continue
     const refused = { message: response.body, status: 400 }
-    if (named !== undefined) assert.throws(() => templatedPolicy(named), refused)
+    if (named !== undefined) assert.throws(() => getPolicyTemplate(named), refused)
     else if (preview !== undefined) {
       const { Name } = JSON.parse(request.body ?? '{}') as { Name?: string }
       assert.throws(() => checkTemplateVariables(preview, Name ?? ''), refused)
@@ -111,9 +111,9 @@ test('builtin policies, the anonymous and the bootstrap token are the recorded o
   const withoutIndexes = (json: unknown) => ({ ...(json as object), CreateIndex: 0, ModifyIndex: 0 })
   assert.deepEqual(builtinPolicies.map(ACLPolicy.toJson), recorded.builtin_policies.map(withoutIndexes))
   const anonymous = recorded.anonymous_token
-  assert.deepEqual(ACLToken.toJson(anonymousToken(anonymous.CreateTime)), withoutIndexes(anonymous))
+  assert.deepEqual(ACLToken.toJson(buildAnonymousToken(anonymous.CreateTime)), withoutIndexes(anonymous))
   const bootstrap = read(ACLToken, JSON.parse(recordedExchanges[1]?.response.body ?? ''))
-  const made = managementToken({
+  const made = buildManagementToken({
     accessor: bootstrap.AccessorID,
     secret: bootstrap.SecretID,
     description: bootstrap.Description,
@@ -153,11 +153,11 @@ test('blake2b256() is correct for inputs around the block size', () => {
   assert.equal(hex('a'.repeat(129)), '2f64744a6de0d2c0b56e64cf6e29a5aaa255010d415d51c75ccc82f73dccd865')
 })
 
-test('linksWithCurrentNames() returns current names and drops links to deleted objects', () => {
+test('refreshAclLinks() returns current names and drops links to deleted objects', () => {
   const names = new Map([['a', { Name: 'new name' }]])
   const find = (id: string) => names.get(id)
   assert.deepEqual(
-    linksWithCurrentNames(
+    refreshAclLinks(
       [
         { ID: 'a', Name: 'old' },
         { ID: 'b', Name: 'gone' },
@@ -166,16 +166,16 @@ test('linksWithCurrentNames() returns current names and drops links to deleted o
     ),
     [{ ID: 'a', Name: 'new name' }],
   )
-  assert.equal(linksWithCurrentNames([{ ID: 'b', Name: 'gone' }], find), null)
-  assert.equal(linksWithCurrentNames(null, find), null)
+  assert.equal(refreshAclLinks([{ ID: 'b', Name: 'gone' }], find), null)
+  assert.equal(refreshAclLinks(null, find), null)
 })
 
-test('isExpired() becomes true exactly at the expiration time', () => {
+test('isTokenExpired() becomes true exactly at the expiration time', () => {
   const token = { ExpirationTime: '2026-11-23T10:18:04.5Z' }
   const end = Date.UTC(2026, 10, 23, 10, 18, 4, 500)
   assert.deepEqual(
-    [end - 1, end].map((now) => isExpired(token, now)),
+    [end - 1, end].map((now) => isTokenExpired(token, now)),
     [false, true],
   )
-  assert.equal(isExpired({ ExpirationTime: null }, end), false)
+  assert.equal(isTokenExpired({ ExpirationTime: null }, end), false)
 })

@@ -6,7 +6,11 @@
  */
 import { type ACLNodeIdentity, ACLPolicy, type ACLRole, type ACLServiceIdentity, type ACLTemplatedPolicy } from '#codec'
 import { policyHash } from './hashes.ts'
-import { NODE_TEMPLATE, renderTemplate, SERVICE_TEMPLATE } from './templated-policies.ts'
+import {
+  NODE_POLICY_TEMPLATE_NAME,
+  renderPolicyTemplateRules,
+  SERVICE_POLICY_TEMPLATE_NAME,
+} from './templated-policies.ts'
 
 /**
  * The fixed suffix of synthetic policy IDs, as seen in the test vectors. It is the 128-bit FNV-1a offset basis, that
@@ -15,24 +19,28 @@ import { NODE_TEMPLATE, renderTemplate, SERVICE_TEMPLATE } from './templated-pol
 const ID_SUFFIX = '6c62272e07bb014262b821756295c58d'
 
 export function serviceIdentityPolicy(identity: ACLServiceIdentity): ACLPolicy {
-  return syntheticPolicy(SERVICE_TEMPLATE, identity.ServiceName, identity.Datacenters)
+  return renderSyntheticPolicy(SERVICE_POLICY_TEMPLATE_NAME, identity.ServiceName, identity.Datacenters)
 }
 
 /** Returns a node identity's policy, which applies only in the node's datacenter. */
 export function nodeIdentityPolicy(identity: ACLNodeIdentity): ACLPolicy {
-  return syntheticPolicy(NODE_TEMPLATE, identity.NodeName, [identity.Datacenter])
+  return renderSyntheticPolicy(NODE_POLICY_TEMPLATE_NAME, identity.NodeName, [identity.Datacenter])
 }
 
 export function renderTemplatedPolicy(templated: ACLTemplatedPolicy): ACLPolicy {
-  return syntheticPolicy(templated.TemplateName, templated.TemplateVariables?.Name ?? '', templated.Datacenters)
+  return renderSyntheticPolicy(templated.TemplateName, templated.TemplateVariables?.Name ?? '', templated.Datacenters)
 }
 
 /**
  * Renders a policy template with the given name and returns the result as a synthetic policy. The templated policy
  * preview endpoint also uses this function.
  */
-export function syntheticPolicy(template: string, name: string, datacenters: readonly string[] | null): ACLPolicy {
-  const rules = renderTemplate(template, name)
+export function renderSyntheticPolicy(
+  template: string,
+  name: string,
+  datacenters: readonly string[] | null,
+): ACLPolicy {
+  const rules = renderPolicyTemplateRules(template, name)
   const id = `${Buffer.from(rules, 'utf8').toString('hex')}${ID_SUFFIX}`
   const policy = ACLPolicy.of({
     ID: id,

@@ -3,62 +3,79 @@
  */
 export {
   type AuthMethod,
+  authMethodIdentitySchema,
   createAuthMethod,
-  identitySchemaOf,
   prepareAuthMethod,
-  withoutMethodSecrets,
+  redactAuthMethodSecrets,
 } from './auth-methods.ts'
-export type { Access, Authorizer, DefaultPolicy, ReadCoverage } from './authorizer.ts'
+export type { Authorizer, DefaultPolicy, ReadPermissionScope, RequestedAccess } from './authorizer.ts'
 export { AuthorizerCache } from './authorizer-cache.ts'
-export { applyBindingRules, type BindType, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 export {
-  anonymousToken,
-  BOOTSTRAP_DESCRIPTION,
+  applyBindingRules,
+  type BindType,
+  type LoginIdentity,
+  matchingBindingRules,
+  prepareBindingRule,
+} from './bindings.ts'
+export {
+  BOOTSTRAP_TOKEN_DESCRIPTION,
+  buildAnonymousToken,
+  buildManagementToken,
   builtinPolicies,
   builtinPolicyById,
   globalManagementPolicy,
   INITIAL_MANAGEMENT_DESCRIPTION,
-  managementToken,
 } from './builtin.ts'
 export { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT_ID, isUuid } from './builtin-ids.ts'
-export { checkIdentities } from './check-identities.ts'
-export { compileAuthorizer, manageAll, mergeRules } from './compile-authorizer.ts'
+export { prepareAclIdentities } from './check-identities.ts'
+export { allowAllAuthorizer, compileAuthorizer, mergePolicyRules } from './compile-authorizer.ts'
 export { aclError } from './errors.ts'
 export { policyHash, roleHash, tokenHash } from './hashes.ts'
 export { httpsTransport } from './http-transport.ts'
-export { syntheticPolicy } from './identities.ts'
+export { renderSyntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
 export { gatewayKeysAclResource } from './names.ts'
 export {
   isPodBindingRule,
   isServiceAccountBindingRule,
-  POD_POLICY_NAME,
-  podPolicies,
+  POD_BINDING_POLICY_NAME,
+  podServiceAclPolicies,
   SERVICE_ACCOUNT_BIND_NAME,
 } from './pod-binding.ts'
-export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
+export { assertPolicyDeletable, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
+  assertTokenDeletable,
   checkBootstrapSecret,
-  checkTokenDelete,
-  EXPIRATION_BOUNDS,
   formatGoTimestamp,
-  prepareChangedToken,
   prepareNewToken,
   prepareTokenClone,
+  prepareTokenUpdate,
+  TOKEN_TTL_BOUNDS,
 } from './prepare-token.ts'
 export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
-export { chooseRenewalToken, RENEWAL_LOGIN_META, renewalLoginMeta } from './renewed-token.ts'
+export { addPodToRenewalMeta, chooseRenewalToken, TOKEN_RENEWAL_META_KEY } from './renewed-token.ts'
 export {
   expandToken,
   HIDDEN_SECRET,
-  isExpired,
-  linksWithCurrentNames,
+  isTokenExpired,
   type PolicyAndRoleLookup,
   policiesForDatacenter,
+  refreshAclLinks,
 } from './resolve.ts'
-export { type PolicyRules, parseRules } from './rules.ts'
-export { type AclObjectLookup, checkLookupId } from './stored-objects.ts'
-export { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
-export { assertionExpiry, createTokenAssertion, isValidTokenAssertion, parseAssertion } from './token-assertion.ts'
-export { hashedToken, isGuessableSecret, signWithToken, tokenPublicKey, verifyTokenSignature } from './token-keys.ts'
+export { type PolicyRules, parsePolicyRules } from './rules.ts'
+export { type AclObjectLookup, validateAclLookupId } from './stored-objects.ts'
+export { builtinPolicyTemplates, checkTemplateVariables, getPolicyTemplate } from './templated-policies.ts'
+export {
+  createTokenAssertion,
+  isValidTokenAssertion,
+  parseTokenAssertion,
+  tokenAssertionExpiry,
+} from './token-assertion.ts'
+export {
+  isGuessableSecret,
+  replaceSecretWithVerifier,
+  signWithToken,
+  tokenPublicKey,
+  verifyTokenSignature,
+} from './token-keys.ts'

@@ -4,7 +4,7 @@
 import { type JsonObject, type JsonValue, parseGoJson } from '#codec'
 
 /** Parses a JSON object. Returns undefined for anything else. */
-export function jsonObject(text: string): JsonObject | undefined {
+export function tryParseJsonObject(text: string): JsonObject | undefined {
   try {
     const value = parseGoJson(text)
     return isObject(value) ? value : undefined

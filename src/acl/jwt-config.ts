@@ -6,7 +6,7 @@
 import { isLoopback } from '#base'
 import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema } from './bindings.ts'
-import { ConfigReader, invalidConfigError } from './config-reader.ts'
+import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
 import { type JwtKeyLocation, parsePublicKeyPem } from './jwt-keys.ts'
 
 /** Only public-key signature algorithms are supported, never `none` or a shared-secret algorithm. */
@@ -46,11 +46,11 @@ export interface JwtConfig {
    * `list.<name>`.
    */
   readonly listClaims: ReadonlyMap<string, string>
-  readonly leeways: Leeways
+  readonly leeways: JwtTimeLeeways
 }
 
 /** Tolerances for a token's time claims, in milliseconds. */
-export interface Leeways {
+export interface JwtTimeLeeways {
   /** How long a token without `exp` is valid after its `nbf` or `iat`. */
   readonly withoutExpirationMs: number
   /** Extra tolerance for the `exp` claim, added to the clock skew tolerance if configured. */
@@ -78,7 +78,7 @@ const CONFIG_KEYS = [
 
 /** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function parseJwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
-  const reader = new ConfigReader(config, CONFIG_KEYS)
+  const reader = new AuthMethodConfigReader(config, CONFIG_KEYS)
   const keys = keyLocation(reader)
   return {
     keys,
@@ -102,13 +102,13 @@ export function jwtIdentitySchema({ claims }: Pick<JwtConfig, 'claims'>): Identi
   }
 }
 
-function keyLocation(reader: ConfigReader): JwtKeyLocation {
+function keyLocation(reader: AuthMethodConfigReader): JwtKeyLocation {
   const pems = reader.texts('JWTValidationPubKeys')
   const jwks = reader.text('JWKSURL')
   const discovery = reader.text('OIDCDiscoveryURL')
   const given = [pems.length > 0, jwks !== '', discovery !== ''].filter(Boolean).length
   if (given !== 1) {
-    throw invalidConfigError("exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set")
+    throw authMethodConfigError("exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set")
   }
   if (jwks !== '') {
     const url = isLocalHttp(jwks) ? jwks : secureUrl('JWKSURL', jwks)
@@ -119,14 +119,14 @@ function keyLocation(reader: ConfigReader): JwtKeyLocation {
     return { type: 'discovery', url, caPem: reader.certificates('OIDCDiscoveryCACert') }
   }
   if (pems.length > MAX_CONFIGURED_PUBLIC_KEYS) {
-    throw invalidConfigError(
+    throw authMethodConfigError(
       `JWTValidationPubKeys has ${pems.length} keys, but the limit is ${MAX_CONFIGURED_PUBLIC_KEYS}`,
     )
   }
   const keys = pems.map((pem, index) => {
     const key = parsePublicKeyPem(pem)
     if (key !== undefined) return { kid: undefined, algorithm: undefined, key }
-    throw invalidConfigError(
+    throw authMethodConfigError(
       `error parsing public key JWTValidationPubKeys[${index}]: data does not contain any valid RSA, ECDSA, or ED25519 public keys`,
     )
   })
@@ -145,7 +145,7 @@ function isLocalHttp(url: string): boolean {
 
 function secureUrl(key: string, url: string): string {
   if (URL.canParse(url) && new URL(url).protocol === 'https:') return url
-  throw invalidConfigError(`Config.${key} should be a URL that begins with https://`)
+  throw authMethodConfigError(`Config.${key} should be a URL that begins with https://`)
 }
 
 /**
@@ -153,24 +153,24 @@ function secureUrl(key: string, url: string): string {
  * default, because each key works only with the algorithms of its type. If keys are fetched from the provider, they
  * could be of any type, so the default is RS256 only.
  */
-function algorithms(reader: ConfigReader, keys: JwtKeyLocation): readonly string[] {
+function algorithms(reader: AuthMethodConfigReader, keys: JwtKeyLocation): readonly string[] {
   const wanted = reader.texts('JWTSupportedAlgs')
   const known: readonly string[] = SIGNATURE_ALGORITHMS
   const unknown = wanted.find((name) => !known.includes(name))
-  if (unknown !== undefined) throw invalidConfigError(`Invalid supported algorithm "${unknown}"`)
+  if (unknown !== undefined) throw authMethodConfigError(`Invalid supported algorithm "${unknown}"`)
   if (wanted.length > 0) return wanted
   return keys.type === 'keys' ? known : ['RS256']
 }
 
 const VARIABLE_NAME = /^[A-Za-z_][A-Za-z0-9_-]*$/
 
-function mappings(reader: ConfigReader, key: string): ReadonlyMap<string, string> {
+function mappings(reader: AuthMethodConfigReader, key: string): ReadonlyMap<string, string> {
   const mapping = reader.mapping(key)
   const names = [...mapping.values()]
   const bad = names.find((name) => !VARIABLE_NAME.test(name))
-  if (bad !== undefined) throw invalidConfigError(`Config.${key} has an invalid variable name: "${bad}"`)
+  if (bad !== undefined) throw authMethodConfigError(`Config.${key} has an invalid variable name: "${bad}"`)
   const twice = names.find((name, index) => names.indexOf(name) !== index)
-  if (twice !== undefined) throw invalidConfigError(`Config.${key} contains multiple mappings for key "${twice}"`)
+  if (twice !== undefined) throw authMethodConfigError(`Config.${key} contains multiple mappings for key "${twice}"`)
   return mapping
 }
 
@@ -179,7 +179,7 @@ const LEEWAY_DEFAULT_MS = 150_000
 const SKEW_DEFAULT_MS = 60_000
 
 /** Reads the leeways. A leeway of 0 selects the default, and a negative value means no leeway. */
-function leeways(reader: ConfigReader): Leeways {
+function leeways(reader: AuthMethodConfigReader): JwtTimeLeeways {
   const of = (key: string, defaultMs: number) => {
     const ns = reader.duration(key)
     return ns === 0 ? defaultMs : Math.max(0, ns / NS_PER_MS)

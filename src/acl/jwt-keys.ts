@@ -2,8 +2,8 @@
  * Public keys for verifying JWTs: from the config, from a JWKS URL, or through OIDC discovery.
  *
  * Fetched keys are cached. A token that matches none of them triggers a refetch, so that key rotation is picked up
- * immediately. Because anyone can send such a token, keys are refetched at most once per `KEYS_REFETCH_MS`. Concurrent
- * logins share one fetch. Failed fetches back off, and the cached keys stay valid for up to `KEYS_STALE_MS`.
+ * immediately. Because anyone can send such a token, keys are refetched at most once per `JWKS_MIN_REFETCH_INTERVAL_MS`. Concurrent
+ * logins share one fetch. Failed fetches back off, and the cached keys stay valid for up to `JWKS_MAX_STALE_MS`.
  *
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
@@ -11,7 +11,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type BackoffLimits, type Clock, HANSE_VERSION } from '#base'
 import type { JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
-import { jsonObject, stringAtPath, valueAtPath } from './json-path.ts'
+import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
 
 /** A public key with its JWK metadata. */
 export interface VerificationKey {
@@ -28,15 +28,15 @@ export type JwtKeyLocation =
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
 /** How long fetched keys are cached. */
-export const KEYS_CACHE_TTL_MS = 5 * 60_000
+export const JWKS_CACHE_TTL_MS = 5 * 60_000
 /**
  * How long cached keys are used while the provider is failing. Bounded, because the provider may have revoked a key.
  */
-export const KEYS_STALE_MS = 60 * 60_000
+export const JWKS_MAX_STALE_MS = 60 * 60_000
 /** Backoff after failed fetches. */
-export const KEY_FETCH_BACKOFF: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
+export const JWKS_FETCH_BACKOFF: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
 /** Minimum time between a successful fetch and the next one. */
-export const KEYS_REFETCH_MS = 10_000
+export const JWKS_MIN_REFETCH_INTERVAL_MS = 10_000
 /** Maximum number of keys read from a JWK set. */
 export const MAX_JWKS_KEYS = 128
 
@@ -58,7 +58,7 @@ export function parsePublicKeyPem(pem: string): KeyObject | undefined {
 
 /** Returns the verification keys of a JWK set. Encryption keys, shared secrets and unknown types are skipped. */
 export function parseJwksKeys(text: string): VerificationKey[] | undefined {
-  const set = jsonObject(text)
+  const set = tryParseJsonObject(text)
   const list = set === undefined ? undefined : valueAtPath(set, ['keys'])
   if (!Array.isArray(list)) return undefined
   return list.slice(0, MAX_JWKS_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
@@ -80,7 +80,7 @@ function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
 }
 
 /** The keys of an auth method. */
-export interface KeySet {
+export interface JwtKeySet {
   readonly keys: readonly VerificationKey[]
   /** The issuer from the discovery document, or undefined without discovery. */
   readonly issuer: string | undefined
@@ -89,12 +89,12 @@ export interface KeySet {
 type RemoteKeyLocation = Exclude<JwtKeyLocation, { readonly type: 'keys' }>
 
 /** Caches the keys of one auth method. */
-export class KeySource {
+export class JwtKeyCache {
   readonly #location: JwtKeyLocation
   readonly #transport: HttpTransport
   readonly #clock: Clock
-  #cached: { readonly atMs: number; readonly set: KeySet } | undefined
-  #fetching: Promise<KeySet> | undefined
+  #cached: { readonly atMs: number; readonly set: JwtKeySet } | undefined
+  #fetching: Promise<JwtKeySet> | undefined
   /** Set if the last fetch failed. */
   #failure: { readonly error: unknown; readonly pauseMs: number; readonly retryAtMs: number } | undefined
 
@@ -108,12 +108,12 @@ export class KeySource {
    * Returns the keys, and fetches them if the cache has expired.
    * @throws Error when keys cannot be fetched and none are cached
    */
-  async keys(): Promise<KeySet> {
+  async keys(): Promise<JwtKeySet> {
     const place = this.#location
     if (place.type === 'keys') return { keys: place.keys, issuer: undefined }
-    const fresh = this.#cachedWithin(KEYS_CACHE_TTL_MS)
+    const fresh = this.#cachedWithin(JWKS_CACHE_TTL_MS)
     if (fresh) return fresh
-    const stale = this.#cachedWithin(KEYS_STALE_MS)
+    const stale = this.#cachedWithin(JWKS_MAX_STALE_MS)
     if (!stale) return await this.#fetch(place)
     const refreshed = this.#fetch(place).catch(() => stale)
     // During a provider outage, return the stale keys immediately, so that logins do not wait for each retry to time
@@ -127,15 +127,15 @@ export class KeySource {
    *
    * @throws Error when keys cannot be fetched
    */
-  async newerKeys(tried: KeySet): Promise<KeySet | undefined> {
+  async newerKeys(tried: JwtKeySet): Promise<JwtKeySet | undefined> {
     const place = this.#location
     if (place.type === 'keys') return undefined
-    const recent = this.#cachedWithin(KEYS_REFETCH_MS)
+    const recent = this.#cachedWithin(JWKS_MIN_REFETCH_INTERVAL_MS)
     if (!recent) return await this.#fetch(place)
     return recent === tried ? undefined : recent
   }
 
-  #cachedWithin(maxAgeMs: number): KeySet | undefined {
+  #cachedWithin(maxAgeMs: number): JwtKeySet | undefined {
     const cached = this.#cached
     return cached && this.#clock.nowMs() - cached.atMs < maxAgeMs ? cached.set : undefined
   }
@@ -144,7 +144,7 @@ export class KeySource {
    * Joins the key fetch that is in progress, or starts a new fetch. During the backoff after a failed fetch, rejects
    * with the error of that fetch.
    */
-  #fetch(place: RemoteKeyLocation): Promise<KeySet> {
+  #fetch(place: RemoteKeyLocation): Promise<JwtKeySet> {
     if (this.#failure && this.#clock.nowMs() < this.#failure.retryAtMs) return Promise.reject(this.#failure.error)
     this.#fetching ??= this.#refresh(place).finally(() => {
       this.#fetching = undefined
@@ -152,7 +152,7 @@ export class KeySource {
     return this.#fetching
   }
 
-  async #refresh({ type, url, caPem }: RemoteKeyLocation): Promise<KeySet> {
+  async #refresh({ type, url, caPem }: RemoteKeyLocation): Promise<JwtKeySet> {
     try {
       const { jwksUrl, issuer } =
         type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)
@@ -163,8 +163,8 @@ export class KeySource {
       return this.#cached.set
     } catch (error) {
       const pauseMs = Math.min(
-        KEY_FETCH_BACKOFF.maxMs,
-        this.#failure ? 2 * this.#failure.pauseMs : KEY_FETCH_BACKOFF.minMs,
+        JWKS_FETCH_BACKOFF.maxMs,
+        this.#failure ? 2 * this.#failure.pauseMs : JWKS_FETCH_BACKOFF.minMs,
       )
       this.#failure = { error, pauseMs, retryAtMs: this.#clock.nowMs() + pauseMs }
       throw error
@@ -173,7 +173,7 @@ export class KeySource {
 
   async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string; issuer: string }> {
     const base = url.replace(/\/+$/, '')
-    const document = jsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
+    const document = tryParseJsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
     if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
     const issuer = stringAtPath(document, ['issuer'])
     if (issuer.replace(/\/+$/, '') !== base)

@@ -11,15 +11,15 @@ import { ACLAuthMethod, ACLLoginRequest, decode } from '#codec'
 import { type AuthMethod, createAuthMethod, prepareAuthMethod } from './auth-methods.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
 import {
-  KEY_FETCH_BACKOFF,
-  KEYS_CACHE_TTL_MS,
-  KEYS_REFETCH_MS,
-  KEYS_STALE_MS,
+  JWKS_CACHE_TTL_MS,
+  JWKS_FETCH_BACKOFF,
+  JWKS_MAX_STALE_MS,
+  JWKS_MIN_REFETCH_INTERVAL_MS,
   parseJwksKeys,
   parsePublicKeyPem,
 } from './jwt-keys.ts'
 import { identityFromClaims } from './jwt-login.ts'
-import { EXPIRATION_BOUNDS } from './prepare-token.ts'
+import { TOKEN_TTL_BOUNDS } from './prepare-token.ts'
 import { vector } from './testing/fixture.ts'
 import { httpsServer } from './testing/https-fixture.ts'
 
@@ -39,7 +39,7 @@ function methodOf(
 ): AuthMethod {
   const given = ACLAuthMethod.of({ Name: 'jwt', Type: 'jwt', Config: config })
   return createAuthMethod(
-    prepareAuthMethod(given, { before: undefined, primary: true, bounds: EXPIRATION_BOUNDS }),
+    prepareAuthMethod(given, { before: undefined, primary: true, bounds: TOKEN_TTL_BOUNDS }),
     dependencies,
   )
 }
@@ -211,15 +211,15 @@ test('JWKS keys are cached, and refetched when no key matches', async () => {
   await assert.rejects(method.login(second), { code: 'LOGIN_REFUSED' })
   assert.equal(server.received.length, 1, 'no refetch within the minimum interval')
   keys = [jwk(other.publicKey, 'k2')]
-  clock.advance(KEYS_REFETCH_MS)
+  clock.advance(JWKS_MIN_REFETCH_INTERVAL_MS)
   await method.login(second)
   assert.equal(server.received.length, 2)
   await assert.rejects(method.login(first), { code: 'LOGIN_REFUSED' })
-  clock.advance(KEYS_CACHE_TTL_MS)
+  clock.advance(JWKS_CACHE_TTL_MS)
   await method.login(second)
   assert.equal(server.received.length, 3)
   await server.close()
-  clock.advance(KEYS_STALE_MS)
+  clock.advance(JWKS_MAX_STALE_MS)
   await assert.rejects(method.login(second), { code: 'LOGIN_UNAVAILABLE', status: 500 })
 })
 
@@ -243,7 +243,7 @@ async function withProvider(context: TestContext) {
 test('concurrent logins with a new key share one fetch, and all succeed', async (context) => {
   const { method, server, clock, addKey, withOld, withNew } = await withProvider(context)
   await method.login(withOld)
-  clock.advance(KEYS_REFETCH_MS)
+  clock.advance(JWKS_MIN_REFETCH_INTERVAL_MS)
   addKey()
   await Promise.all(Array.from({ length: 20 }, () => method.login(withNew)))
   assert.equal(server.received.length, 2)
@@ -254,23 +254,23 @@ test('failed fetches back off, and cached keys stay valid for a limited time', a
   const isUnavailable = (bearer: string) => assert.rejects(method.login(bearer), { code: 'LOGIN_UNAVAILABLE' })
   await method.login(withOld)
   provider.status = 503
-  clock.advance(KEYS_CACHE_TTL_MS)
+  clock.advance(JWKS_CACHE_TTL_MS)
   await method.login(withOld)
   await method.login(withOld)
   await isUnavailable(withNew)
   assert.equal(server.received.length, 2)
   for (const fetches of [3, 3, 4]) {
-    clock.advance(KEY_FETCH_BACKOFF.minMs)
+    clock.advance(JWKS_FETCH_BACKOFF.minMs)
     await isUnavailable(withNew)
     assert.equal(server.received.length, fetches)
   }
-  clock.advance(KEYS_STALE_MS)
+  clock.advance(JWKS_MAX_STALE_MS)
   await isUnavailable(withOld)
   await isUnavailable(withOld)
   assert.equal(server.received.length, 5)
   provider.status = 200
   addKey()
-  clock.advance(KEY_FETCH_BACKOFF.maxMs)
+  clock.advance(JWKS_FETCH_BACKOFF.maxMs)
   await method.login(withNew)
 })
 

@@ -7,13 +7,13 @@
  * Source: docs/protocol/federation.md §11; RFC 7519; the public reference of the jwt auth method.
  */
 import { compactVerify, decodeProtectedHeader } from 'jose'
-import { type HanseError, messageOf } from '#base'
+import { errorMessageOf, type HanseError } from '#base'
 import type { JsonObject, JsonValue } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
-import { jsonObject, valueAtPath } from './json-path.ts'
-import type { JwtConfig, Leeways } from './jwt-config.ts'
-import type { KeySource, VerificationKey } from './jwt-keys.ts'
+import { tryParseJsonObject, valueAtPath } from './json-path.ts'
+import type { JwtConfig, JwtTimeLeeways } from './jwt-config.ts'
+import type { JwtKeyCache, VerificationKey } from './jwt-keys.ts'
 
 /**
  * Verifies a JWT and returns its bearer's identity.
@@ -25,7 +25,7 @@ export async function jwtLogin(
   method: string,
   config: JwtConfig,
   bearerToken: string,
-  keys: KeySource,
+  keys: JwtKeyCache,
   wallMs: number,
 ): Promise<LoginIdentity> {
   const { claims, issuer } = await verifiedClaims(method, config, bearerToken, keys)
@@ -33,7 +33,7 @@ export async function jwtLogin(
   if (config.boundIssuer === '' && issuer !== undefined && claims['iss'] !== issuer) {
     throw refused(method, 'its issuer (iss) does not match the discovery document')
   }
-  const problem = claimsProblem(claims, config, wallMs)
+  const problem = findJwtClaimsProblem(claims, config, wallMs)
   if (problem !== undefined) throw refused(method, problem)
   return identityFromClaims(claims, config)
 }
@@ -42,7 +42,7 @@ async function verifiedClaims(
   method: string,
   config: JwtConfig,
   bearerToken: string,
-  source: KeySource,
+  source: JwtKeyCache,
 ): Promise<{ readonly claims: JsonObject; readonly issuer: string | undefined }> {
   const header = headerOf(bearerToken)
   if (header === undefined) throw refused(method, 'it is not a JWT')
@@ -54,7 +54,7 @@ async function verifiedClaims(
   const newer = withKnown === undefined ? await fetched(method, () => source.newerKeys(known)) : undefined
   const verified = newer ? await verifyWith(newer.keys, header, bearerToken) : withKnown
   if (verified === undefined) throw refused(method, 'no known key successfully validated the token signature')
-  const claims = jsonObject(verified)
+  const claims = tryParseJsonObject(verified)
   if (claims === undefined) throw refused(method, 'its payload is not a JSON object')
   return { claims, issuer: (newer ?? known).issuer }
 }
@@ -97,12 +97,12 @@ async function fetched<T>(method: string, fetch: () => Promise<T>): Promise<T> {
   try {
     return await fetch()
   } catch (thrown) {
-    throw aclError('LOGIN_UNAVAILABLE', { method, reason: messageOf(thrown) }, thrown)
+    throw aclError('LOGIN_UNAVAILABLE', { method, reason: errorMessageOf(thrown) }, thrown)
   }
 }
 
 /** Validates the claims of a verified token. Returns the problem, or undefined if they are valid. */
-export function claimsProblem(
+export function findJwtClaimsProblem(
   claims: JsonObject,
   config: Pick<JwtConfig, 'boundIssuer' | 'boundAudiences' | 'leeways'>,
   wallMs: number,
@@ -122,7 +122,7 @@ export function claimsProblem(
 
 const MS_PER_S = 1000
 
-function timesProblem(claims: JsonObject, leeways: Leeways, wallMs: number): string | undefined {
+function timesProblem(claims: JsonObject, leeways: JwtTimeLeeways, wallMs: number): string | undefined {
   const times: (number | undefined)[] = []
   for (const name of ['exp', 'nbf', 'iat']) {
     const value = claims[name] ?? null

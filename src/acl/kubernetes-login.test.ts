@@ -7,7 +7,7 @@ import { HanseError, seededRandom, systemClock } from '#base'
 import { ACLAuthMethod, createCertificateAuthority } from '#codec'
 import { type AuthMethod, createAuthMethod, prepareAuthMethod } from './auth-methods.ts'
 import { type HttpTransport, httpsTransport, MAX_PROVIDER_RESPONSE_BYTES } from './http-transport.ts'
-import { EXPIRATION_BOUNDS } from './prepare-token.ts'
+import { TOKEN_TTL_BOUNDS } from './prepare-token.ts'
 import { recordedExchanges } from './testing/fixture.ts'
 import { httpsServer, type ReceivedRequest, type TestServer } from './testing/https-fixture.ts'
 
@@ -180,7 +180,7 @@ test('prepareAuthMethod() rejects the recorded invalid requests and unusable con
     prepareAuthMethod(ACLAuthMethod.fromJson(given, '', { unknownKeys: 'refuse' }), {
       before,
       primary,
-      bounds: EXPIRATION_BOUNDS,
+      bounds: TOKEN_TTL_BOUNDS,
     })
   let checked = 0
   for (const { request, response } of recordedExchanges) {

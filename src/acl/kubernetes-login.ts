@@ -6,15 +6,15 @@
  *
  * Source: docs/protocol/federation.md §11; Kubernetes API, authentication.k8s.io/v1.
  */
-import { HANSE_VERSION, type HanseError, messageOf } from '#base'
+import { errorMessageOf, HANSE_VERSION, type HanseError } from '#base'
 import type { ACLAuthMethod, ACLKubernetesPod, JsonObject } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
-import { ConfigReader, invalidConfigError } from './config-reader.ts'
+import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
 import { aclError } from './errors.ts'
-import type { HttpTransport, ProviderRequest, ProviderResponse } from './http-transport.ts'
-import { jsonObject, stringAtPath, valueAtPath } from './json-path.ts'
+import type { HttpTransport, IdentityProviderRequest, IdentityProviderResponse } from './http-transport.ts'
+import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
 
-export interface KubernetesConfig {
+export interface KubernetesAuthConfig {
   /** The API server's address, as `https://host:port` without a trailing slash. */
   readonly host: string
   readonly caPem: string
@@ -41,18 +41,18 @@ export const KUBERNETES_IDENTITY_SCHEMA: IdentitySchema = {
 }
 
 /** Parses and validates the config of a kubernetes auth method. @throws HanseError AUTH_METHOD_INVALID */
-export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): KubernetesConfig {
-  const reader = new ConfigReader(config, CONFIG_KEYS)
+export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): KubernetesAuthConfig {
+  const reader = new AuthMethodConfigReader(config, CONFIG_KEYS)
   const host = reader.text('Host')
-  if (host === '') throw invalidConfigError('Config.Host is required')
+  if (host === '') throw authMethodConfigError('Config.Host is required')
   if (!URL.canParse(host) || new URL(host).protocol !== 'https:') {
-    throw invalidConfigError('Config.Host should be a URL that begins with https://')
+    throw authMethodConfigError('Config.Host should be a URL that begins with https://')
   }
   const caPem = reader.certificates('CACert')
-  if (caPem === undefined) throw invalidConfigError('Config.CACert is required')
+  if (caPem === undefined) throw authMethodConfigError('Config.CACert is required')
   const serviceAccountJwt = reader.text('ServiceAccountJWT').trim()
-  if (serviceAccountJwt === '') throw invalidConfigError('Config.ServiceAccountJWT is required')
-  if (!COMPACT_JWT.test(serviceAccountJwt)) throw invalidConfigError('Config.ServiceAccountJWT is not a valid JWT')
+  if (serviceAccountJwt === '') throw authMethodConfigError('Config.ServiceAccountJWT is required')
+  if (!COMPACT_JWT.test(serviceAccountJwt)) throw authMethodConfigError('Config.ServiceAccountJWT is not a valid JWT')
   return { host: host.replace(/\/+$/, ''), caPem, serviceAccountJwt }
 }
 
@@ -67,13 +67,13 @@ const SERVICE_NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
  */
 export async function kubernetesLogin(
   method: string,
-  config: KubernetesConfig,
+  config: KubernetesAuthConfig,
   bearerToken: string,
   transport: HttpTransport,
   signal?: AbortSignal,
 ): Promise<LoginIdentity> {
   if (!COMPACT_JWT.test(bearerToken)) throw refused(method, 'it is not a JWT')
-  const call = (request: Pick<ProviderRequest, 'method' | 'body'> & { path: string }) =>
+  const call = (request: Pick<IdentityProviderRequest, 'method' | 'body'> & { path: string }) =>
     callKubernetes(method, config, request, transport, signal)
   const review = await call({
     method: 'POST',
@@ -109,7 +109,7 @@ const MAX_NAME_CHARACTERS = 253
  * can be trusted, because the API server has verified the token's signature.
  */
 function reviewedPod(review: JsonObject, bearerToken: string, Namespace: string): ACLKubernetesPod | undefined {
-  const claims = jsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
+  const claims = tryParseJsonObject(Buffer.from(bearerToken.split('.')[1] ?? '', 'base64url').toString('utf8')) ?? {}
   const field = (object: string, key: string) =>
     stringAtPath(review, ['status', 'user', 'extra', `authentication.kubernetes.io/${object}-${key}`, '0']) ||
     stringAtPath(claims, ['kubernetes.io', object, key])
@@ -132,11 +132,11 @@ export function serviceAccountIdentity(namespace: string, serviceName: string, u
 
 async function callKubernetes(
   method: string,
-  config: KubernetesConfig,
-  request: Pick<ProviderRequest, 'method' | 'body'> & { path: string },
+  config: KubernetesAuthConfig,
+  request: Pick<IdentityProviderRequest, 'method' | 'body'> & { path: string },
   transport: HttpTransport,
   signal: AbortSignal | undefined,
-): Promise<ProviderResponse> {
+): Promise<IdentityProviderResponse> {
   try {
     return await transport({
       method: request.method,
@@ -154,7 +154,7 @@ async function callKubernetes(
       ...(signal === undefined ? {} : { signal }),
     })
   } catch (thrown) {
-    throw unavailable(method, `Kubernetes API "${config.host}" is not reachable: ${messageOf(thrown)}`, thrown)
+    throw unavailable(method, `Kubernetes API "${config.host}" is not reachable: ${errorMessageOf(thrown)}`, thrown)
   }
 }
 
@@ -181,8 +181,8 @@ function sanitize(text: string): string {
     .trim()
 }
 
-function parseBody(method: string, kind: string, response: ProviderResponse): JsonObject {
-  const body = jsonObject(response.body)
+function parseBody(method: string, kind: string, response: IdentityProviderResponse): JsonObject {
+  const body = tryParseJsonObject(response.body)
   if (body === undefined) throw unavailable(method, `the Kubernetes ${kind} response is not a JSON object`)
   return body
 }
@@ -193,7 +193,7 @@ const STATUS_HINTS: ReadonlyMap<number, string> = new Map([
   [404, 'Config.Host is not a Kubernetes API server'],
 ])
 
-function statusError(method: string, kind: string, { status }: ProviderResponse): HanseError {
+function statusError(method: string, kind: string, { status }: IdentityProviderResponse): HanseError {
   const why = STATUS_HINTS.get(status)
   return unavailable(method, `the Kubernetes ${kind} request returned status ${status}${why ? `: ${why}` : ''}`)
 }

@@ -44,7 +44,7 @@ export function buildLoginToken(
     ...links,
     AccessorID: generateUnusedUuid(random, (id) => stored.tokenByAccessor(id)),
     SecretID: generateUnusedUuid(random, (id) => stored.tokenBySecret(id)),
-    Description: loginDescription(meta),
+    Description: loginTokenDescription(meta),
     Local: method.TokenLocality !== 'global' || links.KubernetesPod !== undefined,
     AuthMethod: method.Name,
     CreateTime: formatGoTimestamp(wallMs),
@@ -54,7 +54,7 @@ export function buildLoginToken(
 }
 
 /** Returns the description of a login's token, such as `token created via login: {"pod":"default/x"}`. */
-export function loginDescription(meta: Readonly<Record<string, string>> | null): string {
+export function loginTokenDescription(meta: Readonly<Record<string, string>> | null): string {
   const entries = Object.entries(meta ?? {})
   return entries.length === 0 ? 'token created via login' : `token created via login: ${encodeGoJson(new Map(entries))}`
 }

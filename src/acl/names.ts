@@ -33,7 +33,7 @@ export function authMethodNameProblem(name: string): string | undefined {
  * Whether a service or node identity name is valid. The character set is restricted because these names are inserted
  * into ACL rules and certificates.
  */
-export function isIdentityName(name: string): boolean {
+export function isValidIdentityName(name: string): boolean {
   return name.length <= MAX_IDENTITY_NAME_LENGTH && IDENTITY_NAME.test(name)
 }
 

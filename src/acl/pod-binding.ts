@@ -6,14 +6,14 @@
  */
 import { type ACLBindingRule, ACLPolicy } from '#codec'
 import { serviceIdentityPolicy } from './identities.ts'
-import { isIdentityName } from './names.ts'
+import { isValidIdentityName } from './names.ts'
 
 /**
  * The reserved policy name that makes a binding rule of type `policy` bind tokens to their pods. No such policy is
  * stored, so a server of an earlier release ignores the rule. A new bind type is not an option, because such a server
  * would fail every login that matches the rule.
  */
-export const POD_POLICY_NAME = 'builtin/kubernetes-pod'
+export const POD_BINDING_POLICY_NAME = 'builtin/kubernetes-pod'
 
 /** The bind name of the rule that lets a ServiceAccount act as the service of the same name. */
 export const SERVICE_ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
@@ -22,7 +22,7 @@ type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>
 
 /** Whether a binding rule binds tokens to their pods. */
 export const isPodBindingRule = ({ BindType, BindName }: Binding): boolean =>
-  BindType === 'policy' && BindName === POD_POLICY_NAME
+  BindType === 'policy' && BindName === POD_BINDING_POLICY_NAME
 
 /** Whether a binding rule grants the service identity with the same name as the ServiceAccount. */
 export const isServiceAccountBindingRule = ({ BindType, BindName }: Binding): boolean =>
@@ -33,8 +33,8 @@ export const isServiceAccountBindingRule = ({ BindType, BindName }: Binding): bo
  * this access to wait for its registration.
  */
 const DISCOVERY_POLICY = ACLPolicy.of({
-  ID: POD_POLICY_NAME,
-  Name: POD_POLICY_NAME,
+  ID: POD_BINDING_POLICY_NAME,
+  Name: POD_BINDING_POLICY_NAME,
   Description: 'synthetic policy of a token that is bound to a Kubernetes pod',
   Rules: 'service_prefix "" {\n\tpolicy = "read"\n}\nnode_prefix "" {\n\tpolicy = "read"\n}',
 })
@@ -43,7 +43,7 @@ const DISCOVERY_POLICY = ACLPolicy.of({
  * Returns the policies of a pod that is registered as these services. Skips names that are not valid identity names,
  * because they are unsafe to insert into ACL rules.
  */
-export function podPolicies(services: Iterable<string>): readonly ACLPolicy[] {
-  const names = [...new Set(services)].filter(isIdentityName)
+export function podServiceAclPolicies(services: Iterable<string>): readonly ACLPolicy[] {
+  const names = [...new Set(services)].filter(isValidIdentityName)
   return [DISCOVERY_POLICY, ...names.map((ServiceName) => serviceIdentityPolicy({ ServiceName, Datacenters: null }))]
 }

@@ -6,12 +6,12 @@
 import { type Random, uuid } from '#base'
 import type { ACLPolicy, ACLRole } from '#codec'
 import { builtinPolicyById } from './builtin.ts'
-import { checkIdentities } from './check-identities.ts'
+import { prepareAclIdentities } from './check-identities.ts'
 import { aclError } from './errors.ts'
 import { policyHash, roleHash } from './hashes.ts'
 import { policyNameProblem, roleNameProblem } from './names.ts'
-import { parseRules } from './rules.ts'
-import { type AclObjectLookup, resolveLinks } from './stored-objects.ts'
+import { parsePolicyRules } from './rules.ts'
+import { type AclObjectLookup, resolveAclLinks } from './stored-objects.ts'
 
 /**
  * Validates a submitted policy and returns the record to store.
@@ -25,7 +25,7 @@ export function preparePolicy(given: ACLPolicy, stored: AclObjectLookup, random:
   const problem = policyNameProblem(given.Name) ?? nameTaken(given, stored.policyByName(given.Name), 'Policy')
   if (problem !== undefined) throw aclError('POLICY_INVALID', { problem })
   if (before !== undefined) checkBuiltin(given, before)
-  parseRules(given.Rules)
+  parsePolicyRules(given.Rules)
   const datacenters = (given.Datacenters ?? []).length === 0 ? null : given.Datacenters
   if (datacenters?.includes('')) throw aclError('POLICY_INVALID', { problem: 'a name in Datacenters is empty' })
   const policy = {
@@ -37,7 +37,7 @@ export function preparePolicy(given: ACLPolicy, stored: AclObjectLookup, random:
 }
 
 /** Rejects the deletion of a built-in policy. @throws HanseError BUILTIN_IMMUTABLE */
-export function checkPolicyDelete(id: string): void {
+export function assertPolicyDeletable(id: string): void {
   const builtin = builtinPolicyById(id)
   if (builtin === undefined) return
   throw aclError('BUILTIN_IMMUTABLE', { text: `Delete operation not permitted on the builtin ${builtin.Name} policy` })
@@ -74,9 +74,9 @@ export function prepareRole(given: ACLRole, stored: AclObjectLookup, random: Ran
   if (problem !== undefined) throw aclError('ROLE_INVALID', { problem })
   const role = {
     ...given,
-    ...checkIdentities(given, { kind: 'role', local: false }),
+    ...prepareAclIdentities(given, { kind: 'role', local: false }),
     ID: before?.ID ?? generateUnusedUuid(random, (id) => stored.roleById(id)),
-    Policies: resolveLinks(
+    Policies: resolveAclLinks(
       given.Policies,
       { byId: (id) => stored.policyById(id), byName: (name) => stored.policyByName(name) },
       {

@@ -6,30 +6,30 @@
 import { formatDuration, type Random, tokenLookupHash } from '#base'
 import type { ACLToken } from '#codec'
 import { ANONYMOUS_ACCESSOR, isUuid, RESERVED_ID_PREFIX } from './builtin-ids.ts'
-import { checkIdentities } from './check-identities.ts'
+import { prepareAclIdentities } from './check-identities.ts'
 import { aclError } from './errors.ts'
 import { tokenHash } from './hashes.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
-import { HIDDEN_SECRET, isExpired } from './resolve.ts'
-import { type AclObjectLookup, resolveLinks } from './stored-objects.ts'
+import { HIDDEN_SECRET, isTokenExpired } from './resolve.ts'
+import { type AclObjectLookup, resolveAclLinks } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
 
 /** The allowed range of a token's TTL, in nanoseconds. */
-export interface ExpirationBounds {
+export interface TokenTtlBounds {
   readonly minTtlNs: number
   readonly maxTtlNs: number
 }
 /** The minimum and maximum token lifetime, as in the test vectors: one minute, and about 292 years. */
-export const EXPIRATION_BOUNDS: ExpirationBounds = { minTtlNs: 60e9, maxTtlNs: 2 ** 63 }
+export const TOKEN_TTL_BOUNDS: TokenTtlBounds = { minTtlNs: 60e9, maxTtlNs: 2 ** 63 }
 
 /** The context for validating and completing a submitted token. */
-export interface TokenDependencies {
+export interface PrepareTokenDependencies {
   readonly stored: AclObjectLookup
   readonly random: Random
   /** Milliseconds since 1970. */
   readonly wallMs: number
-  readonly bounds: ExpirationBounds
+  readonly bounds: TokenTtlBounds
   /** Whether this datacenter supports local tokens: true in the primary, and in a secondary with token replication. */
   readonly localTokens: boolean
 }
@@ -39,7 +39,7 @@ export interface TokenDependencies {
  *
  * @throws HanseError TOKEN_INVALID, TOKEN_EXPIRATION_INVALID, LINK_UNKNOWN, IDENTITY_INVALID, LOCAL_TOKENS_DISABLED
  */
-export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies): ACLToken {
+export function prepareNewToken(given: ACLToken, dependencies: PrepareTokenDependencies): ACLToken {
   const { stored, random, wallMs } = dependencies
   checkRequestedId('AccessorID', given.AccessorID, given.AccessorID !== '' && stored.tokenByAccessor(given.AccessorID))
   checkRequestedId('SecretID', given.SecretID, given.SecretID !== '' && stored.tokenBySecret(given.SecretID))
@@ -65,13 +65,13 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
  *
  * @throws HanseError ACL_UPDATE_NOT_FOUND, TOKEN_CHANGE_REFUSED, LINK_UNKNOWN, IDENTITY_INVALID
  */
-export function prepareChangedToken(
+export function prepareTokenUpdate(
   given: ACLToken,
-  dependencies: Pick<TokenDependencies, 'stored' | 'wallMs'>,
+  dependencies: Pick<PrepareTokenDependencies, 'stored' | 'wallMs'>,
 ): ACLToken {
   const { stored } = dependencies
   const before = stored.tokenByAccessor(given.AccessorID)
-  if (before === undefined || isExpired(before, dependencies.wallMs)) {
+  if (before === undefined || isTokenExpired(before, dependencies.wallMs)) {
     throw aclError('ACL_UPDATE_NOT_FOUND', { kind: 'token', id: given.AccessorID })
   }
   const refused = forbiddenChange(given, before)
@@ -86,7 +86,11 @@ export function prepareChangedToken(
  *
  * @throws HanseError TOKEN_CHANGE_REFUSED for a token created by a login, because its clones would outlive a logout
  */
-export function prepareTokenClone(source: ACLToken, description: string, dependencies: TokenDependencies): ACLToken {
+export function prepareTokenClone(
+  source: ACLToken,
+  description: string,
+  dependencies: PrepareTokenDependencies,
+): ACLToken {
   if (source.AuthMethod !== '') {
     throw aclError('TOKEN_CHANGE_REFUSED', { text: 'Cannot clone a token created from an auth method' })
   }
@@ -113,7 +117,7 @@ export function prepareTokenClone(source: ACLToken, description: string, depende
  * @param caller - the accessor ID of the request's token
  * @throws HanseError BUILTIN_IMMUTABLE, TOKEN_CHANGE_REFUSED
  */
-export function checkTokenDelete(accessor: string, caller: string): void {
+export function assertTokenDeletable(accessor: string, caller: string): void {
   if (accessor === ANONYMOUS_ACCESSOR) {
     throw aclError('BUILTIN_IMMUTABLE', { text: 'Delete operation not permitted on the anonymous token' })
   }
@@ -145,8 +149,8 @@ export function formatGoTimestamp(wallMs: number): string {
 function finalize(token: ACLToken, stored: AclObjectLookup): ACLToken {
   const linked = {
     ...token,
-    ...checkIdentities(token, { kind: 'token', local: token.Local }),
-    Policies: resolveLinks(
+    ...prepareAclIdentities(token, { kind: 'token', local: token.Local }),
+    Policies: resolveAclLinks(
       token.Policies,
       { byId: (id) => stored.policyById(id), byName: (name) => stored.policyByName(name) },
       {
@@ -154,7 +158,7 @@ function finalize(token: ACLToken, stored: AclObjectLookup): ACLToken {
         unknownName: (name) => `No such ACL policy with name "${name}"`,
       },
     ),
-    Roles: resolveLinks(
+    Roles: resolveAclLinks(
       token.Roles,
       { byId: (id) => stored.roleById(id), byName: (name) => stored.roleByName(name) },
       {
@@ -178,7 +182,7 @@ function checkRequestedId(field: 'AccessorID' | 'SecretID', id: string, taken: u
   if (problem !== undefined) throw aclError('TOKEN_INVALID', { problem })
 }
 
-function expirationTime(given: ACLToken, wallMs: number, bounds: ExpirationBounds): string | null {
+function expirationTime(given: ACLToken, wallMs: number, bounds: TokenTtlBounds): string | null {
   const { ExpirationTTL, ExpirationTime } = given
   if (ExpirationTTL === 0 && ExpirationTime === null) return null
   if (ExpirationTTL !== 0 && ExpirationTime !== null) {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { policyRemovalGrantsAccess } from './privilege-escalation.ts'
-import { parseRules } from './rules.ts'
+import { parsePolicyRules } from './rules.ts'
 
 const cases: readonly [what: string, lost: string, kept: string, isMore: boolean][] = [
   [
@@ -43,11 +43,11 @@ const cases: readonly [what: string, lost: string, kept: string, isMore: boolean
 ]
 for (const [what, lost, kept, isMore] of cases) {
   test(`without ${what}, a token is allowed ${isMore ? 'more' : 'no more'}`, () => {
-    assert.equal(policyRemovalGrantsAccess([parseRules(lost)], [parseRules(kept)], 'deny'), isMore)
+    assert.equal(policyRemovalGrantsAccess([parsePolicyRules(lost)], [parsePolicyRules(kept)], 'deny'), isMore)
   })
 }
 
 test('with default allow, removing a deny increases permissions', () => {
-  assert.equal(policyRemovalGrantsAccess([parseRules('key_prefix "a" { policy = "deny" }')], [], 'allow'), true)
-  assert.equal(policyRemovalGrantsAccess([parseRules('key_prefix "a" { policy = "write" }')], [], 'allow'), false)
+  assert.equal(policyRemovalGrantsAccess([parsePolicyRules('key_prefix "a" { policy = "deny" }')], [], 'allow'), true)
+  assert.equal(policyRemovalGrantsAccess([parsePolicyRules('key_prefix "a" { policy = "write" }')], [], 'allow'), false)
 })

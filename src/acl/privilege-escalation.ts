@@ -8,7 +8,7 @@
  */
 import type { DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
-import { NAMED_RESOURCES, type PolicyRules, SCALAR_RESOURCES } from './rules.ts'
+import { NAMED_ACL_RESOURCES, type PolicyRules, UNNAMED_ACL_RESOURCES } from './rules.ts'
 
 /**
  * A suffix that never appears in a rule's resource name. It is appended to a name to build a test name that only prefix
@@ -31,9 +31,9 @@ export function policyRemovalGrantsAccess(
   const after = compileAuthorizer(kept, { defaultPolicy })
   const isGained = (resource: string, access: string, name: string) =>
     after.allows(resource, access, name) && !before.allows(resource, access, name)
-  if (SCALAR_RESOURCES.some((resource) => ['read', 'write'].some((access) => isGained(resource, access, ''))))
+  if (UNNAMED_ACL_RESOURCES.some((resource) => ['read', 'write'].some((access) => isGained(resource, access, ''))))
     return true
-  return NAMED_RESOURCES.some((named) => {
+  return NAMED_ACL_RESOURCES.some((named) => {
     const rules = [...kept, ...lost].flatMap((policy) => policy.named.filter(({ resource }) => resource === named))
     const names = new Set(['', ...rules.map(({ name }) => name)].flatMap((name) => [name, name + PROBE_SUFFIX]))
     const accesses = named === 'key' ? ['read', 'list', 'write'] : ['read', 'write']

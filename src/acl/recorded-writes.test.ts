@@ -7,15 +7,15 @@ import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, type Kind, parseGoJson } from '#codec'
 import { builtinPolicies } from './builtin.ts'
-import { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
+import { assertPolicyDeletable, preparePolicy, prepareRole } from './prepare-policy.ts'
 import {
-  checkTokenDelete,
-  EXPIRATION_BOUNDS,
-  prepareChangedToken,
+  assertTokenDeletable,
   prepareNewToken,
   prepareTokenClone,
+  prepareTokenUpdate,
+  TOKEN_TTL_BOUNDS,
 } from './prepare-token.ts'
-import { checkLookupId } from './stored-objects.ts'
+import { validateAclLookupId } from './stored-objects.ts'
 import { type Exchange, MemoryObjects, recordedExchanges } from './testing/fixture.ts'
 
 const stored = new MemoryObjects()
@@ -33,8 +33,8 @@ const replayed: Record<string, (exchange: Exchange, id: string) => unknown> = {
     return { kind: ACLPolicy, made, keep: (value: ACLPolicy) => stored.policies.set(value.ID, value) }
   },
   'DELETE policy': (_, id) => {
-    checkLookupId('policy', id)
-    checkPolicyDelete(id)
+    validateAclLookupId('policy', id)
+    assertPolicyDeletable(id)
     stored.policies.delete(id)
   },
   'PUT role': ({ request }, id) => {
@@ -43,7 +43,7 @@ const replayed: Record<string, (exchange: Exchange, id: string) => unknown> = {
   },
   'PUT token': ({ request }, id) => {
     const given = read(ACLToken, request.body ?? '{}')
-    const dependencies = { stored, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: true }
+    const dependencies = { stored, random, wallMs, bounds: TOKEN_TTL_BOUNDS, localTokens: true }
     const clone = request.path.endsWith('/clone')
     const source = stored.tokens.get(id)
     const made =
@@ -51,12 +51,12 @@ const replayed: Record<string, (exchange: Exchange, id: string) => unknown> = {
         ? prepareTokenClone(source, given.Description, dependencies)
         : id === ''
           ? prepareNewToken(given, dependencies)
-          : prepareChangedToken({ ...given, AccessorID: id }, dependencies)
+          : prepareTokenUpdate({ ...given, AccessorID: id }, dependencies)
     return { kind: ACLToken, made, keep: (value: ACLToken) => stored.tokens.set(value.AccessorID, value) }
   },
   'DELETE token': ({ request }, id) => {
     const secret = request.headers?.['X-Consul-Token'] ?? ''
-    checkTokenDelete(id, stored.tokenBySecret(secret)?.AccessorID ?? '')
+    assertTokenDeletable(id, stored.tokenBySecret(secret)?.AccessorID ?? '')
     stored.tokens.delete(id)
   },
 }
@@ -114,7 +114,7 @@ test('recorded writes of policies, roles and tokens have the recorded outcomes',
 })
 
 test('prepareNewToken() sets the recorded expiration time and rejects invalid or conflicting values', () => {
-  const dependencies = { stored, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: true }
+  const dependencies = { stored, random, wallMs, bounds: TOKEN_TTL_BOUNDS, localTokens: true }
   const ends = (given: Partial<ACLToken>) => prepareNewToken(ACLToken.of(given), dependencies).ExpirationTime
   assert.equal(ends({ ExpirationTTL: 100_000 * 3600e9 }), '2038-04-21T02:17:04Z')
   assert.equal(ends({ ExpirationTTL: 60e9 }), '2026-11-23T10:18:04Z')
@@ -133,7 +133,7 @@ test('prepareNewToken() sets the recorded expiration time and rejects invalid or
 })
 
 test('prepareNewToken() rejects reserved IDs, and local tokens without token replication', () => {
-  const dependencies = { stored, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: false }
+  const dependencies = { stored, random, wallMs, bounds: TOKEN_TTL_BOUNDS, localTokens: false }
   const reserved = '00000000-0000-0000-0000-0000000000ff'
   for (const field of ['AccessorID', 'SecretID']) {
     assert.throws(() => prepareNewToken(ACLToken.of({ [field]: reserved }), dependencies), { code: 'TOKEN_INVALID' })
@@ -143,7 +143,7 @@ test('prepareNewToken() rejects reserved IDs, and local tokens without token rep
   })
 })
 
-test('prepareChangedToken() preserves immutable fields', () => {
+test('prepareTokenUpdate() preserves immutable fields', () => {
   const objects = new MemoryObjects()
   const before = ACLToken.of({
     AccessorID: 'a',
@@ -154,7 +154,7 @@ test('prepareChangedToken() preserves immutable fields', () => {
   })
   objects.tokens.set('a', before)
   const change = (given: Partial<ACLToken>) =>
-    prepareChangedToken(ACLToken.of({ AccessorID: 'a', ...given }), { stored: objects, wallMs })
+    prepareTokenUpdate(ACLToken.of({ AccessorID: 'a', ...given }), { stored: objects, wallMs })
   const { SecretID, AuthMethod, ExpirationTime, CreateTime } = change({ Description: 'x' })
   assert.deepEqual(
     [SecretID, AuthMethod, ExpirationTime, CreateTime],
@@ -165,14 +165,14 @@ test('prepareChangedToken() preserves immutable fields', () => {
   }
   assert.throws(() => change({ AccessorID: 'b' }), { code: 'ACL_UPDATE_NOT_FOUND' })
   const late = { stored: objects, wallMs: Date.UTC(2027, 1) }
-  assert.throws(() => prepareChangedToken(ACLToken.of({ AccessorID: 'a' }), late), { code: 'ACL_UPDATE_NOT_FOUND' })
+  assert.throws(() => prepareTokenUpdate(ACLToken.of({ AccessorID: 'a' }), late), { code: 'ACL_UPDATE_NOT_FOUND' })
 })
 
 test('an error never contains the secret ID', () => {
   const secret = 'abcdefab-0000-4000-8000-00000000beef'
   const objects = new MemoryObjects()
   objects.tokens.set('a', ACLToken.of({ AccessorID: 'a', SecretID: secret }))
-  const dependencies = { stored: objects, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: true }
+  const dependencies = { stored: objects, random, wallMs, bounds: TOKEN_TTL_BOUNDS, localTokens: true }
   try {
     prepareNewToken(ACLToken.of({ SecretID: secret }), dependencies)
     assert.fail('accepted')

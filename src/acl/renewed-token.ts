@@ -8,11 +8,11 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ACLToken } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
-import { isExpired } from './resolve.ts'
+import { isTokenExpired } from './resolve.ts'
 import type { AclObjectLookup } from './stored-objects.ts'
 
 /** Login meta key that marks a renewal. */
-export const RENEWAL_LOGIN_META = 'hanse-renewal'
+export const TOKEN_RENEWAL_META_KEY = 'hanse-renewal'
 
 type Meta = Readonly<Record<string, string>> | null
 
@@ -20,7 +20,7 @@ type Meta = Readonly<Record<string, string>> | null
  * Adds the verified pod's name and UID to the meta of a renewal login, so that the controller deletes the token when
  * the pod is deleted.
  */
-export const renewalLoginMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
+export const addPodToRenewalMeta = (meta: Meta, { pod }: LoginIdentity): Meta =>
   pod === undefined ? meta : { ...meta, pod: `${pod.Namespace}/${pod.Name}`, uid: pod.UID }
 
 /**
@@ -47,6 +47,6 @@ export function chooseRenewalToken(
   const earlier = stored.tokenByAccessor(AccessorID)
   const content = ({ AuthMethod, Hash, KubernetesPod }: ACLToken) => [AuthMethod, Hash, KubernetesPod]
   const isUsable =
-    earlier !== undefined && !isExpired(earlier, wallMs) && isDeepStrictEqual(content(earlier), content(fresh))
+    earlier !== undefined && !isTokenExpired(earlier, wallMs) && isDeepStrictEqual(content(earlier), content(fresh))
   return isUsable ? earlier : { ...fresh, AccessorID }
 }

@@ -41,7 +41,7 @@ export function policiesForDatacenter(policies: readonly ACLPolicy[], datacenter
  * Returns a token's or role's links for an API response. Names are updated to the linked objects' current names, and
  * links to deleted objects are dropped.
  */
-export function linksWithCurrentNames(
+export function refreshAclLinks(
   links: readonly ACLLink[] | null,
   find: (id: string) => { readonly Name: string } | undefined,
 ): readonly ACLLink[] | null {
@@ -54,7 +54,7 @@ export function linksWithCurrentNames(
 }
 
 /** Whether a token has expired. */
-export function isExpired(token: Pick<ACLToken, 'ExpirationTime'>, wallMs: number): boolean {
+export function isTokenExpired(token: Pick<ACLToken, 'ExpirationTime'>, wallMs: number): boolean {
   return token.ExpirationTime !== null && Date.parse(token.ExpirationTime) <= wallMs
 }
 

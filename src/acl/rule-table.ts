@@ -19,7 +19,7 @@ export function higherPrecedenceLevel(left: AccessLevel | undefined, right: Acce
 }
 
 /** One name's rule, merged over all policies. */
-export interface TableEntry {
+export interface RuleTableEntry {
   readonly name: string
   readonly prefix: boolean
   readonly level: AccessLevel
@@ -36,7 +36,7 @@ export class RuleTable {
   readonly #levels: readonly AccessLevel[]
   readonly #parents: readonly number[]
 
-  constructor(entries: Iterable<TableEntry>) {
+  constructor(entries: Iterable<RuleTableEntry>) {
     const prefixes = new Map<string, AccessLevel>()
     for (const { name, prefix, level } of entries) {
       const into = prefix ? prefixes : this.#exact

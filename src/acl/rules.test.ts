@@ -5,51 +5,56 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { globalManagementPolicy } from './builtin.ts'
-import { MAX_RULES_CHARACTERS, NAMED_RESOURCES, parseRules, SCALAR_RESOURCES } from './rules.ts'
+import { MAX_RULES_CHARACTERS, NAMED_ACL_RESOURCES, parsePolicyRules, UNNAMED_ACL_RESOURCES } from './rules.ts'
 import { recordedExchanges } from './testing/fixture.ts'
 
-test('parseRules() reads every resource, exact and by prefix', () => {
-  for (const resource of NAMED_RESOURCES.filter((name) => name !== 'identity')) {
-    const { named } = parseRules(`${resource} "x" { policy = "read" } ${resource}_prefix "y" { policy = "write" }`)
+test('parsePolicyRules() reads every resource, exact and by prefix', () => {
+  for (const resource of NAMED_ACL_RESOURCES.filter((name) => name !== 'identity')) {
+    const { named } = parsePolicyRules(
+      `${resource} "x" { policy = "read" } ${resource}_prefix "y" { policy = "write" }`,
+    )
     assert.deepEqual(named, [
       { resource, name: 'x', prefix: false, policy: 'read' },
       { resource, name: 'y', prefix: true, policy: 'write' },
     ])
   }
-  for (const resource of SCALAR_RESOURCES) {
-    assert.deepEqual([...parseRules(`${resource} = "deny"`).scalars], [[resource, 'deny']])
+  for (const resource of UNNAMED_ACL_RESOURCES) {
+    assert.deepEqual([...parsePolicyRules(`${resource} = "deny"`).scalars], [[resource, 'deny']])
   }
 })
 
-test('parseRules() reads JSON, blocks in lists and upper-case keywords', () => {
+test('parsePolicyRules() reads JSON, blocks in lists and upper-case keywords', () => {
   const one = [{ resource: 'key', name: 'x', prefix: false, policy: 'list' }]
-  assert.deepEqual(parseRules('{"key":{"x":{"policy":"list"}}}').named, one)
-  assert.deepEqual(parseRules('{"key":[{"x":[{"policy":"list"}]}]}').named, one)
-  assert.deepEqual(parseRules('KEY "x" { Policy = "list" }').named, one)
+  assert.deepEqual(parsePolicyRules('{"key":{"x":{"policy":"list"}}}').named, one)
+  assert.deepEqual(parsePolicyRules('{"key":[{"x":[{"policy":"list"}]}]}').named, one)
+  assert.deepEqual(parsePolicyRules('KEY "x" { Policy = "list" }').named, one)
   assert.equal(
-    parseRules('key "x" { policy = "read" } key "y" { policy = "read" } key "x" { policy = "deny" }').named.length,
+    parsePolicyRules('key "x" { policy = "read" } key "y" { policy = "read" } key "x" { policy = "deny" }').named
+      .length,
     3,
   )
-  assert.deepEqual(parseRules(''), { scalars: new Map(), named: [] })
+  assert.deepEqual(parsePolicyRules(''), { scalars: new Map(), named: [] })
 })
 
-test('parseRules() reads the intentions of services, and skips sentinel', () => {
+test('parsePolicyRules() reads the intentions of services, and skips sentinel', () => {
   const text = 'service "w" { policy = "read" intentions = "write" sentinel { code = "x" } }'
-  assert.deepEqual(parseRules(text).named, [
+  assert.deepEqual(parsePolicyRules(text).named, [
     { resource: 'service', name: 'w', prefix: false, policy: 'read', intentions: 'write' },
   ])
-  assert.throws(() => parseRules('service "w" { policy = "read" intentions = "list" }'), { code: 'RULES_INVALID' })
+  assert.throws(() => parsePolicyRules('service "w" { policy = "read" intentions = "list" }'), {
+    code: 'RULES_INVALID',
+  })
 })
 
-test('parseRules() reads levels case-insensitively, and ignores identity rules', () => {
-  const { scalars, named } = parseRules('operator = "WRITE" acl = "" key_prefix "x" { policy = "List" }')
+test('parsePolicyRules() reads levels case-insensitively, and ignores identity rules', () => {
+  const { scalars, named } = parsePolicyRules('operator = "WRITE" acl = "" key_prefix "x" { policy = "List" }')
   assert.deepEqual([...scalars], [['operator', 'write']])
   assert.deepEqual(named, [{ resource: 'key', name: 'x', prefix: true, policy: 'list' }])
   const identities = 'identity "a" { policy = "any" } identity_prefix "" { policy = "write" } identity = 3'
-  assert.deepEqual(parseRules(identities).named, [])
+  assert.deepEqual(parsePolicyRules(identities).named, [])
 })
 
-test('parseRules() accepts and rejects the same rules as the recorded server, with the same messages', () => {
+test('parsePolicyRules() accepts and rejects the same rules as the recorded server, with the same messages', () => {
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     if (!/^\/v1\/acl\/policy/.test(request.path) || request.method !== 'PUT') continue
@@ -57,14 +62,14 @@ test('parseRules() accepts and rejects the same rules as the recorded server, wi
     const { Rules } = JSON.parse(request.body) as { Rules?: string }
     if (Rules === undefined) continue
     const refused = /^(Invalid key policy|Failed to parse ACL rules)/.test(response.body)
-    if (refused) assert.throws(() => parseRules(Rules), { message: response.body, status: response.status })
-    else parseRules(Rules)
+    if (refused) assert.throws(() => parsePolicyRules(Rules), { message: response.body, status: response.status })
+    else parsePolicyRules(Rules)
     checked++
   }
   assert.ok(checked >= 8)
 })
 
-test('parseRules() rejects invalid levels, invalid blocks and oversized rules', () => {
+test('parsePolicyRules() rejects invalid levels, invalid blocks and oversized rules', () => {
   for (const text of [
     'acl = "list"',
     'acl = true',
@@ -76,13 +81,13 @@ test('parseRules() rejects invalid levels, invalid blocks and oversized rules', 
     'node { policy = "read" }',
     '{"node":{"x":"read"}}',
   ]) {
-    assert.throws(() => parseRules(text), { code: 'RULES_INVALID', status: 500 }, text)
+    assert.throws(() => parsePolicyRules(text), { code: 'RULES_INVALID', status: 500 }, text)
   }
-  assert.throws(() => parseRules('#'.repeat(MAX_RULES_CHARACTERS + 1)), { code: 'RULES_TOO_LARGE' })
-  assert.throws(() => parseRules('{"acl": '), { code: 'RULES_SYNTAX' })
+  assert.throws(() => parsePolicyRules('#'.repeat(MAX_RULES_CHARACTERS + 1)), { code: 'RULES_TOO_LARGE' })
+  assert.throws(() => parsePolicyRules('{"acl": '), { code: 'RULES_SYNTAX' })
 })
 
-test('parseRules() throws only typed errors for corrupt input', () => {
+test('parsePolicyRules() throws only typed errors for corrupt input', () => {
   const random = seededRandom(11)
   const pieces = [
     '{',
@@ -109,7 +114,7 @@ test('parseRules() throws only typed errors for corrupt input', () => {
       text = text.slice(0, at) + (pieces[random.int(pieces.length)] ?? '') + text.slice(at + random.int(6))
     }
     try {
-      parseRules(text)
+      parsePolicyRules(text)
     } catch (thrown) {
       assert.ok(thrown instanceof HanseError && /^RULES_/.test(thrown.code), String(thrown))
       assert.doesNotMatch(thrown.message, /NaN|undefined/)

@@ -14,17 +14,17 @@ import { aclError } from './errors.ts'
 /** The access level of a rule. `list` applies only to keys, and includes read. */
 export type AccessLevel = 'deny' | 'read' | 'list' | 'write'
 
-export const SCALAR_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
+export const UNNAMED_ACL_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 /** A resource whose rules take no name, such as `acl` or `operator`. */
-export type ScalarResource = (typeof SCALAR_RESOURCES)[number]
+export type UnnamedAclResource = (typeof UNNAMED_ACL_RESOURCES)[number]
 
-export const NAMED_RESOURCES = ['agent', 'event', 'identity', 'key', 'node', 'query', 'service', 'session'] as const
+export const NAMED_ACL_RESOURCES = ['agent', 'event', 'identity', 'key', 'node', 'query', 'service', 'session'] as const
 /** A resource that rules grant by name or by prefix. */
-export type NamedResource = (typeof NAMED_RESOURCES)[number]
+export type NamedAclResource = (typeof NAMED_ACL_RESOURCES)[number]
 
 /** One rule on a name or a prefix. */
-export interface NamedRule {
-  readonly resource: NamedResource
+export interface NamedResourceRule {
+  readonly resource: NamedAclResource
   /** The exact name, or a name prefix if `prefix` is set. */
   readonly name: string
   readonly prefix: boolean
@@ -37,8 +37,8 @@ export interface NamedRule {
 
 /** The parsed rules of one policy. */
 export interface PolicyRules {
-  readonly scalars: ReadonlyMap<ScalarResource, AccessLevel>
-  readonly named: readonly NamedRule[]
+  readonly scalars: ReadonlyMap<UnnamedAclResource, AccessLevel>
+  readonly named: readonly NamedResourceRule[]
 }
 
 /** Maximum length of a policy's rules in characters. The store's largest entry is 512 KB. */
@@ -52,14 +52,14 @@ type RuleObject = { readonly [key: string]: RuleValue }
  *
  * @throws HanseError RULES_SYNTAX, RULES_INVALID, RULES_TOO_LARGE
  */
-export function parseRules(text: string): PolicyRules {
-  const scalars = new Map<ScalarResource, AccessLevel>()
-  const named: NamedRule[] = []
+export function parsePolicyRules(text: string): PolicyRules {
+  const scalars = new Map<UnnamedAclResource, AccessLevel>()
+  const named: NamedResourceRule[] = []
   for (const [word, value] of Object.entries(parseText(text))) {
     const keyword = word.toLowerCase()
-    const scalar = SCALAR_RESOURCES.find((resource) => resource === keyword)
+    const scalar = UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
     if (scalar !== undefined && value !== '') scalars.set(scalar, scalarLevel(scalar, value))
-    const resource = NAMED_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+    const resource = NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
     if (resource === undefined || resource === 'identity') continue
     for (const [name, body] of blocks(resource, value)) {
       named.push(namedRule(resource, name, keyword !== resource, body))
@@ -86,7 +86,7 @@ function parseText(text: string): RuleObject {
  * Flattens parsed rule blocks into [name, body] pairs. The input is `{name: body}`, with arrays wherever a keyword or
  * name is repeated.
  */
-function blocks(resource: NamedResource, value: RuleValue): [name: string, body: RuleObject][] {
+function blocks(resource: NamedAclResource, value: RuleValue): [name: string, body: RuleObject][] {
   const found: [string, RuleObject][] = []
   for (const holder of listed(value)) {
     if (!isObject(holder)) throw invalid(resource, `the rule needs a name and a block, such as ${resource} "x" {…}`)
@@ -100,7 +100,7 @@ function blocks(resource: NamedResource, value: RuleValue): [name: string, body:
   return found
 }
 
-function namedRule(resource: NamedResource, name: string, prefix: boolean, body: RuleObject): NamedRule {
+function namedRule(resource: NamedAclResource, name: string, prefix: boolean, body: RuleObject): NamedResourceRule {
   const policy = textOf(body, 'policy')
   const level = levelOf(policy, resource === 'key')
   if (level === undefined) throw invalid(resource, badPolicy(resource, name, policy))
@@ -121,14 +121,14 @@ function namedRule(resource: NamedResource, name: string, prefix: boolean, body:
  * Builds the error message for an invalid access level. Consul's message prints its internal rule struct, and the test
  * vectors show that format only for key rules.
  */
-function badPolicy(resource: NamedResource, name: string, policy: string): string {
+function badPolicy(resource: NamedAclResource, name: string, policy: string): string {
   if (resource === 'key') {
     return `&acl.KeyRule{Prefix:${JSON.stringify(name)}, Policy:${JSON.stringify(policy)}, EnterpriseRule:acl.EnterpriseRule{}}`
   }
   return `"${policy}" on "${name}": must be one of read, write, deny`
 }
 
-function scalarLevel(resource: ScalarResource, value: RuleValue): AccessLevel {
+function scalarLevel(resource: UnnamedAclResource, value: RuleValue): AccessLevel {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
   const level = levelOf(text, false)
   if (level === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)

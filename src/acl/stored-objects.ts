@@ -27,7 +27,7 @@ type Target = { readonly ID: string; readonly Name: string }
  * @param unknownId - builds the error message for an unknown ID, which differs between tokens and roles
  * @throws HanseError LINK_UNKNOWN
  */
-export function resolveLinks(
+export function resolveAclLinks(
   links: readonly ACLLink[] | null,
   find: { byId(id: string): Target | undefined; byName(name: string): Target | undefined },
   messages: { unknownId(id: string): string; unknownName(name: string): string },
@@ -55,6 +55,6 @@ const ID_CHARACTERS = 36
  * @param kind - `token`, `policy`, `role`, `binding rule`
  * @throws HanseError LOOKUP_ID_INVALID
  */
-export function checkLookupId(kind: string, id: string): void {
+export function validateAclLookupId(kind: string, id: string): void {
   if (id.length !== ID_CHARACTERS) throw aclError('LOOKUP_ID_INVALID', { kind })
 }

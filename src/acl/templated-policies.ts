@@ -7,7 +7,7 @@
  */
 import type { ACLTemplatedPolicy } from '#codec'
 import { aclError } from './errors.ts'
-import { isIdentityName } from './names.ts'
+import { isValidIdentityName } from './names.ts'
 
 /** A built-in template, as `/v1/acl/templated-policy/name/…` returns it. */
 export interface TemplatedPolicyDefinition {
@@ -31,8 +31,8 @@ const NAME_VARIABLE = '{{.Name}}'
 const grant = (resource: string, policy: string, indent = '\t') => `${resource} {\n${indent}policy = "${policy}"\n}`
 const onName = (suffix = '') => `"${NAME_VARIABLE}${suffix}"`
 
-export const SERVICE_TEMPLATE = 'builtin/service'
-export const NODE_TEMPLATE = 'builtin/node'
+export const SERVICE_POLICY_TEMPLATE_NAME = 'builtin/service'
+export const NODE_POLICY_TEMPLATE_NAME = 'builtin/node'
 
 const BUILTINS: readonly Builtin[] = [
   {
@@ -60,7 +60,7 @@ const BUILTINS: readonly Builtin[] = [
   },
   {
     id: '00000000-0000-0000-0000-000000000004',
-    TemplateName: NODE_TEMPLATE,
+    TemplateName: NODE_POLICY_TEMPLATE_NAME,
     named: 'node identity',
     Schema: NAME_SCHEMA,
     Template: ['', grant(`node ${onName()}`, 'write'), grant('service_prefix ""', 'read')].join('\n'),
@@ -96,7 +96,7 @@ const BUILTINS: readonly Builtin[] = [
   },
   {
     id: '00000000-0000-0000-0000-000000000003',
-    TemplateName: SERVICE_TEMPLATE,
+    TemplateName: SERVICE_POLICY_TEMPLATE_NAME,
     named: 'service identity',
     Schema: NAME_SCHEMA,
     Template: [
@@ -116,19 +116,19 @@ function definition({ TemplateName, Schema, Template, Description }: Builtin): T
 }
 
 /** Returns all builtin templates by name. */
-export function templatedPolicies(): Record<string, TemplatedPolicyDefinition> {
+export function builtinPolicyTemplates(): Record<string, TemplatedPolicyDefinition> {
   return Object.fromEntries(BUILTINS.map((builtin) => [builtin.TemplateName, definition(builtin)]))
 }
 
 /** Returns the builtin template of that name. @throws HanseError TEMPLATED_POLICY_UNKNOWN */
-export function templatedPolicy(name: string): TemplatedPolicyDefinition {
+export function getPolicyTemplate(name: string): TemplatedPolicyDefinition {
   const builtin = builtinOf(name)
   if (builtin) return definition(builtin)
   throw aclError('TEMPLATED_POLICY_UNKNOWN', { text: `Invalid templated policy Name: ${name}` })
 }
 
 /** Renders a template's rules for an already validated name. */
-export function renderTemplate(templateName: string, name: string): string {
+export function renderPolicyTemplateRules(templateName: string, name: string): string {
   const builtin = builtinOf(templateName)
   if (!builtin) throw unknownTemplate(templateName)
   return builtin.Template.replaceAll(NAME_VARIABLE, () => name)
@@ -142,7 +142,7 @@ export function renderTemplate(templateName: string, name: string): string {
 export function checkTemplateVariables(templateName: string, name: string): void {
   const builtin = builtinOf(templateName)
   if (!builtin) throw unknownTemplate(templateName)
-  if (builtin.named === undefined || isIdentityName(name)) return
+  if (builtin.named === undefined || isValidIdentityName(name)) return
   throw aclError('TEMPLATED_POLICY_INVALID', {
     name: templateName,
     problem: `${builtin.named} "${name}" has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`,
@@ -159,7 +159,7 @@ function unknownTemplate(templateName: string) {
  * @param holder - `token` or `role`, for error messages
  * @throws HanseError IDENTITY_INVALID
  */
-export function checkTemplatedPolicy(given: ACLTemplatedPolicy, holder: string): ACLTemplatedPolicy {
+export function prepareTemplatedPolicy(given: ACLTemplatedPolicy, holder: string): ACLTemplatedPolicy {
   if (given.TemplateName === '' && given.TemplateID === '') {
     throw identityInvalid(`templated policy is missing the template name field on this ${holder}`)
   }
@@ -178,7 +178,7 @@ export function checkTemplatedPolicy(given: ACLTemplatedPolicy, holder: string):
 
 function variablesProblem(builtin: Builtin, { TemplateVariables }: ACLTemplatedPolicy): string | undefined {
   if (TemplateVariables === null) return '1 error occurred:\n\t* Invalid type. Expected: object, given: null\n\n'
-  if (isIdentityName(TemplateVariables.Name)) return undefined
+  if (isValidIdentityName(TemplateVariables.Name)) return undefined
   return `${builtin.named} "${TemplateVariables.Name}" has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`
 }
 

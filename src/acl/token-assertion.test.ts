@@ -5,17 +5,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, uuid } from '#base'
 import { ACLToken } from '#codec'
-import { createTokenAssertion, isValidTokenAssertion, parseAssertion } from './token-assertion.ts'
-import { hashedToken, isGuessableSecret, signWithToken, verifyTokenSignature } from './token-keys.ts'
+import { createTokenAssertion, isValidTokenAssertion, parseTokenAssertion } from './token-assertion.ts'
+import { isGuessableSecret, replaceSecretWithVerifier, signWithToken, verifyTokenSignature } from './token-keys.ts'
 
 const SECRET = '6f0c1b52-7a0e-4c55-9d0a-3f1f6a8c2b11'
 const NOW_MS = Date.UTC(2026, 0, 1, 0, 1)
 const HOUR_MS = 3_600_000
 const full = ACLToken.of({ SecretID: SECRET })
-const hashed = hashedToken(full)
+const hashed = replaceSecretWithVerifier(full)
 
 function verifies(text: string, wallMs = NOW_MS): boolean {
-  const assertion = parseAssertion(text)
+  const assertion = parseTokenAssertion(text)
   return assertion !== undefined && isValidTokenAssertion(hashed, assertion, wallMs)
 }
 
@@ -47,7 +47,7 @@ test('neither the anonymous token nor a token without a verifier verifies anythi
 
 test('an assertion names its datacenter, lasts a good hour, and is the same for a while', () => {
   const assertion = createTokenAssertion(SECRET, 'DC3', NOW_MS)
-  assert.equal(parseAssertion(assertion)?.datacenter, 'dc3')
+  assert.equal(parseTokenAssertion(assertion)?.datacenter, 'dc3')
   assert.equal(createTokenAssertion(SECRET, 'dc3', NOW_MS + 60_000), assertion)
   assert.ok(verifies(assertion, NOW_MS + HOUR_MS))
   assert.ok(!verifies(assertion, NOW_MS + 1.2 * HOUR_MS))
@@ -71,8 +71,8 @@ test('a changed or shortened assertion is never valid', () => {
     const at = below(assertion.length - 1)
     const changed = assertion.slice(0, at) + String.fromCharCode(below(128)) + assertion.slice(at + 1)
     assert.equal(verifies(changed), changed === assertion, changed)
-    assert.equal(parseAssertion(assertion.slice(0, at)), undefined)
-    assert.equal(parseAssertion(uuid(random)), undefined)
+    assert.equal(parseTokenAssertion(assertion.slice(0, at)), undefined)
+    assert.equal(parseTokenAssertion(uuid(random)), undefined)
   }
 })
 

@@ -33,7 +33,7 @@ function claimsOf({ lookupHash, datacenter, expiresWallMs }: Omit<TokenAssertion
 }
 
 /** Returns the expiry time of an assertion that is made at `wallMs`. */
-export function assertionExpiry(wallMs: number): number {
+export function tokenAssertionExpiry(wallMs: number): number {
   return Math.ceil((wallMs + LIFETIME_MS) / ROUNDING_MS) * ROUNDING_MS
 }
 
@@ -43,12 +43,12 @@ export function assertionExpiry(wallMs: number): number {
  */
 export function createTokenAssertion(secret: string, datacenter: string, wallMs: number): string {
   const lookupHash = tokenLookupHash(secret)
-  const claims = claimsOf({ lookupHash, datacenter: foldCase(datacenter), expiresWallMs: assertionExpiry(wallMs) })
+  const claims = claimsOf({ lookupHash, datacenter: foldCase(datacenter), expiresWallMs: tokenAssertionExpiry(wallMs) })
   return `${PREFIX}${claims}.${signWithToken(secret, 'assertion', Buffer.from(claims))}`
 }
 
 /** Parses an assertion without verifying it. @returns undefined if `token` is not an assertion */
-export function parseAssertion(token: string): TokenAssertion | undefined {
+export function parseTokenAssertion(token: string): TokenAssertion | undefined {
   const match = token.startsWith(PREFIX) ? ASSERTION.exec(token) : null
   if (match === null) return undefined
   const [, lookupHash = '', datacenter = '', seconds = '', signature = ''] = match

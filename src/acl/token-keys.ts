@@ -61,7 +61,7 @@ export function verifyTokenSignature(
  * Returns a token with a verifier in place of its secret. The resulting empty SecretID cannot be used to authenticate,
  * even on a server of an earlier release, because such a server treats a request with an empty token as anonymous.
  */
-export function hashedToken(token: ACLToken): ACLToken {
+export function replaceSecretWithVerifier(token: ACLToken): ACLToken {
   const { SecretID } = token
   if (SecretID === '' || SecretID === ANONYMOUS_SECRET) return token
   return {

@@ -1,16 +1,16 @@
 /**
- * Implements `AgentPort`, the HTTP API's view of the agent: local services and checks, gossip pools, agent information
+ * Implements `AgentBackend`, the HTTP API's view of the agent: local services and checks, gossip pools, agent information
  * and commands.
  */
 
-import type { AgentMember, AgentPort, AgentSelf } from '#api'
+import type { AgentBackend, AgentMember, AgentSelf } from '#api'
 import { type Clock, formatHostPort, type LogListener, type LogSink, type Metrics, parseHostPort } from '#base'
 import { DCSpecificRequest, type GatewayTrafficRequest, type ProxiesReply, type ProxiesRequest } from '#codec'
 import { type CallOptions, proxies } from '#endpoints'
 import { type GossipPool, gossipError } from '#gossip'
 import type { ProxyConfigWatcher } from '#proxy-watch'
 import type { ServiceReadAuthorizer } from '#traffic'
-import { proxyKey } from '#traffic'
+import { proxyInstanceKey } from '#traffic'
 import { agentError } from './agent-errors.ts'
 import { agentVersion, buildAgentSelfResponse, hostInfo, toAgentMember } from './agent-info.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -40,7 +40,7 @@ export interface AgentCommands {
   reload(): Promise<void>
 }
 
-export class AgentAdapter implements AgentPort {
+export class AgentAdapter implements AgentBackend {
   readonly nodeName: string
   readonly datacenter: string
   readonly remoteScriptChecks: boolean
@@ -144,13 +144,13 @@ export class AgentAdapter implements AgentPort {
     return this.#dependencies.local
   }
 
-  leaf(service: string, options: Parameters<AgentPort['leaf']>[1]): ReturnType<AgentPort['leaf']> {
+  leaf(service: string, options: Parameters<AgentBackend['leaf']>[1]): ReturnType<AgentBackend['leaf']> {
     const { leafs } = this.#dependencies
     if (!leafs) return Promise.reject(agentError('CONNECT_OFF', {}))
     return leafs.get(service, options)
   }
 
-  proxyConfig(...asked: Parameters<AgentPort['proxyConfig']>): ReturnType<AgentPort['proxyConfig']> {
+  proxyConfig(...asked: Parameters<AgentBackend['proxyConfig']>): ReturnType<AgentBackend['proxyConfig']> {
     return this.#dependencies.proxies.get(...asked)
   }
 
@@ -158,11 +158,11 @@ export class AgentAdapter implements AgentPort {
     return this.#dependencies.proxies.markStopping(id, token)
   }
 
-  async trafficRecorder(id: string, token: string): ReturnType<AgentPort['trafficRecorder']> {
+  async trafficRecorder(id: string, token: string): ReturnType<AgentBackend['trafficRecorder']> {
     const { proxies, core } = this.#dependencies
     const { node, service } = await proxies.localSidecar(id, token)
     const { traffic } = core
-    const reporter = { service: service.Proxy.DestinationServiceName, proxy: proxyKey(node.Node, service.ID) }
+    const reporter = { service: service.Proxy.DestinationServiceName, proxy: proxyInstanceKey(node.Node, service.ID) }
     return traffic && ((samples) => traffic.report(reporter, samples))
   }
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
-import { debugConfig, hostInfo, toAgentMember } from './agent-info.ts'
+import { buildDebugConfig, hostInfo, toAgentMember } from './agent-info.ts'
 import { loadConfig } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 
@@ -25,8 +25,8 @@ function config(context: TestContext, text: string): RuntimeConfig {
   return loadConfig({ args: ['-config-file', join(folder, 'c.hcl')], machine }).config
 }
 
-test('debugConfig() redacts secrets anywhere in the configuration', (context) => {
-  const shown = debugConfig(
+test('buildDebugConfig() redacts secrets anywhere in the configuration', (context) => {
+  const shown = buildDebugConfig(
     config(
       context,
       `encrypt = "${KEY}"
@@ -50,22 +50,22 @@ test('debugConfig() redacts secrets anywhere in the configuration', (context) =>
   assert.match(text, /http:\/\/me:hidden@127\.0\.0\.1\/health\?token=hidden&x=1/)
 })
 
-test('debugConfig() leaves non-secret values unchanged', (context) => {
+test('buildDebugConfig() leaves non-secret values unchanged', (context) => {
   const shown = JSON.stringify(
-    debugConfig(config(context, 'node_meta { rack = "7" }\nretry_join = ["10.0.0.1:8301"]'), OPEN),
+    buildDebugConfig(config(context, 'node_meta { rack = "7" }\nretry_join = ["10.0.0.1:8301"]'), OPEN),
   )
   assert.match(shown, /"rack":"7"/)
   assert.match(shown, /10\.0\.0\.1:8301/)
 })
 
-test("debugConfig() includes the fields that Nomad reads, under Consul's names", (context) => {
-  const { ConnectEnabled, DNSAddrs, DNSPort, GRPCPort, GRPCTLSPort } = debugConfig(
+test("buildDebugConfig() includes the fields that Nomad reads, under Consul's names", (context) => {
+  const { ConnectEnabled, DNSAddrs, DNSPort, GRPCPort, GRPCTLSPort } = buildDebugConfig(
     config(context, 'ports { dns = 8600 }\naddresses { dns = "10.0.0.1 ::1" }'),
     OPEN,
   )
   const addresses = ['tcp://10.0.0.1:8600', 'tcp://[::1]:8600', 'udp://10.0.0.1:8600', 'udp://[::1]:8600']
   assert.deepEqual([ConnectEnabled, DNSAddrs, DNSPort, GRPCPort, GRPCTLSPort], [true, addresses, 8600, 8502, -1])
-  assert.deepEqual(debugConfig(config(context, 'ports { dns = -1 }'), OPEN)['DNSAddrs'], [])
+  assert.deepEqual(buildDebugConfig(config(context, 'ports { dns = -1 }'), OPEN)['DNSAddrs'], [])
 })
 
 test('toAgentMember() reports the status as the number that clients expect', () => {

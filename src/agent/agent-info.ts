@@ -47,7 +47,7 @@ const SECRET_PARTS = [
 ] as const
 
 /** Returns `DebugConfig`: the runtime configuration with secrets redacted. */
-export function debugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonly<Record<string, unknown>> {
+export function buildDebugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonly<Record<string, unknown>> {
   const hide = (key: string, value: unknown): unknown => {
     if (SECRET.test(key) && value !== undefined && value !== '') return 'hidden'
     if (typeof value !== 'string') return value
@@ -116,7 +116,7 @@ export function buildAgentSelfResponse(facts: AgentSelfInputs): AgentSelf {
       Version: CONSUL_VERSION,
       BuildDate: BUILD_DATE,
     },
-    DebugConfig: debugConfig(config, facts.open),
+    DebugConfig: buildDebugConfig(config, facts.open),
     Coord: lan.coordinate(),
     Member: own ? toAgentMember(own) : emptyMember(config.nodeName),
     Stats: stats(facts),

@@ -9,10 +9,10 @@
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { codeOf, type Logger, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf, type Logger } from '#base'
 import { agentError } from './agent-errors.ts'
 
-export const TOKEN_KINDS = [
+export const AGENT_TOKEN_KINDS = [
   'default',
   'agent',
   'agent_recovery',
@@ -21,7 +21,7 @@ export const TOKEN_KINDS = [
   'dns',
 ] as const
 /** The purpose of an agent token. */
-export type TokenKind = (typeof TOKEN_KINDS)[number]
+export type AgentTokenKind = (typeof AGENT_TOKEN_KINDS)[number]
 
 const FILE = 'acl-tokens.json'
 /**
@@ -33,7 +33,7 @@ const SECRET_FILE_MODE = 0o600
 /** Maximum token length. Consul's tokens are UUIDs. */
 const MAX_TOKEN_CHARACTERS = 256
 
-type Tokens = Partial<Record<TokenKind, string>>
+type Tokens = Partial<Record<AgentTokenKind, string>>
 
 /** The configured agent tokens and the persistence settings. */
 export interface AgentTokensOptions {
@@ -51,7 +51,7 @@ export class AgentTokens {
   #configured: Tokens
   /** Tokens set through the HTTP API. An empty string means that the token was cleared. */
   readonly #set: Tokens
-  readonly #listeners = new Set<(kind: TokenKind) => void>()
+  readonly #listeners = new Set<(kind: AgentTokenKind) => void>()
 
   constructor(options: AgentTokensOptions, log: Logger) {
     this.#options = options
@@ -63,19 +63,19 @@ export class AgentTokens {
 
   /** Applies the tokens of a reloaded configuration. */
   configure(configured: Readonly<Record<string, string>>): void {
-    const before = TOKEN_KINDS.map((kind) => this.get(kind))
+    const before = AGENT_TOKEN_KINDS.map((kind) => this.get(kind))
     if (!this.#options.persist) {
-      const changed = TOKEN_KINDS.filter((kind) => (configured[kind] ?? '') !== (this.#configured[kind] ?? ''))
+      const changed = AGENT_TOKEN_KINDS.filter((kind) => (configured[kind] ?? '') !== (this.#configured[kind] ?? ''))
       for (const kind of changed) delete this.#set[kind]
     }
     this.#configured = configured
     this.#warn()
-    for (const [at, kind] of TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#notify(kind)
+    for (const [at, kind] of AGENT_TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#notify(kind)
   }
 
   /** Warns about configured tokens that are overridden by tokens set through the HTTP API. */
   #warn(): void {
-    for (const kind of TOKEN_KINDS) {
+    for (const kind of AGENT_TOKEN_KINDS) {
       const configured = this.#configured[kind] ?? ''
       if (configured === '' || configured === this.get(kind)) continue
       const remedy = 'remove the setting, or activate the configured token by running "hanse acl set-agent-token"'
@@ -87,17 +87,17 @@ export class AgentTokens {
   }
 
   /** Returns the effective token, or '' if there is none. */
-  get(kind: TokenKind): string {
+  get(kind: AgentTokenKind): string {
     return this.#set[kind] ?? this.#configured[kind] ?? ''
   }
 
   /** Whether the token in use comes from the configuration rather than from the HTTP API. */
-  isConfigured(kind: TokenKind): boolean {
+  isConfigured(kind: AgentTokenKind): boolean {
     return this.get(kind) === this.#configured[kind]
   }
 
   /** Sets a token, or clears the token if `token` is empty. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
-  set(kind: TokenKind, token: string): void {
+  set(kind: AgentTokenKind, token: string): void {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })
     this.#set[kind] = token
     // The token takes effect even if persisting it fails.
@@ -105,11 +105,11 @@ export class AgentTokens {
     if (this.#options.persist) this.#write()
   }
 
-  onSet(listener: (kind: TokenKind) => void): void {
+  onSet(listener: (kind: AgentTokenKind) => void): void {
     this.#listeners.add(listener)
   }
 
-  #notify(kind: TokenKind): void {
+  #notify(kind: AgentTokenKind): void {
     for (const listener of this.#listeners) listener(kind)
   }
 
@@ -121,7 +121,7 @@ export class AgentTokens {
       writeFileSync(`${path}.new`, text, { mode: SECRET_FILE_MODE, flush: true })
       renameSync(`${path}.new`, path)
     } catch (error) {
-      throw agentError('TOKENS_NOT_WRITTEN', { path, reason: messageOf(error) }, error)
+      throw agentError('TOKENS_NOT_WRITTEN', { path, reason: errorMessageOf(error) }, error)
     }
   }
 }
@@ -137,17 +137,17 @@ function readPersistedTokens(path: string, configured: Tokens, log: Logger): Tok
     const entries = typeof parsed === 'object' && parsed !== null ? Object.entries(parsed) : []
     const isCurrentFormat = entries.some(([key, value]) => key === FORMAT_KEY && value === FORMAT)
     const kept = entries.filter(
-      ([kind, token]) => isTokenKind(kind) && typeof token === 'string' && (isCurrentFormat || !configured[kind]),
+      ([kind, token]) => isAgentTokenKind(kind) && typeof token === 'string' && (isCurrentFormat || !configured[kind]),
     )
     return Object.fromEntries(kept)
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') log.warn('failed to read persisted tokens', { path })
+    if (errorCodeOf(error) !== 'ENOENT') log.warn('failed to read persisted tokens', { path })
     return {}
   }
 }
 
-export function isTokenKind(kind: string): kind is TokenKind {
-  return TOKEN_KINDS.some((known) => known === kind)
+export function isAgentTokenKind(kind: string): kind is AgentTokenKind {
+  return AGENT_TOKEN_KINDS.some((known) => known === kind)
 }
 
 const RESET_FILE = 'acl-bootstrap-reset'

@@ -2,15 +2,15 @@
  * Assembles a server. `startComponents()` starts the server's components in dependency order. A shutdown or a failed
  * start stops the components in reverse order.
  */
-import { metricsDump } from '#api'
+import { formatMetricsDump } from '#api'
 import { type Clock, collectGarbageWhenIdle, currentThreadHeap, type LogSink, Metrics, type Random } from '#base'
 import { AuditLog, withPrimaryDatacenterGetter } from '#endpoints'
-import { type Engine, storeError } from '#store'
+import { type StoreEngine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import { ComponentStack } from './component-stack.ts'
 import type { AuditLogConfig, RuntimeConfig } from './config/runtime.ts'
-import { EffectivePrimary } from './core/effective-primary.ts'
-import type { CoreDependencies, CoreOptions } from './core/options.ts'
+import { EffectivePrimaryDatacenter } from './core/effective-primary.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
 import { type ServerCore, startServerCore } from './core/server-core.ts'
 import { startGrpcServices } from './grpc-services.ts'
 import type { BoundAddresses } from './listeners.ts'
@@ -18,13 +18,13 @@ import { startLocalServices } from './local-services.ts'
 import { startCatalogReconcilers } from './members/catalog-reconcilers.ts'
 import { loadOrCreateNodeId } from './node-id.ts'
 import { type ConfigWithWarnings, createConfigReloader } from './reloader.ts'
-import { loadSettings, type Settings } from './settings.ts'
-import { Shutdown } from './shutdown.ts'
-import { statsdSenders } from './statsd.ts'
+import { type ConfigWithTlsIdentities, loadConfigTlsIdentities } from './settings.ts'
+import { ShutdownCoordinator } from './shutdown.ts'
+import { createStatsdSenders } from './statsd.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
 import { locateStore, rejectConsulDataDirectory } from './store/location.ts'
 import { startHttpAndDnsServers } from './user-servers.ts'
-import { localApiAccess, Watches } from './watches.ts'
+import { buildLocalApiConnection, ConfiguredWatchRunner } from './watches.ts'
 
 /** Delay before `leave` begins, so that the HTTP response to the leave request is sent first. */
 const LEAVE_DELAY_MS = 50
@@ -39,8 +39,8 @@ export interface AgentDependencies {
   readonly logSink: LogSink
   readonly clock: Clock
   readonly random: Random
-  /** Opens a store to use instead of the configured store. See `CoreDependencies.openStore`. */
-  readonly openStore?: (() => Promise<Engine>) | undefined
+  /** Opens a store to use instead of the configured store. See `ServerCoreDependencies.openStore`. */
+  readonly openStore?: (() => Promise<StoreEngine>) | undefined
   /** Opens the audit log file. Called only if the audit log is enabled. `write` must not throw. */
   readonly openAuditLog?: (config: AuditLogConfig) => { write(line: string): void; close(): void }
   /** Cancels a start that is waiting for other servers. */
@@ -76,7 +76,7 @@ export interface Agent {
  */
 export async function startServer(options: AgentOptions, dependencies: AgentDependencies): Promise<Agent> {
   const { config } = options
-  const settings = loadSettings(config, dependencies.clock)
+  const settings = loadConfigTlsIdentities(config, dependencies.clock)
   rejectConsulDataDirectory(config)
   const started = new ComponentStack(dependencies.logSink.logger('agent'))
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
@@ -94,17 +94,17 @@ export async function startServer(options: AgentOptions, dependencies: AgentDepe
 async function startComponents(
   { config: configured, reloadConfig }: AgentOptions,
   { logSink, clock, random, openStore, openAuditLog, signal = new AbortController().signal }: AgentDependencies,
-  settings: Settings,
+  settings: ConfigWithTlsIdentities,
   directory: DataDirectory,
   started: ComponentStack,
 ): Promise<Agent> {
   const log = logSink.logger('agent')
   const metrics = new Metrics()
   const location = locateStore(configured.store, directory.path, log)
-  const primary = new EffectivePrimary(directory.path, () => settings.config, log)
+  const primary = new EffectivePrimaryDatacenter(directory.path, () => settings.config, log)
   const config = withPrimaryDatacenterGetter(primary, { ...configured, store: location.store })
-  const shutdown = new Shutdown({ started, clock, log, leaveDrainMs: config.performance.leaveDrainTimeMs })
-  const options: CoreOptions = {
+  const shutdown = new ShutdownCoordinator({ started, clock, log, leaveDrainMs: config.performance.leaveDrainTimeMs })
+  const options: ServerCoreOptions = {
     config,
     primary,
     moveFrom: location.moveFrom,
@@ -121,9 +121,9 @@ async function startComponents(
   const origin = { datacenter: config.datacenter, server: config.nodeName }
   const audit = auditFile && new AuditLog({ ...origin, write: (line) => auditFile.write(line), clock, metrics })
   if (audit) started.add(audit, (open) => open.close())
-  const dependencies: CoreDependencies = { logSink, metrics, clock, random, openStore, audit, signal, onRemoved }
+  const dependencies: ServerCoreDependencies = { logSink, metrics, clock, random, openStore, audit, signal, onRemoved }
 
-  for (const sender of statsdSenders(config.telemetry, { metrics, clock, log: log.named('telemetry') })) {
+  for (const sender of createStatsdSenders(config.telemetry, { metrics, clock, log: log.named('telemetry') })) {
     started.add(sender, (running) => running.stop()).start()
   }
   const heap = currentThreadHeap()
@@ -136,8 +136,10 @@ async function startComponents(
   const servers = await startHttpAndDnsServers(options, dependencies, core, agent, started)
   const openGrpc = startGrpcServices(options, dependencies, core, own, servers, started)
   const { http, dns, ports } = servers
-  const access = () => localApiAccess(ports, settings.https)
-  const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
+  const access = () => buildLocalApiConnection(ports, settings.https)
+  const watches = started.add(new ConfiguredWatchRunner({ access, clock, random, log: log.named('watch') }), (all) =>
+    all.stop(),
+  )
   const reload = createConfigReloader({
     read: reloadConfig,
     settings,
@@ -172,6 +174,6 @@ async function startComponents(
     shutdown: () => shutdown.stop(),
     leave: () => shutdown.leave(),
     reload,
-    metrics: () => metricsDump(metrics, clock.wallMs()),
+    metrics: () => formatMetricsDump(metrics, clock.wallMs()),
   }
 }

@@ -6,10 +6,10 @@
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
  */
-import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
-import { CertificateExpiries, type CertificateExpiry, readServedRoots, readSigningCertificate } from '#ca'
+import { type Clock, errorCodeOf, errorMessageOf, type Logger, type MetricLabels, type Metrics } from '#base'
+import { type CertificateExpiry, CertificateExpiryTracker, readCARootsForClients, readSigningCertificate } from '#ca'
 import type { CARoot } from '#codec'
-import { serverCertificatesOf } from '#federation'
+import { readWanCertAndServerCa } from '#federation'
 import type { TlsIdentity } from '#net'
 import type { ReadTx, State } from '#state'
 
@@ -30,7 +30,7 @@ export interface CertificateMonitorDependencies {
 
 interface Gauge {
   readonly name: string
-  readonly labels: Labels
+  readonly labels: MetricLabels
   readonly remainingMs: number
 }
 
@@ -40,7 +40,7 @@ interface Gauge {
  */
 function readRootsWithSigningIntermediate(tx: ReadTx): readonly CARoot[] {
   const signing = readSigningCertificate(tx)
-  return readServedRoots(tx).map((root) => {
+  return readCARootsForClients(tx).map((root) => {
     const listed = root.IntermediateCerts ?? []
     if (!root.Active || !signing || signing.isRoot || listed.includes(signing.certPem)) return root
     return { ...root, IntermediateCerts: [...listed, signing.certPem] }
@@ -51,7 +51,7 @@ function readRootsWithSigningIntermediate(tx: ReadTx): readonly CARoot[] {
 export class CertificateMonitor {
   readonly #datacenter: string
   readonly #dependencies: CertificateMonitorDependencies
-  readonly #expiries = new CertificateExpiries()
+  readonly #expiries = new CertificateExpiryTracker()
   #leafs: () => readonly string[] = () => []
   #gauges: readonly Gauge[] = []
   #failed = ''
@@ -90,13 +90,13 @@ export class CertificateMonitor {
       shown === undefined ? [] : [[port, shown.certPem] as const],
     )
     try {
-      const issued = state.read(serverCertificatesOf).value
+      const issued = state.read(readWanCertAndServerCa).value
       return this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), ...Object.fromEntries(own) }, clock.wallMs())
     } catch (error) {
-      const reason = messageOf(error)
+      const reason = errorMessageOf(error)
       if (reason !== this.#failed) {
         log.warn('cannot determine certificate expiry: failed to parse a certificate', {
-          code: codeOf(error),
+          code: errorCodeOf(error),
           error: reason,
         })
       }

@@ -2,7 +2,7 @@
  * The stack of a server's started components, each with its stop function. Both a failed start and a shutdown stop the
  * components in reverse order.
  */
-import { type Logger, messageOf } from '#base'
+import { errorMessageOf, type Logger } from '#base'
 
 /** The running components, in start order. */
 export class ComponentStack {
@@ -25,7 +25,7 @@ export class ComponentStack {
       try {
         await stop()
       } catch (error) {
-        this.#log.error('a server component failed to stop cleanly', { error: messageOf(error) })
+        this.#log.error('a server component failed to stop cleanly', { error: errorMessageOf(error) })
       }
     }
   }

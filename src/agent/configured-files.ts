@@ -7,11 +7,11 @@ import type { TlsIdentity } from '#net'
 import { inspectEtcdBinary } from '#store'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { readExternalEtcdIdentity, validatedEtcdTlsFiles } from './etcd/certificates.ts'
-import { checkSocketUser } from './listeners.ts'
-import { loadIdentity } from './tls-files.ts'
+import { assertUnixSocketOwnerExists } from './listeners.ts'
+import { loadTlsIdentity } from './tls-files.ts'
 
 /** The TLS identities that a configuration refers to. */
-export interface ConfiguredIdentities {
+export interface ConfiguredTlsIdentities {
   /**
    * The RPC port's TLS identity. The certificate includes the DNS SANs that servers in other datacenters verify when
    * they connect through mesh gateways.
@@ -33,15 +33,15 @@ export async function checkRequiredBinaries({ store }: RuntimeConfig, signal: Ab
  *
  * @throws TLS_FILE_UNREADABLE, ETCD_CERTIFICATE, UNKNOWN_USER; X509_ codes of #codec, which name the invalid file
  */
-export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): ConfiguredIdentities {
+export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): ConfiguredTlsIdentities {
   const { connect, datacenter, domain, nodeName, ports, store, tls } = config
   const suffix = `server.${datacenter}.${domain}`
   const names = connect.enableMeshGatewayWanFederation ? [suffix, `${nodeName}.${suffix}`] : []
-  const server = loadIdentity(tls.internalRpc, names, clock)
-  const https = loadIdentity(tls.https, [], clock)
+  const server = loadTlsIdentity(tls.internalRpc, names, clock)
+  const https = loadTlsIdentity(tls.https, [], clock)
   if (store.kind === 'named-etcd') readExternalEtcdIdentity(store)
   if (store.kind === 'own-etcd') validatedEtcdTlsFiles(config, store.advertiseHost || config.advertiseAddress, server)
-  checkSocketUser(config)
-  const grpc = ports.grpcTls < 0 ? undefined : loadIdentity(tls.grpc, [], clock)
+  assertUnixSocketOwnerExists(config)
+  const grpc = ports.grpcTls < 0 ? undefined : loadTlsIdentity(tls.grpc, [], clock)
   return { server, https: ports.https < 0 ? undefined : https, grpc }
 }

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { RpcDrain } from './drain.ts'
+import { InFlightRpcTracker } from './drain.ts'
 
 function drained(unacknowledgedCount = 0) {
   const clock = new ManualClock()
-  const drain = new RpcDrain()
+  const drain = new InFlightRpcTracker()
   let told = false
   const port = {
     unacknowledgedCount,

@@ -23,7 +23,7 @@ const WRITE_DRAIN_TIMEOUT_MS = 10_000
 const POLL_INTERVAL_MS = 10
 
 /** Counts in-flight RPCs and waits for them at shutdown. */
-export class RpcDrain {
+export class InFlightRpcTracker {
   #calls = 0
   #writes = 0
   #over = false

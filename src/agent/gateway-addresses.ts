@@ -7,6 +7,6 @@ import { type HostPort, parseHostPort } from '#base'
 const DEFAULT_GATEWAY_PORT = 8443
 
 /** Parses a mesh gateway address, applying the default port. */
-export function parseGateway(text: string): HostPort {
+export function parseMeshGatewayAddress(text: string): HostPort {
   return parseHostPort(text, DEFAULT_GATEWAY_PORT) ?? { host: text, port: DEFAULT_GATEWAY_PORT }
 }

@@ -1,20 +1,25 @@
 /**
  * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
-import { allowsWithoutIntention } from '#endpoints'
+import { isDefaultIntentionAllow } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { ACCESS_LOG_PATH, DELTA_PATH, loadXdsHandlers, METRICS_PATH } from '#xds'
+import {
+  DELTA_ADS_METHOD_PATH,
+  loadXdsHandlers,
+  STREAM_ACCESS_LOGS_METHOD_PATH,
+  STREAM_METRICS_METHOD_PATH,
+} from '#xds'
 import type { ComponentStack } from './component-stack.ts'
-import type { CoreDependencies, CoreOptions } from './core/options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import type { LocalServiceComponents } from './local-services.ts'
-import { ServerCertificate } from './server-certificate.ts'
+import { ServerCertificateManager } from './server-certificate.ts'
 import type { HttpAndDnsServers } from './user-servers.ts'
 
 /** A gRPC method handler. It may return a promise if it needs asynchronous setup, such as renewing a token. */
 type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>>)
 
-const REPORT_PATHS: ReadonlySet<string> = new Set([METRICS_PATH, ACCESS_LOG_PATH])
+const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, STREAM_ACCESS_LOGS_METHOD_PATH])
 
 /**
  * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because such a fallback
@@ -23,8 +28,8 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([METRICS_PATH, ACCESS_LOG_PATH
  * @returns a function that starts serving
  */
 export function startGrpcServices(
-  options: CoreOptions,
-  { clock, logSink, metrics }: CoreDependencies,
+  options: ServerCoreOptions,
+  { clock, logSink, metrics }: ServerCoreDependencies,
   { grpc, endpoints, state, traffic, federation }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
@@ -32,29 +37,33 @@ export function startGrpcServices(
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
-    const { dataplaneServices, LoginRenewal, ResourceEncoder, serveDelta } = handlers
+    const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
     const encoder = loadedOnce(() => ResourceEncoder.load())
     const telemetry = options.config.proxyTelemetry
     const delta = { telemetry, proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
-    const renewal = new LoginRenewal({ endpoints, clock, log: delta.log })
+    const renewal = new LoginTokenRenewer({ endpoints, clock, log: delta.log })
     const methods = new Map<string, Method>([
-      ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
-      [DELTA_PATH, async (call) => serveDelta(delta, await renewal.withValidToken(call))],
+      ...createDataplaneHandlers({ endpoints, state, dns: (...question) => dns.respond(...question) }),
+      [DELTA_ADS_METHOD_PATH, async (call) => serveDeltaXds(delta, await renewal.withValidToken(call))],
     ])
     if (traffic) {
-      const { DenialCollector, EnvoyTrafficCollector, gatewayReporter, ReportStreams } = handlers
+      const { DenialCollector, EnvoyTrafficCollector, createGatewayStatsForwarder, TrafficReportServer } = handlers
       const { nodeName, acl, domain } = options.config
-      const reports = new ReportStreams({ nodeName, endpoints, state, renewal, clock, metrics })
-      const onGateway = gatewayReporter(
+      const reports = new TrafficReportServer({ nodeName, endpoints, state, renewal, clock, metrics })
+      const onGateway = createGatewayStatsForwarder(
         domain,
         (report) => endpoints.call(federation.trafficOperation, report),
         delta.log,
       )
       const collector = new EnvoyTrafficCollector({ sink: traffic, state, clock, domain, onGateway })
-      const defaultAllow = allowsWithoutIntention(acl)
+      const defaultAllow = isDefaultIntentionAllow(acl)
       const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
-      methods.set(ACCESS_LOG_PATH, (call) => reports.serve(call, (message, proxy) => denials.collect(message, proxy)))
-      methods.set(METRICS_PATH, (call) => reports.serve(call, (message, proxy) => collector.receive(message, proxy)))
+      methods.set(STREAM_ACCESS_LOGS_METHOD_PATH, (call) =>
+        reports.serve(call, (message, proxy) => denials.collect(message, proxy)),
+      )
+      methods.set(STREAM_METRICS_METHOD_PATH, (call) =>
+        reports.serve(call, (message, proxy) => collector.receive(message, proxy)),
+      )
     }
     return methods
   }
@@ -69,10 +78,10 @@ export function startGrpcServices(
   }
   // Close the gRPC ports first at shutdown, so that proxies move to other servers while all components still work.
   started.add(grpc.ports, (ports) => ports.close())
-  const certificate = new ServerCertificate(options, { leafs, clock, log: logSink.logger('agent.grpc') })
+  const certificate = new ServerCertificateManager(options, { leafs, clock, log: logSink.logger('agent.grpc') })
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
-  const streamed = new Set([DELTA_PATH, ...REPORT_PATHS])
+  const streamed = new Set([DELTA_ADS_METHOD_PATH, ...REPORT_PATHS])
   return () => grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
 }
 

@@ -7,18 +7,18 @@ import type { Logger } from '#base'
  * The Node versions on which the HTTP fast path is known to work. Add a version only after the tests of `src/api/` have
  * passed on it.
  */
-export const TESTED_NODE_VERSIONS: readonly string[] = ['24.24.0']
+export const FAST_PATH_NODEJS_VERSIONS: readonly string[] = ['24.24.0']
 
 /**
  * Whether the HTTP fast path is both enabled and tested on this Node version.
  * @param isEnabled - the value of `performance.http_fast_path`
  */
-export function usesFastPath(isEnabled: boolean, log: Logger, node = process.versions.node): boolean {
+export function shouldUseHttpFastPath(isEnabled: boolean, log: Logger, node = process.versions.node): boolean {
   if (!isEnabled) return false
-  if (TESTED_NODE_VERSIONS.includes(node)) return true
+  if (FAST_PATH_NODEJS_VERSIONS.includes(node)) return true
   log.info('the HTTP fast path is disabled because it is untested on this Node version', {
     node,
-    tested: TESTED_NODE_VERSIONS.join(','),
+    tested: FAST_PATH_NODEJS_VERSIONS.join(','),
   })
   return false
 }

@@ -4,10 +4,10 @@
  */
 export type { Agent } from './agent.ts'
 export { AgentTokens } from './agent-tokens.ts'
-export { separateFlags } from './config/flags.ts'
+export { splitFlagsAndPositionals } from './config/flags.ts'
 export { type LoadedConfig, loadConfig } from './config/load.ts'
 export type { AuditLogConfig, LogRotation } from './config/runtime.ts'
-export { containsOnlyDefinitions, readServiceFiles } from './config/service-file.ts'
+export { hasOnlyServicesAndChecks, readServiceFiles } from './config/service-file.ts'
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
 export { startAgent } from './start-agent.ts'

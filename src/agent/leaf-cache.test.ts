@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { type Logger, ManualClock, seededRandom, silentLogger } from '#base'
 import { caError } from '#ca'
 import { createCertificate, createCertificateAuthority, IssuedCert } from '#codec'
-import { connectCa, type Endpoints } from '#endpoints'
+import { connectCa, type RpcEndpoints } from '#endpoints'
 import { StoredRoots } from '#state'
 import { LeafCache } from './leaf-cache.ts'
 import { fixture, until } from './services/testing/fixture.ts'
@@ -29,7 +29,7 @@ async function leafs(context: TestContext, { refusals, known = true }: { refusal
     const [ValidAfter, ValidBefore] = [0, 3_600_000].map((ms) => new Date(clock.wallMs() + ms).toISOString())
     return IssuedCert.of({ CertPEM: certPem, ValidAfter, ValidBefore })
   }
-  const faulty: Endpoints = Object.create(endpoints, {
+  const faulty: RpcEndpoints = Object.create(endpoints, {
     call: { value: (operation: object) => (operation === connectCa.sign ? sign() : undefined) },
   })
   let said = 0

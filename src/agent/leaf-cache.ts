@@ -6,24 +6,33 @@
  * Private keys stay in memory and are sent only to authorized clients.
  */
 import { generateKeyPair, type KeyObject } from 'node:crypto'
-import { type Clock, codeOf, FairSlots, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
 import {
+  type Clock,
+  errorCodeOf,
+  errorMessageOf,
+  FairEvictionSet,
+  HanseError,
+  type Logger,
+  type Random,
+  type Timer,
+} from '#base'
+import {
+  applyLeafManagerInput,
+  buildServiceSpiffeId,
   caError,
   formatSpiffeId,
-  keyPem,
-  type LeafInput,
-  MAX_LEAFS,
-  newLeafManager,
-  nextLeafTickAtMs,
-  readServedRoots,
+  type LeafManagerInput,
+  MAX_CACHED_LEAF_CERTS,
+  newLeafManagerState,
+  nextLeafManagerTickMs,
+  privateKeyToPem,
+  readCARootsForClients,
   type SpiffeId,
-  serverNames,
-  serviceId,
-  stepLeafs,
-  trustDomainOf,
+  serverCertificateSans,
+  trustDomainForClusterId,
 } from '#ca'
-import { CASignRequest, createCertificateRequest, type IssuedCert, type RequestOptions } from '#codec'
-import { connectCa, type Endpoints } from '#endpoints'
+import { CASignRequest, type CertificateRequestOptions, createCertificateRequest, type IssuedCert } from '#codec'
+import { connectCa, type RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** A leaf that has not been requested for this long is evicted and no longer renewed. */
@@ -43,7 +52,7 @@ const CA_WAIT_MS = 7_000
 const IN_USE_MS = 15 * 60_000
 
 /** A leaf certificate, with the index that a blocking query passes to wait for the next certificate. */
-export interface LeafResult {
+export interface LeafCertResult {
   readonly certificate: IssuedCert
   readonly index: number
 }
@@ -55,7 +64,7 @@ interface LeafRequest {
   client: string
   index: number
   /** The certificate's SANs, other than its SPIFFE ID. */
-  readonly names: Pick<RequestOptions, 'dnsNames' | 'ipAddresses'>
+  readonly names: Pick<CertificateRequestOptions, 'dnsNames' | 'ipAddresses'>
   readonly waiting: Set<() => void>
   /** The reason why no certificate has been issued yet. */
   error: HanseError | undefined
@@ -70,7 +79,7 @@ export interface LeafQueryOptions {
 }
 
 export interface LeafCacheDependencies {
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly state: State
   readonly clock: Clock
   readonly random: Random
@@ -103,21 +112,21 @@ export class LeafCache {
   readonly #dependencies: LeafCacheDependencies
   readonly #wanted = new Map<string, LeafRequest>()
   /** The SPIFFE IDs of the cached leaves, grouped by the API client whose quota they count against. */
-  readonly #slots: FairSlots<string>
+  readonly #slots: FairEvictionSet<string>
   /** The time at which the CA roots became unavailable. Undefined while the roots are available. */
   #rootlessSinceMs: number | undefined
   /** Requests waiting for the CA roots. */
   readonly #rootless = new Set<() => void>()
-  #manager = newLeafManager()
+  #manager = newLeafManagerState()
   #timer: Timer | undefined
   #cancelWatch: () => void = () => {}
   #onChange: () => void = () => {}
   #stopped = false
 
   /** @param limit - maximum number of cached leaf certificates */
-  constructor(datacenter: string, dependencies: LeafCacheDependencies, limit = MAX_LEAFS) {
+  constructor(datacenter: string, dependencies: LeafCacheDependencies, limit = MAX_CACHED_LEAF_CERTS) {
     this.#datacenter = datacenter
-    this.#slots = new FairSlots(limit)
+    this.#slots = new FairEvictionSet(limit)
     this.#dependencies = dependencies
   }
 
@@ -142,25 +151,25 @@ export class LeafCache {
    * @throws CA_NOT_READY if the CA stays unavailable beyond a grace period for startup or restore; CA_TOO_MANY_LEAFS;
    *   signing errors
    */
-  get(service: string, options: LeafQueryOptions): Promise<LeafResult> {
-    return this.#get((trustDomain) => serviceId(trustDomain, this.#datacenter, service), {}, options)
+  get(service: string, options: LeafQueryOptions): Promise<LeafCertResult> {
+    return this.#get((trustDomain) => buildServiceSpiffeId(trustDomain, this.#datacenter, service), {}, options)
   }
 
   /** Like `get()`, but returns this server's certificate, which has the datacenter's server names as DNS SANs. */
-  server(domain: string, options: LeafQueryOptions): Promise<LeafResult> {
+  server(domain: string, options: LeafQueryOptions): Promise<LeafCertResult> {
     const datacenter = this.#datacenter
     const idOf = (trustDomain: string) => ({ kind: 'server', trustDomain, partition: 'default', datacenter }) as const
-    return this.#get(idOf, serverNames(datacenter, domain), options)
+    return this.#get(idOf, serverCertificateSans(datacenter, domain), options)
   }
 
   async #get(
     idOf: (trustDomain: string) => SpiffeId,
     names: LeafRequest['names'],
     options: LeafQueryOptions,
-  ): Promise<LeafResult> {
+  ): Promise<LeafCertResult> {
     const deadline = this.#dependencies.clock.nowMs() + options.waitMs
     const clusterId = await this.#clusterId(deadline, options.signal)
-    const uri = formatSpiffeId(idOf(trustDomainOf(clusterId)))
+    const uri = formatSpiffeId(idOf(trustDomainForClusterId(clusterId)))
     const wanted = this.#want(uri, options.client ?? uri, names)
     for (;;) {
       const certificate = this.#manager.leafs.get(uri)?.certificate
@@ -264,9 +273,9 @@ export class LeafCache {
     })
   }
 
-  #step(input: LeafInput): void {
+  #step(input: LeafManagerInput): void {
     const { clock, random } = this.#dependencies
-    const { state, effects } = stepLeafs(this.#manager, input, { nowMs: clock.wallMs(), random })
+    const { state, effects } = applyLeafManagerInput(this.#manager, input, { nowMs: clock.wallMs(), random })
     this.#manager = state
     if (input.kind === 'issued' || input.kind === 'forget') this.#onChange()
     for (const effect of effects) {
@@ -301,17 +310,18 @@ export class LeafCache {
       const CSR = createCertificateRequest({ key, uris: [uri], ...wanted?.names })
       const request = CASignRequest.of({ CSR, Datacenter: this.#datacenter })
       const certificate = await endpoints.call(connectCa.sign, request, { internal: true })
-      this.#step({ kind: 'issued', uri, certificate, keyPem: keyPem(key) })
+      this.#step({ kind: 'issued', uri, certificate, keyPem: privateKeyToPem(key) })
     } catch (error) {
       if (wanted) wanted.error = error instanceof HanseError ? error : caError('CA_NOT_READY', {}, error)
-      log.warn('failed to sign a leaf certificate', { uri, code: codeOf(error), error: messageOf(error) })
-      this.#step({ kind: 'refused', uri, reason: messageOf(error) })
+      log.warn('failed to sign a leaf certificate', { uri, code: errorCodeOf(error), error: errorMessageOf(error) })
+      this.#step({ kind: 'refused', uri, reason: errorMessageOf(error) })
     }
   }
 
   #watchRoots(): void {
     const { value, watch } = this.#dependencies.state.read(
-      (tx) => tx.caRoots() && { roots: readServedRoots(tx), isPrompt: Boolean(tx.federationTrust()?.IssuerBinding) },
+      (tx) =>
+        tx.caRoots() && { roots: readCARootsForClients(tx), isPrompt: Boolean(tx.federationTrust()?.IssuerBinding) },
     )
     if (value) this.#step({ kind: 'roots', ...value })
     this.#rootlessSinceMs =
@@ -326,7 +336,7 @@ export class LeafCache {
     this.#timer?.cancel()
     if (this.#stopped) return
     const { clock } = this.#dependencies
-    const at = nextLeafTickAtMs(this.#manager)
+    const at = nextLeafManagerTickMs(this.#manager)
     const delayMs = at === undefined ? MAX_TICK_MS : Math.min(MAX_TICK_MS, Math.max(MIN_TICK_MS, at - clock.wallMs()))
     this.#timer = clock.after(delayMs, () => {
       this.#forgetUnused()

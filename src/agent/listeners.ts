@@ -4,11 +4,11 @@
  * process owns the port.
  */
 import { readFileSync } from 'node:fs'
-import type { DnsServer, DnsSettings, HttpServer, ListenAddress, Listener } from '#api'
-import { formatHostPort, type Logger, messageOf, parseHostPort } from '#base'
-import { type GrpcPorts, type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from '#net'
+import type { DnsServer, DnsSettings, HttpListener, HttpServer, ListenAddress } from '#api'
+import { errorMessageOf, formatHostPort, type Logger, parseHostPort } from '#base'
+import { type GrpcListeners, type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from '#net'
 import { agentError } from './agent-errors.ts'
-import { UNIX_PREFIX } from './config/addresses.ts'
+import { UNIX_SOCKET_PREFIX } from './config/addresses.ts'
 import type { RuntimeConfig, UnixSocketsConfig } from './config/runtime.ts'
 
 /** The bound addresses of this server's user-facing listeners. */
@@ -28,7 +28,7 @@ export type GrpcAddresses = Pick<BoundAddresses, 'grpc' | 'grpcTls'>
 interface PortToOpen {
   readonly hosts: readonly string[]
   readonly port: number
-  readonly open: (host: string, port: number) => Promise<Pick<Listener, 'port'>>
+  readonly open: (host: string, port: number) => Promise<Pick<HttpListener, 'port'>>
 }
 
 /**
@@ -76,7 +76,7 @@ export async function openHttpAndDnsPorts(
  */
 export async function openGrpcPorts(
   config: RuntimeConfig,
-  server: Pick<GrpcPorts, 'listen'>,
+  server: Pick<GrpcListeners, 'listen'>,
   log: Logger,
 ): Promise<GrpcAddresses> {
   const { listen, ports, optionalPorts } = config
@@ -88,7 +88,7 @@ export async function openGrpcPorts(
     } catch (error) {
       if (!optionalPorts.includes(name)) throw error
       const remedy = `set ${setting} to a free port, or to -1 if no Envoy uses this server`
-      log.warn('failed to open a default port, continuing without it', { error: messageOf(error), remedy })
+      log.warn('failed to open a default port, continuing without it', { error: errorMessageOf(error), remedy })
       return []
     }
   }
@@ -98,19 +98,19 @@ export async function openGrpcPorts(
 /** Returns the port of the first TCP address, or -1 if there is none. */
 export function firstTcpPort(addresses: readonly string[]): number {
   for (const address of addresses) {
-    const port = address.startsWith(UNIX_PREFIX) ? undefined : parseHostPort(address)?.port
+    const port = address.startsWith(UNIX_SOCKET_PREFIX) ? undefined : parseHostPort(address)?.port
     if (port !== undefined) return port
   }
   return -1
 }
 
 function addressOf({ unixSockets }: RuntimeConfig, host: string, port: number): ListenAddress {
-  return host.startsWith(UNIX_PREFIX) ? { host, port: 0, socket: socketOf(host, unixSockets) } : { host, port }
+  return host.startsWith(UNIX_SOCKET_PREFIX) ? { host, port: 0, socket: socketOf(host, unixSockets) } : { host, port }
 }
 
 function socketOf(address: string, { user, groupId, mode }: UnixSocketsConfig): NonNullable<ListenAddress['socket']> {
   return {
-    path: address.slice(UNIX_PREFIX.length),
+    path: address.slice(UNIX_SOCKET_PREFIX.length),
     ...(user === undefined ? {} : { userId: userIdOf(user) }),
     ...(groupId === undefined ? {} : { groupId }),
     ...(mode === undefined ? {} : { mode }),
@@ -121,9 +121,9 @@ function socketOf(address: string, { user, groupId, mode }: UnixSocketsConfig): 
  * Verifies that the configured owner of the Unix sockets exists on this host, if any sockets are used. @throws
  * UNKNOWN_USER
  */
-export function checkSocketUser({ listen, unixSockets: { user } }: RuntimeConfig): void {
+export function assertUnixSocketOwnerExists({ listen, unixSockets: { user } }: RuntimeConfig): void {
   const hasSockets = [...listen.http, ...listen.https, ...listen.grpc, ...listen.grpcTls].some((address) =>
-    address.startsWith(UNIX_PREFIX),
+    address.startsWith(UNIX_SOCKET_PREFIX),
   )
   if (hasSockets && user !== undefined) userIdOf(user)
 }
@@ -150,7 +150,7 @@ async function openAll(wanted: PortToOpen): Promise<readonly string[]> {
   const opened: string[] = []
   for (const host of wanted.hosts) {
     const listener = await wanted.open(host, wanted.port)
-    opened.push(host.startsWith(UNIX_PREFIX) ? host : formatHostPort(host, listener.port))
+    opened.push(host.startsWith(UNIX_SOCKET_PREFIX) ? host : formatHostPort(host, listener.port))
   }
   return opened
 }

@@ -3,17 +3,17 @@
  * config.
  */
 import { environment } from '#base'
-import { allowsWithoutIntention } from '#endpoints'
+import { isDefaultIntentionAllow } from '#endpoints'
 import { ProxyConfigWatcher, ProxyTrustReporter } from '#proxy-watch'
 import { ConnectedProxies } from '#xds'
 import { agentError } from './agent-errors.ts'
 import type { ComponentStack } from './component-stack.ts'
-import type { CoreDependencies, CoreOptions } from './core/options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { LeafCache } from './leaf-cache.ts'
 import { RegisteredServices } from './services/registered-services.ts'
-import { SidecarPresence } from './services/sidecar-presence.ts'
-import type { Settings } from './settings.ts'
+import { SidecarLivenessMonitor } from './services/sidecar-presence.ts'
+import type { ConfigWithTlsIdentities } from './settings.ts'
 import { UserEvents } from './user-events.ts'
 
 export interface LocalServiceComponents {
@@ -28,10 +28,10 @@ export interface LocalServiceComponents {
 
 /** Restores the agent's local services and starts their supporting components. @throws LOCAL_FILE_UNWRITABLE */
 export async function startLocalServices(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   core: ServerCore,
-  settings: Settings,
+  settings: ConfigWithTlsIdentities,
   started: ComponentStack,
 ): Promise<LocalServiceComponents> {
   const { nodeName } = options.config
@@ -55,10 +55,10 @@ export async function startLocalServices(
 }
 
 function makeRegisteredServices(
-  { config, dataDir }: CoreOptions,
-  dependencies: CoreDependencies,
+  { config, dataDir }: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   { endpoints, state }: ServerCore,
-  settings: Settings,
+  settings: ConfigWithTlsIdentities,
 ): RegisteredServices {
   const { clock, random, metrics, logSink } = dependencies
   const identity = () => (settings.config.agentTlsForChecks ? settings.server : undefined)
@@ -80,8 +80,8 @@ function makeRegisteredServices(
 }
 
 function makeLeafCache(
-  { config }: CoreOptions,
-  { clock, random, logSink }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, random, logSink }: ServerCoreDependencies,
   { endpoints, state }: ServerCore,
 ): LeafCache | undefined {
   if (!config.connect.enabled) return undefined
@@ -89,8 +89,8 @@ function makeLeafCache(
 }
 
 function makeProxyConfigWatcher(
-  { config }: CoreOptions,
-  { clock, random, logSink }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, random, logSink }: ServerCoreDependencies,
   core: ServerCore,
   local: RegisteredServices,
   leafs: LeafCache | undefined,
@@ -98,10 +98,10 @@ function makeProxyConfigWatcher(
   const { datacenter, domain, nodeName, acl } = config
   const log = logSink.logger('agent')
   return new ProxyConfigWatcher(
-    { datacenter, domain, nodeName, defaultAllow: allowsWithoutIntention(acl) },
+    { datacenter, domain, nodeName, defaultAllow: isDefaultIntentionAllow(acl) },
     {
       ...core,
-      presence: new SidecarPresence(nodeName, { board: local, clock, log }),
+      presence: new SidecarLivenessMonitor(nodeName, { board: local, clock, log }),
       leafs: leafs ?? { get: () => Promise.reject(agentError('CONNECT_OFF', {})) },
       clock,
       random,
@@ -112,8 +112,8 @@ function makeProxyConfigWatcher(
 
 /** Reports to the primary datacenter which CAs this server's proxies trust, as part of the server's trust report. */
 function reportProxyTrust(
-  { config: { datacenter } }: CoreOptions,
-  { clock }: CoreDependencies,
+  { config: { datacenter } }: ServerCoreOptions,
+  { clock }: ServerCoreDependencies,
   { state, federation: { trust } }: ServerCore,
   proxies: ProxyConfigWatcher,
   leafs: LeafCache | undefined,

@@ -3,7 +3,7 @@
  */
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { codeOf, messageOf, type Random, uuid } from '#base'
+import { errorCodeOf, errorMessageOf, type Random, uuid } from '#base'
 import { agentError } from './agent-errors.ts'
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
@@ -23,7 +23,7 @@ export function loadOrCreateNodeId(dataDir: string, configured: string | undefin
       writeFileSync(`${path}.new`, `${id}\n`, { mode: 0o600, flush: true })
       renameSync(`${path}.new`, path)
     } catch (error) {
-      throw agentError('DATA_DIR_UNWRITABLE', { path, reason: messageOf(error) }, error)
+      throw agentError('DATA_DIR_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
     }
   }
   return id
@@ -38,8 +38,8 @@ function readStored(path: string, replaceable: boolean): string | undefined {
   try {
     text = readFileSync(path, 'utf8').trim().toLowerCase()
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
-    throw agentError('DATA_DIR_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    if (errorCodeOf(error) === 'ENOENT') return undefined
+    throw agentError('DATA_DIR_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
   if (!UUID.test(text) && replaceable) return undefined
   if (!UUID.test(text)) throw agentError('NODE_ID_CORRUPT', { path })

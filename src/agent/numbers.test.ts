@@ -3,7 +3,7 @@
  */
 import { test } from 'node:test'
 import { assertSays } from '../../test/support/pages.ts'
-import { LEASE_TTL_MS } from './core/leadership.ts'
+import { LEADER_LEASE_TTL_MS } from './core/leadership.ts'
 import { MISSING_SERVER_TIMEOUT_MS } from './members/dead-servers.ts'
 import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './services/registry.ts'
@@ -12,7 +12,7 @@ const MINUTE_MS = 60_000
 
 test('the docs state the actual timeouts and limits of servers and health checks', () => {
   assertSays('docs/operating/high-availability.md', [
-    ['The leader holds a lease', `${LEASE_TTL_MS / 1000} seconds`],
+    ['The leader holds a lease', `${LEADER_LEASE_TTL_MS / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_SERVER_TIMEOUT_MS / MINUTE_MS} minute`],
   ])
   assertSays('docs/operating/health-checks.md', [

@@ -5,7 +5,7 @@
  */
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Logger, messageOf, type Random, uuid } from '#base'
+import { errorMessageOf, type Logger, type Random, uuid } from '#base'
 
 const FILE = 'recovery.token'
 const SECRET_FILE_MODE = 0o600
@@ -22,7 +22,7 @@ export function makeRecoveryToken(dataDir: string, random: Random, log: Logger):
     renameSync(`${path}.new`, path)
     return token
   } catch (error) {
-    log.warn('failed to write the recovery token to the data directory', { path, error: messageOf(error) })
+    log.warn('failed to write the recovery token to the data directory', { path, error: errorMessageOf(error) })
     return ''
   }
 }

@@ -50,7 +50,10 @@ export function planReload(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
 /**
  * Returns the `verify_*` settings that are enabled in the running configuration and disabled in the new configuration.
  */
-export function disabledVerifications({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
+export function newlyDisabledTlsVerifySettings(
+  { tls: before }: RuntimeConfig,
+  { tls: after }: RuntimeConfig,
+): string[] {
   const settings = [
     ['tls.internal_rpc.verify_incoming', 'internalRpc', 'verifyIncoming'],
     ['tls.internal_rpc.verify_outgoing', 'internalRpc', 'verifyOutgoing'],

@@ -3,17 +3,17 @@
  * failed reload therefore leaves the server unchanged.
  */
 import type { DnsServer, HttpServer } from '#api'
-import { type Clock, type Logger, type LogSink, messageOf } from '#base'
-import { cachedSecureContext, sameIdentity } from '#net'
+import { type Clock, errorMessageOf, type Logger, type LogSink } from '#base'
+import { cachedSecureContext, isSameTlsIdentity } from '#net'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCore } from './core/server-core.ts'
-import { parseGateway } from './gateway-addresses.ts'
+import { parseMeshGatewayAddress } from './gateway-addresses.ts'
 import { dnsSettings, httpsTlsOptions } from './listeners.ts'
 import { seedBootstrapConfigEntries } from './members/catalog-reconcilers.ts'
-import { disabledVerifications, planReload } from './reload.ts'
+import { newlyDisabledTlsVerifySettings, planReload } from './reload.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
-import { loadSettings, type Settings } from './settings.ts'
-import type { Watches } from './watches.ts'
+import { type ConfigWithTlsIdentities, loadConfigTlsIdentities } from './settings.ts'
+import type { ConfiguredWatchRunner } from './watches.ts'
 
 export interface ConfigWithWarnings {
   readonly config: RuntimeConfig
@@ -23,12 +23,12 @@ export interface ConfigWithWarnings {
 export interface ReloadDependencies {
   readonly read: () => ConfigWithWarnings
   /** The settings in effect, which a reload updates in place. */
-  readonly settings: Settings
+  readonly settings: ConfigWithTlsIdentities
   readonly core: ServerCore
   readonly local: RegisteredServices
   readonly http: HttpServer
   readonly dns: DnsServer
-  readonly watches: Watches
+  readonly watches: ConfiguredWatchRunner
   readonly logSink: LogSink
   readonly clock: Clock
   readonly log: Logger
@@ -46,7 +46,7 @@ export function createConfigReloader(parts: ReloadDependencies): () => Promise<v
     const change = prepare(config, parts)
     for (const warning of warnings) parts.log.warn(warning)
     for (const setting of restart) parts.log.warn('changed setting requires a restart to take effect', { setting })
-    for (const setting of disabledVerifications(parts.settings.config, config)) {
+    for (const setting of newlyDisabledTlsVerifySettings(parts.settings.config, config)) {
       parts.log.warn('this reload disables a certificate verification setting', { setting })
     }
     const before = { ...parts.settings }
@@ -67,10 +67,10 @@ export function createConfigReloader(parts: ReloadDependencies): () => Promise<v
  * Whether the contents of a certificate, key or CA file have changed. Comparing configurations is not enough, because
  * they contain only the paths.
  */
-function hasNewTlsFiles(before: Settings, after: Settings): boolean {
+function hasNewTlsFiles(before: ConfigWithTlsIdentities, after: ConfigWithTlsIdentities): boolean {
   return (['server', 'https', 'grpc'] as const).some((port) => {
     const [old, next] = [before[port], after[port]]
-    return old && next ? !sameIdentity(old, next) : old !== next
+    return old && next ? !isSameTlsIdentity(old, next) : old !== next
   })
 }
 
@@ -80,7 +80,7 @@ function hasNewTlsFiles(before: Settings, after: Settings): boolean {
  */
 function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {
   const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
-  const next = loadSettings(config, clock)
+  const next = loadConfigTlsIdentities(config, clock)
   for (const identity of [next.server, next.https, next.grpc]) if (identity) cachedSecureContext(identity)
   const useDefinitions = local.prepareDefinitions(config)
   const useStoreIdentity = core.store.renew()
@@ -96,13 +96,13 @@ function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promis
     if (tls) await http.renewTls(tls)
     useStoreIdentity()
     core.tokens.configure(config.acl.tokens)
-    core.federation.usePrimaryGateways(core.primary.gateways.map(parseGateway))
+    core.federation.usePrimaryGateways(core.primary.gateways.map(parseMeshGatewayAddress))
     logSink.level = config.logLevel
     dns.configure(dnsOptions)
     await watches.replace(config.watches)
     if (!core.leadership.leading) return
     await seedBootstrapConfigEntries(config, core, logSink).catch((error: unknown) => {
-      log.error('failed to write the bootstrap config entries', { error: messageOf(error) })
+      log.error('failed to write the bootstrap config entries', { error: errorMessageOf(error) })
     })
   }
 }

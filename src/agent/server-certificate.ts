@@ -2,9 +2,9 @@
  * The certificate of the gRPC TLS port: either the configured certificate, or an automatically renewed server
  * certificate from the mesh CA. Proxies already trust the mesh CA, so the port needs no certificate files.
  */
-import { type Clock, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorMessageOf, type Logger, sleep } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'
-import type { CoreOptions } from './core/options.ts'
+import type { ServerCoreOptions } from './core/options.ts'
 import type { LeafCache } from './leaf-cache.ts'
 
 /** Wait time of each blocking query for a renewed certificate. */
@@ -19,13 +19,16 @@ export interface ServerCertificateDependencies {
 }
 
 /** Obtains and renews this server's mesh certificate. */
-export class ServerCertificate {
-  readonly #options: Pick<CoreOptions, 'config' | 'grpc' | 'tls'>
+export class ServerCertificateManager {
+  readonly #options: Pick<ServerCoreOptions, 'config' | 'grpc' | 'tls'>
   readonly #dependencies: ServerCertificateDependencies
   readonly #stop = new AbortController()
   #leaf: TlsIdentity | undefined
 
-  constructor(options: Pick<CoreOptions, 'config' | 'grpc' | 'tls'>, dependencies: ServerCertificateDependencies) {
+  constructor(
+    options: Pick<ServerCoreOptions, 'config' | 'grpc' | 'tls'>,
+    dependencies: ServerCertificateDependencies,
+  ) {
     this.#options = options
     this.#dependencies = dependencies
   }
@@ -64,7 +67,7 @@ export class ServerCertificate {
         minIndex = index
       } catch (error) {
         this.#dependencies.log.debug('the TLS certificate for the gRPC port is not available yet', {
-          error: messageOf(error),
+          error: errorMessageOf(error),
         })
         await sleep(this.#dependencies.clock, RETRY_MS, signal).catch(() => undefined)
       }

@@ -3,14 +3,14 @@
  */
 import type { Clock } from '#base'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { type ConfiguredIdentities, readConfiguredFiles } from './configured-files.ts'
+import { type ConfiguredTlsIdentities, readConfiguredFiles } from './configured-files.ts'
 
 /** The current configuration, with the TLS identities that it refers to. */
-export interface Settings extends ConfiguredIdentities {
+export interface ConfigWithTlsIdentities extends ConfiguredTlsIdentities {
   config: RuntimeConfig
 }
 
 /** Loads the TLS identities for a configuration. @throws the errors of `readConfiguredFiles()` */
-export function loadSettings(config: RuntimeConfig, clock: Clock): Settings {
+export function loadConfigTlsIdentities(config: RuntimeConfig, clock: Clock): ConfigWithTlsIdentities {
   return { config, ...readConfiguredFiles(config, clock) }
 }

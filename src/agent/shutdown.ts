@@ -2,7 +2,7 @@
  * Shuts a server down, either on request or after a fatal condition. The shutdown runs only once, and the first cause
  * wins.
  */
-import { type Clock, HanseError, type Logger, messageOf, sleep, waitForAbort } from '#base'
+import { type Clock, errorMessageOf, HanseError, type Logger, sleep, waitForAbort } from '#base'
 import type { ComponentStack } from './component-stack.ts'
 import type { ServerCore } from './core/server-core.ts'
 
@@ -18,7 +18,7 @@ export interface ShutdownDependencies {
  * Stops a server. This object is created at the beginning of startup, because the other servers may remove this server
  * from etcd before startup has finished.
  */
-export class Shutdown {
+export class ShutdownCoordinator {
   readonly #dependencies: ShutdownDependencies
   readonly #stopped = Promise.withResolvers<string | undefined>()
   #stopping: Promise<void> | undefined
@@ -49,7 +49,7 @@ export class Shutdown {
     })
     void waitForAbort(core.mustStop).then(() => {
       if (this.#stopping !== undefined) return
-      log.error('this server cannot continue serving, shutting down', { reason: messageOf(core.mustStop.reason) })
+      log.error('this server cannot continue serving, shutting down', { reason: errorMessageOf(core.mustStop.reason) })
       void this.stop(messageWithHint(core.mustStop.reason))
     })
     if (this.#isRemoved) this.removed()
@@ -110,9 +110,9 @@ export class Shutdown {
         if (this.#stopping !== undefined) break
         log.error('graceful leave failed, so other members will see this server as failed', {
           step: what,
-          error: messageOf(error),
+          error: errorMessageOf(error),
         })
-        failure ??= `${what}: ${messageOf(error)}`
+        failure ??= `${what}: ${errorMessageOf(error)}`
       }
     }
     await this.stop(failure)
@@ -122,5 +122,5 @@ export class Shutdown {
 /** Formats an error's message together with its hint. */
 function messageWithHint(error: unknown): string {
   const hint = error instanceof HanseError ? error.hint : undefined
-  return hint === undefined ? messageOf(error) : `${messageOf(error)}\nhint: ${hint}`
+  return hint === undefined ? errorMessageOf(error) : `${errorMessageOf(error)}\nhint: ${hint}`
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
-import { SEND_INTERVAL_MS, type StatsdOptions, StatsdSender } from './statsd.ts'
+import { STATSD_FLUSH_INTERVAL_MS, type StatsdOptions, StatsdSender } from './statsd.ts'
 
 /** Starts a statsd server and a sender. `interval()` returns the lines received in one flush interval. */
 async function sending(t: TestContext, options: Omit<StatsdOptions, 'server'>) {
@@ -25,7 +25,7 @@ async function sending(t: TestContext, options: Omit<StatsdOptions, 'server'>) {
     seen = []
     // A sentinel: this metric is sent last, so its arrival means that all others have arrived.
     metrics.sample('end', 0)
-    clock.advance(SEND_INTERVAL_MS)
+    clock.advance(STATSD_FLUSH_INTERVAL_MS)
     while (!seen.at(-1)?.toString().includes('end:0|ms')) await new Promise((resolve) => setTimeout(resolve, 5))
     assert.ok(seen.every(({ length }) => length <= 1400))
     const lines = seen.flatMap((datagram) => datagram.toString().split('\n'))

@@ -10,10 +10,10 @@
 import { createSocket, type Socket } from 'node:dgram'
 import { isIPv6 } from 'node:net'
 import { hostname } from 'node:os'
-import { type Clock, type HostPort, type Labels, type Logger, type Metrics, parseHostPort } from '#base'
+import { type Clock, type HostPort, type Logger, type MetricLabels, type Metrics, parseHostPort } from '#base'
 import type { TelemetryConfig } from './config/runtime.ts'
 
-export const SEND_INTERVAL_MS = 10_000
+export const STATSD_FLUSH_INTERVAL_MS = 10_000
 /** Maximum datagram size, which fits within the MTU of all common networks. */
 const MAX_DATAGRAM_BYTES = 1400
 
@@ -52,7 +52,7 @@ export class StatsdSender {
   }
 
   start(): void {
-    this.#timer = this.#dependencies.clock.every(SEND_INTERVAL_MS, () => this.#send())
+    this.#timer = this.#dependencies.clock.every(STATSD_FLUSH_INTERVAL_MS, () => this.#send())
   }
 
   stop(): void {
@@ -93,7 +93,7 @@ export class StatsdSender {
     return tags === undefined && machine !== '' ? name.replace(/^(\w+)\./, `$1.${machine}.`) : name
   }
 
-  #line(name: string, labels: Labels, value: string): string {
+  #line(name: string, labels: MetricLabels, value: string): string {
     const { tags } = this.#options
     if (tags === undefined) return `${[name, ...Object.values(labels)].map(plain).join('.')}:${value}`
     const all = [...Object.entries(labels).map(([label, text]) => `${plain(label)}:${plain(text)}`), ...tags]
@@ -112,7 +112,7 @@ export class StatsdSender {
 }
 
 /** Creates a sender for each configured statsd or DogStatsD server. */
-export function statsdSenders(
+export function createStatsdSenders(
   { statsdAddress, dogstatsdAddress, dogstatsdTags, disableHostname }: TelemetryConfig,
   dependencies: StatsdDependencies,
 ): readonly StatsdSender[] {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError, ManualClock, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { loadIdentity, readTlsFile } from './tls-files.ts'
+import { loadTlsIdentity, readTlsFile } from './tls-files.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-tls-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -42,7 +42,7 @@ const GOOD = {
 
 function fault(more: object, names: readonly string[] = [], clock = systemClock): HanseError {
   try {
-    loadIdentity({ ...GOOD, ...more }, names, clock)
+    loadTlsIdentity({ ...GOOD, ...more }, names, clock)
   } catch (error) {
     assert.ok(error instanceof HanseError, String(error))
     return error
@@ -50,28 +50,28 @@ function fault(more: object, names: readonly string[] = [], clock = systemClock)
   return assert.fail('no error')
 }
 
-test('loadIdentity() reads certificate, key and CA, from a file or a directory', () => {
+test('loadTlsIdentity() reads certificate, key and CA, from a file or a directory', () => {
   const expected = { caPem: ca.certPem, certPem: pair.certPem, keyPem: pair.keyPem }
   const usual = { minVersion: 'TLSv1.2', cipherSuites: [] }
-  assert.deepEqual(loadIdentity(GOOD, [NAME], systemClock), { ...expected, ...usual })
+  assert.deepEqual(loadTlsIdentity(GOOD, [NAME], systemClock), { ...expected, ...usual })
   const strict = { minVersion: 'TLSv1.3', cipherSuites: ['TLS_RSA_WITH_AES_128_CBC_SHA'] } as const
-  assert.deepEqual(loadIdentity({ ...GOOD, ...strict }, [NAME], systemClock), { ...expected, ...strict })
+  assert.deepEqual(loadTlsIdentity({ ...GOOD, ...strict }, [NAME], systemClock), { ...expected, ...strict })
   const path = join(folder, 'cas')
   mkdirSync(path)
   writeFileSync(join(path, 'b.pem'), ca.certPem)
   writeFileSync(join(path, 'a.crt'), createCertificateAuthority({ days: 2, domain: 'consul' }).certPem)
   writeFileSync(join(path, 'README'), 'nothing')
-  const identity = loadIdentity({ ...GOOD, caFile: '', caPath: path }, [NAME], systemClock)
+  const identity = loadTlsIdentity({ ...GOOD, caFile: '', caPath: path }, [NAME], systemClock)
   assert.equal(identity?.caPem.match(/BEGIN CERTIFICATE/g)?.length, 2)
 })
 
-test('loadIdentity() returns undefined without a certificate, and accepts a certificate without a CA', () => {
-  assert.equal(loadIdentity({ ...GOOD, certFile: '' }, [NAME], systemClock), undefined)
-  assert.equal(loadIdentity({ ...GOOD, keyFile: '' }, [NAME], systemClock), undefined)
-  assert.equal(loadIdentity({ ...GOOD, caFile: '' }, [], systemClock)?.caPem, '')
+test('loadTlsIdentity() returns undefined without a certificate, and accepts a certificate without a CA', () => {
+  assert.equal(loadTlsIdentity({ ...GOOD, certFile: '' }, [NAME], systemClock), undefined)
+  assert.equal(loadTlsIdentity({ ...GOOD, keyFile: '' }, [NAME], systemClock), undefined)
+  assert.equal(loadTlsIdentity({ ...GOOD, caFile: '' }, [], systemClock)?.caPem, '')
 })
 
-test('loadIdentity() names the setting and the file that cannot be read', () => {
+test('loadTlsIdentity() names the setting and the file that cannot be read', () => {
   for (const [key, setting] of [
     ['caFile', 'ca_file'],
     ['certFile', 'cert_file'],
@@ -84,7 +84,7 @@ test('loadIdentity() names the setting and the file that cannot be read', () => 
   assert.match(fault({ caFile: '', caPath: join(folder, 'none') }).message, /^Failed to read ca_path /)
 })
 
-test('loadIdentity() names the invalid file: wrong CA, expired, missing name, not PEM, mismatched key', () => {
+test('loadTlsIdentity() names the invalid file: wrong CA, expired, missing name, not PEM, mismatched key', () => {
   const day = 86_400_000
   const late = new ManualClock(0, systemClock.wallMs() + 3 * day)
   for (const { code, message } of [
@@ -102,7 +102,7 @@ test('loadIdentity() names the invalid file: wrong CA, expired, missing name, no
   }
 })
 
-test('loadIdentity() rejects an empty CA file or directory, which would make it trust the public CAs', () => {
+test('loadTlsIdentity() rejects an empty CA file or directory, which would make it trust the public CAs', () => {
   const empty = file('empty.pem', '')
   assert.match(fault({ caFile: empty }).message, /^Failed to read ca_file ".*empty\.pem": the file is empty/)
   assert.throws(() => readTlsFile('store.etcd.ca_file', empty), /the file is empty/)
@@ -113,5 +113,5 @@ test('loadIdentity() rejects an empty CA file or directory, which would make it 
     assert.match(fault({ caFile: '', caPath: path }).message, /^Failed to read ca_path .*\*\.pem or \*\.crt/)
   }
   writeFileSync(join(path, 'ca.crt'), ca.certPem)
-  assert.ok(loadIdentity({ ...GOOD, caFile: '', caPath: path }, [], systemClock)?.caPem.includes(ca.certPem))
+  assert.ok(loadTlsIdentity({ ...GOOD, caFile: '', caPath: path }, [], systemClock)?.caPem.includes(ca.certPem))
 })

@@ -3,7 +3,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Clock, messageOf } from '#base'
+import { type Clock, errorMessageOf } from '#base'
 import { checkTlsIdentity, decodePemFileText } from '#codec'
 import type { TlsIdentity } from '#net'
 import { agentError } from './agent-errors.ts'
@@ -31,7 +31,7 @@ function readPem(setting: string, path: string): string {
   try {
     return decodePemFileText(readFileSync(path), path)
   } catch (error) {
-    throw agentError('TLS_FILE_UNREADABLE', { setting, path, reason: messageOf(error) }, error)
+    throw agentError('TLS_FILE_UNREADABLE', { setting, path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -54,7 +54,7 @@ function readDirectory(path: string): string {
       .map((name) => readPem('ca_path', join(path, name)))
       .join('\n')
   } catch (error) {
-    throw agentError('TLS_FILE_UNREADABLE', { setting: 'ca_path', path, reason: messageOf(error) }, error)
+    throw agentError('TLS_FILE_UNREADABLE', { setting: 'ca_path', path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -65,7 +65,7 @@ function readDirectory(path: string): string {
  * @returns undefined if no certificate is configured
  * @throws TLS_FILE_UNREADABLE; X509_ codes of #codec, which name the invalid file
  */
-export function loadIdentity(
+export function loadTlsIdentity(
   config: TlsInterfaceConfig,
   names: readonly string[],
   clock: Clock,

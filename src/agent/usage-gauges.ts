@@ -3,9 +3,9 @@
  *
  * Source: Consul's public telemetry reference.
  */
-import { type Clock, CONSUL_VERSION, type Labels, type Metrics, ProcessUsage } from '#base'
+import { type Clock, CONSUL_VERSION, type MetricLabels, type Metrics, ProcessUsage } from '#base'
 import { CONFIG_ENTRY_KINDS } from '#codec'
-import { type ConnectedProxy, usageOf } from '#endpoints'
+import { type ConnectedProxy, countCatalogUsage } from '#endpoints'
 import type { GossipPool } from '#gossip'
 import type { ReadTx, State } from '#state'
 
@@ -80,7 +80,7 @@ export class UsageGauges {
   }
 
   #count(tx: ReadTx): void {
-    const usage = usageOf(tx)
+    const usage = countCatalogUsage(tx)
     this.#set('consul.state.nodes', usage.Nodes)
     this.#set('consul.state.services', usage.Services)
     this.#set('consul.state.service_instances', usage.ServiceInstances)
@@ -94,7 +94,7 @@ export class UsageGauges {
     }
   }
 
-  #set(name: string, value: number, labels: Labels = {}): void {
+  #set(name: string, value: number, labels: MetricLabels = {}): void {
     this.#dependencies.metrics.gauge(name, value, { datacenter: this.#datacenter, ...labels })
   }
 

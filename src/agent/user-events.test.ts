@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics, silentLogger } from '#base'
 import { encodeUserEvent, NodeService, UserEvent } from '#codec'
 import type { GossipEvent } from '#gossip'
-import { EVENT_PREFIX, MAX_BUFFERED_EVENTS, UserEvents } from './user-events.ts'
+import { MAX_BUFFERED_EVENTS, USER_EVENT_PREFIX, UserEvents } from './user-events.ts'
 
 function setting(services: readonly NodeService[] = []) {
   let listener: (event: GossipEvent) => void = () => {}
@@ -24,7 +24,10 @@ function setting(services: readonly NodeService[] = []) {
   const arrive = (name: string, payload: Buffer) =>
     listener({ type: 'user', name, payload, ltime: ++ltime, coalesce: false })
   const fire = (more: Partial<UserEvent> = {}) =>
-    arrive(`${EVENT_PREFIX}deploy`, encodeUserEvent(UserEvent.of({ ID: 'x', Name: 'deploy', Version: 1, ...more })))
+    arrive(
+      `${USER_EVENT_PREFIX}deploy`,
+      encodeUserEvent(UserEvent.of({ ID: 'x', Name: 'deploy', Version: 1, ...more })),
+    )
   return { events, metrics, arrive, fire }
 }
 
@@ -71,7 +74,7 @@ test('malformed events are counted and dropped, and other gossip events are igno
   const { events, metrics, arrive, fire } = setting()
   arrive('consul:new-leader', Buffer.from('s2'))
   assert.equal(metrics.counters.get('hanse.agent.events_unreadable'), undefined)
-  arrive(`${EVENT_PREFIX}x`, Buffer.from([0xc1]))
+  arrive(`${USER_EVENT_PREFIX}x`, Buffer.from([0xc1]))
   fire({ NodeFilter: '[' })
   assert.equal(metrics.counters.get('hanse.agent.events_unreadable')?.sum, 2)
   assert.equal(events.list().length, 0)

@@ -6,14 +6,14 @@
  *
  * Source: docs/protocol/gossip.md §15.
  */
-import { type Logger, type Metrics, messageOf } from '#base'
+import { errorMessageOf, type Logger, type Metrics } from '#base'
 import { compileRegex, decodeUserEvent, type NodeService, USER_EVENT_VERSION, UserEvent } from '#codec'
 import type { GossipEvent, GossipPool } from '#gossip'
 
 /** Buffer size. The oldest event is evicted first. */
 export const MAX_BUFFERED_EVENTS = 256
 /** Prefix that distinguishes user events from Consul's internal events in the pool. */
-export const EVENT_PREFIX = 'consul:event:'
+export const USER_EVENT_PREFIX = 'consul:event:'
 
 export interface UserEventsDependencies {
   readonly lan: Pick<GossipPool, 'on'>
@@ -53,7 +53,7 @@ export class UserEvents {
   }
 
   #receive(event: GossipEvent): void {
-    if (event.type !== 'user' || !event.name.startsWith(EVENT_PREFIX)) return
+    if (event.type !== 'user' || !event.name.startsWith(USER_EVENT_PREFIX)) return
     const { log, metrics } = this.#dependencies
     try {
       const received = decodeUserEvent(event.payload)
@@ -64,7 +64,7 @@ export class UserEvents {
       log.debug('user event', { name: received.Name, id: received.ID })
     } catch (error) {
       metrics.count('hanse.agent.events_unreadable')
-      log.warn('failed to decode a user event', { name: event.name, error: messageOf(error) })
+      log.warn('failed to decode a user event', { name: event.name, error: errorMessageOf(error) })
       return
     }
     for (const callback of [...this.#listeners]) callback()

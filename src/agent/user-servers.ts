@@ -1,15 +1,15 @@
 /**
  * Creates the user-facing HTTP and DNS servers from the configuration.
  */
-import { type AgentPort, createHttpApi, DnsServer, type HttpServer, WorkerPool } from '#api'
+import { type AgentBackend, createHttpApi, DnsServer, type HttpServer, WorkerPool } from '#api'
 import { openFileLimit } from '#base'
-import { isTokenKind } from './agent-tokens.ts'
+import { isAgentTokenKind } from './agent-tokens.ts'
 import type { ComponentStack } from './component-stack.ts'
-import type { CoreDependencies, CoreOptions } from './core/options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
-import { usesFastPath } from './http-fast-path.ts'
+import { shouldUseHttpFastPath } from './http-fast-path.ts'
 import { type BoundAddresses, dnsSettings, openHttpAndDnsPorts } from './listeners.ts'
-import { mayUseWorkers, startWorkerScaling } from './worker-scaling.ts'
+import { canUseWorkerThreads, startWorkerScaling } from './worker-scaling.ts'
 
 export interface HttpAndDnsServers {
   readonly http: HttpServer
@@ -21,16 +21,19 @@ export interface HttpAndDnsServers {
 
 /** Starts both servers and opens their ports. @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
 export async function startHttpAndDnsServers(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   core: ServerCore,
-  agent: AgentPort,
+  agent: AgentBackend,
   started: ComponentStack,
 ): Promise<HttpAndDnsServers> {
   let isServing = false
   const wanted = options.config.performance.readerThreads
-  const isShared = mayUseWorkers(wanted)
-  const hasFastPath = usesFastPath(options.config.performance.httpFastPath, dependencies.logSink.logger('agent.http'))
+  const isShared = canUseWorkerThreads(wanted)
+  const hasFastPath = shouldUseHttpFastPath(
+    options.config.performance.httpFastPath,
+    dependencies.logSink.logger('agent.http'),
+  )
   const http = makeHttpServer(options, dependencies, core, agent, { isServing: () => isServing, isShared, hasFastPath })
   const dns = makeDnsServer(options, dependencies, core, isShared)
   const { clock, logSink } = dependencies
@@ -59,10 +62,10 @@ export async function startHttpAndDnsServers(
 
 /** Creates the HTTP API. @param given.isServing - while false, requests are rejected as if there were no leader */
 function makeHttpServer(
-  { config }: CoreOptions,
-  { clock, random, metrics, logSink }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, random, metrics, logSink }: ServerCoreDependencies,
   core: ServerCore,
-  agent: AgentPort,
+  agent: AgentBackend,
   given: { readonly isServing: () => boolean; readonly isShared: boolean; readonly hasFastPath: boolean },
 ): HttpServer {
   const { limits, httpConfig } = config
@@ -75,8 +78,8 @@ function makeHttpServer(
     ...given,
     defaultToken: () => core.tokens.get('default'),
     setAgentToken: (kind, token) => {
-      if (isTokenKind(kind)) core.tokens.set(kind, token)
-      return isTokenKind(kind)
+      if (isAgentTokenKind(kind)) core.tokens.set(kind, token)
+      return isAgentTokenKind(kind)
     },
     log: logSink.logger('agent.http'),
     domain: config.domain,
@@ -101,8 +104,8 @@ async function closeHttpServer(http: HttpServer, { endpoints }: ServerCore): Pro
 }
 
 function makeDnsServer(
-  { config }: CoreOptions,
-  { clock, random, metrics, logSink }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, random, metrics, logSink }: ServerCoreDependencies,
   { endpoints, tokens }: ServerCore,
   isShared: boolean,
 ): DnsServer {

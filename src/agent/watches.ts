@@ -13,8 +13,8 @@ import {
 } from '#base'
 import { type ClientTls, HttpClient, type SendQuery } from '#client'
 import type { TlsIdentity } from '#net'
-import { callHttpWatchHandler, runScriptWatchHandler, runWatch, watchError, watchQueryOf } from '#watch'
-import { UNIX_PREFIX } from './config/addresses.ts'
+import { buildWatchQuery, callHttpWatchHandler, runScriptWatchHandler, runWatch, watchError } from '#watch'
+import { UNIX_SOCKET_PREFIX } from './config/addresses.ts'
 import type { WatchConfig } from './config/watches.ts'
 
 /** Maximum logged output of one handler run. The rest is dropped. */
@@ -32,11 +32,11 @@ export interface LocalApiConnection {
  * @param http - the bound addresses, as "host:port" or "unix:///path"; likewise `https`
  * @returns undefined if neither port is open
  */
-export function localApiAccess(
+export function buildLocalApiConnection(
   { http, https }: { readonly http: readonly string[]; readonly https: readonly string[] },
   identity: TlsIdentity | undefined,
 ): LocalApiConnection | undefined {
-  if (http[0]?.startsWith(UNIX_PREFIX)) return { address: http[0] }
+  if (http[0]?.startsWith(UNIX_SOCKET_PREFIX)) return { address: http[0] }
   if (http[0] !== undefined) return { address: `http://${reachable(http[0])}` }
   // Skip TLS certificate verification. The connection goes to a port that this process has bound, and the certificate
   // may not cover that address.
@@ -65,7 +65,7 @@ interface Dependencies {
   readonly log: Logger
 }
 
-export class Watches {
+export class ConfiguredWatchRunner {
   readonly #dependencies: Dependencies
   #running: readonly Running[] = []
   /** Resolves when the most recent update of the set of watches has finished. Updates run one at a time. */
@@ -125,7 +125,7 @@ export class Watches {
       if (reason !== undefined) warn(watchError('WATCH_HANDLER_FAILED', { reason }).message)
     }
     const onRecovery = () => log.info('watch recovered', { watch })
-    const ended = runWatch(watchQueryOf(config.parameters), {
+    const ended = runWatch(buildWatchQuery(config.parameters), {
       ...this.#dependencies,
       ask,
       signal,

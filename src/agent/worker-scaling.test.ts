@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
 import {
-  SCALING_INTERVAL_MS,
   startWorkerScaling,
   WORKER_IDLE_TIMEOUT_MS,
   WORKER_MEMORY_BYTES,
+  WORKER_SCALING_INTERVAL_MS,
 } from './worker-scaling.ts'
 
 const MIB = 1024 * 1024
@@ -43,11 +43,11 @@ async function scaled(wanted: number | undefined, given: { ownMiB: number; limit
   await startWorkerScaling(readers, wanted, { clock, log: silentLogger, http, dns: { answeredAtOnce: 0 }, resources })
   /** @returns the number of worker threads after that load */
   const load = async (perS: number, forMs = WORKER_IDLE_TIMEOUT_MS) => {
-    for (let ms = 0; ms < forMs; ms += SCALING_INTERVAL_MS) {
-      const servedCount = (perS * SCALING_INTERVAL_MS) / 1_000
+    for (let ms = 0; ms < forMs; ms += WORKER_SCALING_INTERVAL_MS) {
+      const servedCount = (perS * WORKER_SCALING_INTERVAL_MS) / 1_000
       if (readers.count > 0) readers.servedCount += servedCount
       else http.cachedResponseCount += servedCount
-      await clock.advance(SCALING_INTERVAL_MS)
+      await clock.advance(WORKER_SCALING_INTERVAL_MS)
       await new Promise(setImmediate)
     }
     return readers.count
@@ -64,8 +64,8 @@ test('worker threads start when cached reads keep the server busy, and stop when
   assert.equal(await load(20_000), 3)
   machine.busy = 0.1
   assert.equal(await load(20_000, 2 * WORKER_IDLE_TIMEOUT_MS), 3)
-  assert.equal(await load(0, WORKER_IDLE_TIMEOUT_MS - SCALING_INTERVAL_MS), 3)
-  assert.equal(await load(0, SCALING_INTERVAL_MS), 0)
+  assert.equal(await load(0, WORKER_IDLE_TIMEOUT_MS - WORKER_SCALING_INTERVAL_MS), 3)
+  assert.equal(await load(0, WORKER_SCALING_INTERVAL_MS), 0)
   machine.busy = 0.9
   assert.equal(await load(20_000), 3)
 })

@@ -3,14 +3,21 @@
  * memory limits, and stops idle workers.
  */
 import type { DnsServer, HttpServer, WorkerPool } from '#api'
-import { type Clock, CORES, cgroupLimits, eventLoopUtilization, type Logger, residentBytes } from '#base'
+import {
+  type Clock,
+  CPU_CORE_COUNT,
+  cgroupLimits,
+  createEventLoopUsageSampler,
+  type Logger,
+  residentMemoryBytes,
+} from '#base'
 
 /**
  * Upper limit for automatic scaling. With more workers, the main thread would have no time left for the requests that
  * the workers cannot serve.
  */
 const MAX_AUTOMATIC_WORKERS = 15
-export const SCALING_INTERVAL_MS = 5_000
+export const WORKER_SCALING_INTERVAL_MS = 5_000
 /** Workers stop after this long without load. */
 export const WORKER_IDLE_TIMEOUT_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
@@ -37,13 +44,13 @@ export interface ProcessResources {
   busyShare(): number
 }
 
-const usableCores = (): number => Math.min(CORES, Math.floor(cgroupLimits().cores))
+const usableCores = (): number => Math.min(CPU_CORE_COUNT, Math.floor(cgroupLimits().cores))
 
 const ownResources = (): ProcessResources => ({
   cores: usableCores,
   memoryLimitBytes: () => cgroupLimits().memoryBytes,
-  residentBytes,
-  busyShare: eventLoopUtilization(),
+  residentBytes: residentMemoryBytes,
+  busyShare: createEventLoopUsageSampler(),
 })
 
 interface ScalingOptions {
@@ -57,7 +64,7 @@ interface ScalingOptions {
 type ScalablePool = Pick<WorkerPool, 'start' | 'stop' | 'count' | 'threads' | 'servedCount' | 'sharedBytes'>
 
 /** Whether worker threads can ever be used on this host. @param wanted - `performance.reader_threads` */
-export function mayUseWorkers(wanted: number | undefined): boolean {
+export function canUseWorkerThreads(wanted: number | undefined): boolean {
   return process.platform === 'linux' && (wanted ?? usableCores() - 1) > 0
 }
 
@@ -85,12 +92,12 @@ export async function startWorkerScaling(
   let before = answered()
   let idleMs = 0
   let growing: Promise<void> | undefined
-  const looking = clock.every(SCALING_INTERVAL_MS, () => {
+  const looking = clock.every(WORKER_SCALING_INTERVAL_MS, () => {
     const answers = answered() - before
     before += answers
-    const perS = (answers * 1_000) / SCALING_INTERVAL_MS
+    const perS = (answers * 1_000) / WORKER_SCALING_INTERVAL_MS
     const isBusy = resources.busyShare() >= thresholds.busyShare
-    idleMs = perS < thresholds.stopPerS ? idleMs + SCALING_INTERVAL_MS : 0
+    idleMs = perS < thresholds.stopPerS ? idleMs + WORKER_SCALING_INTERVAL_MS : 0
     if (growing !== undefined) return
     budget.noteThreads()
     if (idleMs >= WORKER_IDLE_TIMEOUT_MS && readers.count > 0) {

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { AgentCheckDefinition, AgentServiceDefinition, normalizeDefinitionKeys } from '#codec'
 import { validateCheckDefinition, validateServiceDefinition } from './definition-rules.ts'
-import { decodeBody } from './http/request.ts'
+import { decodeJsonBody } from './http/request.ts'
 
 interface Exchange {
   readonly n: number
@@ -26,9 +26,11 @@ function take({ path, body = '' }: Exchange['request']): void {
   const names = { type: 'x', path: '.Alias' }
   const bytes = Buffer.from(body)
   if (path.startsWith('/v1/agent/check/')) {
-    validateCheckDefinition(decodeBody(AgentCheckDefinition, bytes, names, normalizeDefinitionKeys), { scripts: false })
+    validateCheckDefinition(decodeJsonBody(AgentCheckDefinition, bytes, names, normalizeDefinitionKeys), {
+      scripts: false,
+    })
   } else
-    validateServiceDefinition(decodeBody(AgentServiceDefinition, bytes, names, normalizeDefinitionKeys), {
+    validateServiceDefinition(decodeJsonBody(AgentServiceDefinition, bytes, names, normalizeDefinitionKeys), {
       scripts: false,
     })
 }
@@ -58,7 +60,10 @@ test('the ports of a service have valid DNS names, and one port is the default',
   register({ Ports: [port('http'), port('admin', 81, true)], Port: 81 })
   register({ ports: [{ name: 'http', port: 80 }], connect: { native: true } })
   const wrong: readonly (readonly [object, RegExp])[] = [
-    [{ Ports: [port('a.b')] }, /Ports: the name "a.b" must be at most 63 characters of a-z, 0-9 and hyphens, and must not start or end with a hyphen/],
+    [
+      { Ports: [port('a.b')] },
+      /Ports: the name "a.b" must be at most 63 characters of a-z, 0-9 and hyphens, and must not start or end with a hyphen/,
+    ],
     [{ Ports: [port('a'), port('a')] }, /Ports: the name "a" is used twice/],
     [{ Ports: [port('a', 0)] }, /Ports: a port must be between 1 and 65535/],
     [{ Ports: [port('a', 80, true), port('b', 81, true)] }, /only one port can be the default/],

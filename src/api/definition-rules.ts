@@ -12,7 +12,7 @@ import {
   AgentCheckType as CheckType,
   type ServicePort,
 } from '#codec'
-import { isPortName, MAX_PORTS } from '#mesh'
+import { isPortName, MAX_NAMED_PORTS_PER_SERVICE } from '#mesh'
 import { formatErrorList } from './error-list.ts'
 import { apiError } from './errors.ts'
 
@@ -26,13 +26,13 @@ const GATEWAY_META = new Set(['consul-wan-federation'])
 const GATEWAY_KINDS = new Set(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 
 /** Agent settings that affect the validation of service and check definitions. */
-export interface DefinitionRules {
+export interface DefinitionValidationOptions {
   /** Whether script checks are allowed. */
   readonly scripts: boolean
 }
 
 /** Validates a service definition. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
-export function validateServiceDefinition(service: AgentServiceDefinition, rules: DefinitionRules): void {
+export function validateServiceDefinition(service: AgentServiceDefinition, rules: DefinitionValidationOptions): void {
   if (service.Name === '') throw invalid('Missing service name')
   if (isAnyAddress(service.Address)) throw invalid('Invalid service address')
   validateMeta(service)
@@ -52,7 +52,7 @@ export function serviceCheckDefinitions(service: AgentServiceDefinition): AgentC
 }
 
 /** Validates a check definition. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
-export function validateCheckDefinition(check: AgentCheckDefinition, rules: DefinitionRules): void {
+export function validateCheckDefinition(check: AgentCheckDefinition, rules: DefinitionValidationOptions): void {
   if (check.Name === '') throw invalid('Missing check name')
   validateType(check, rules)
 }
@@ -61,7 +61,7 @@ export function validateCheckDefinition(check: AgentCheckDefinition, rules: Defi
 const UNIT_NAME = /^[A-Za-z0-9:_.\\@][A-Za-z0-9:_.\\@-]{0,255}$/
 const STATUSES = new Set(['', 'passing', 'warning', 'critical'])
 
-function validateType(check: AgentCheckType, rules: DefinitionRules): void {
+function validateType(check: AgentCheckType, rules: DefinitionValidationOptions): void {
   if (!STATUSES.has(check.Status)) throw invalid('Bad check status')
   const problem = typeProblem(check)
   if (problem !== undefined) throw invalid(`Invalid check: ${problem}`)
@@ -124,7 +124,8 @@ function portProblems({ Port, Ports, Proxy: sidecar }: AgentServiceDefinition): 
 function namedPortProblems(where: string, ports: readonly ServicePort[]): string[] {
   const names = ports.map(({ Name }) => Name)
   const problems: string[] = []
-  if (ports.length > MAX_PORTS) problems.push(`${where} may have at most ${MAX_PORTS} ports`)
+  if (ports.length > MAX_NAMED_PORTS_PER_SERVICE)
+    problems.push(`${where} may have at most ${MAX_NAMED_PORTS_PER_SERVICE} ports`)
   const wrong = names.find((name) => !isPortName(name))
   if (wrong !== undefined) {
     problems.push(

@@ -21,7 +21,7 @@ import {
   ServiceVirtualIp,
 } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { DnsServer } from './dns/server.ts'
 import type { DnsSettings } from './dns/settings.ts'
 import { type Datacenter, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
@@ -90,7 +90,7 @@ before(async () => {
   const gateway = { Kind: 'ingress-gateway', Address: '10.3.0.2', Port: 8443 }
   await register(federation.dc1, { Node: 'gwnode', Address: '10.3.0.1', Service: service('ig', gateway) })
   const Listeners = [{ Port: 8080, Protocol: 'http', Services: [{ Name: 'web' }, { Name: 'api' }] }]
-  const entry = normalizeAndHashEntry(entryFromValue({ Kind: 'ingress-gateway', Name: 'ig', Listeners }))
+  const entry = normalizeAndHashEntry(decodeEntryValue({ Kind: 'ingress-gateway', Name: 'ig', Listeners }))
   await federation.dc1.state.write((tx) => tx.putConfigEntry(entry))
   const address = ServiceVirtualIp.of({ Service: 'db', Address: '240.0.0.9' })
   await federation.dc1.state.write((tx) => tx.putVirtualAddress(address))

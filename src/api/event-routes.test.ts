@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { decodeUserEvent, UserEvent } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
-import type { AgentPort } from './agent-port.ts'
+import type { AgentBackend } from './agent-backend.ts'
 import type { HttpServer } from './http/server.ts'
 import { createHttpApi } from './http-api.ts'
 import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
@@ -37,7 +37,7 @@ function arrive(event: Partial<UserEvent>): void {
   for (const each of listeners) each()
 }
 
-const agent: AgentPort = {
+const agent: AgentBackend = {
   ...emptyAgent(),
   events: {
     list: () => kept,

@@ -4,8 +4,8 @@
 
 import { aclError } from '#acl'
 import type { Clock, Logger, Metrics, Random } from '#base'
-import type { Endpoints } from '#endpoints'
-import type { AgentPort } from './agent-port.ts'
+import type { RpcEndpoints } from '#endpoints'
+import type { AgentBackend } from './agent-backend.ts'
 import { HttpServer, type HttpServerOptions } from './http/server.ts'
 import { TimeSlicer } from './http/time-slicer.ts'
 import { aclRoutes } from './routes/acl.ts'
@@ -13,7 +13,7 @@ import { aclLoginRoutes } from './routes/acl-login.ts'
 import { agentRoutes } from './routes/agent.ts'
 import { agentTokenRoutes } from './routes/agent-tokens.ts'
 import { catalogRoutes } from './routes/catalog.ts'
-import { configRoutes } from './routes/config.ts'
+import { configEntryRoutes } from './routes/config.ts'
 import { connectAuthorizeRoutes } from './routes/connect-authorize.ts'
 import { connectCaRoutes } from './routes/connect-ca.ts'
 import { coordinateRoutes } from './routes/coordinate.ts'
@@ -23,18 +23,18 @@ import { federationRoutes } from './routes/federation.ts'
 import { federationMemberRoutes } from './routes/federation-members.ts'
 import { healthRoutes } from './routes/health.ts'
 import { intentionRoutes } from './routes/intentions.ts'
-import { invitationRoutes } from './routes/invitations.ts'
+import { federationInvitationRoutes } from './routes/invitations.ts'
 import { keyringRoutes } from './routes/keyring.ts'
 import { kvRoutes } from './routes/kv.ts'
 import { operatorRoutes } from './routes/operator.ts'
 import { peeringRoutes } from './routes/peering.ts'
-import { promotionRoutes } from './routes/promotion.ts'
-import { queryRoutes } from './routes/query.ts'
-import { rotationRoutes } from './routes/rotation.ts'
+import { primaryPromotionRoutes } from './routes/promotion.ts'
+import { preparedQueryRoutes } from './routes/query.ts'
+import { trustRotationRoutes } from './routes/rotation.ts'
 import { sessionRoutes } from './routes/session.ts'
 import { snapshotRoutes } from './routes/snapshot.ts'
-import { summaryRoutes } from './routes/summaries.ts'
-import { trafficRoutes } from './routes/traffic.ts'
+import { catalogSummaryRoutes } from './routes/summaries.ts'
+import { trafficMetricsRoutes } from './routes/traffic.ts'
 import { troubleshootRoutes } from './routes/troubleshoot.ts'
 import { DEFAULT_TXN_MAX_BYTES, txnRoutes } from './routes/txn.ts'
 import { uiCatalogRoutes } from './routes/ui-catalog.ts'
@@ -45,8 +45,8 @@ import { WAN_TRANSLATION_HEADER } from './wan-addresses.ts'
 const DEFAULT_DOMAIN = 'consul'
 
 export interface HttpApiOptions extends Omit<HttpServerOptions, 'routes' | 'acl'> {
-  readonly endpoints: Endpoints
-  readonly agent: AgentPort
+  readonly endpoints: RpcEndpoints
+  readonly agent: AgentBackend
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -98,29 +98,29 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
       ...healthRoutes(context),
       ...kvRoutes(context),
       ...sessionRoutes(context),
-      ...queryRoutes(context),
+      ...preparedQueryRoutes(context),
       ...txnRoutes(context, Math.max(options.txnMaxBytes ?? DEFAULT_TXN_MAX_BYTES, endpoints.maxValueBytes)),
       ...coordinateRoutes(context),
-      ...configRoutes(context),
+      ...configEntryRoutes(context),
       ...discoveryChainRoutes(context),
       ...intentionRoutes(context),
       ...connectCaRoutes(context, agent),
       ...connectAuthorizeRoutes(context),
       ...eventRoutes(context, agent),
       ...federationRoutes(context, agent),
-      ...promotionRoutes(context),
-      ...invitationRoutes(context),
+      ...primaryPromotionRoutes(context),
+      ...federationInvitationRoutes(context),
       ...keyringRoutes(context),
       ...operatorRoutes(context),
       ...peeringRoutes(context),
       ...federationMemberRoutes(context),
-      ...rotationRoutes(context),
+      ...trustRotationRoutes(context),
       ...snapshotRoutes(context),
-      ...trafficRoutes(context),
+      ...trafficMetricsRoutes(context),
       ...troubleshootRoutes(context, agent),
       ...uiTopologyRoutes(context),
       ...uiCatalogRoutes(context, options.domain ?? DEFAULT_DOMAIN),
-      ...summaryRoutes(context),
+      ...catalogSummaryRoutes(context),
       ...(options.ui ? uiRoutes(endpoints) : []),
     ],
   })

@@ -3,15 +3,15 @@
  * /v1/agent.
  */
 export type {
+  AgentBackend,
   AgentMember,
-  AgentPort,
   AgentSelf,
   AgentVersion,
   AuthorizeRegistration,
   CheckStatus,
-} from './agent-port.ts'
+} from './agent-backend.ts'
 export {
-  type DefinitionRules,
+  type DefinitionValidationOptions,
   serviceCheckDefinitions,
   validateCheckDefinition,
   validateServiceDefinition,
@@ -20,9 +20,9 @@ export { DnsServer } from './dns/server.ts'
 export { DEFAULT_DNS_SETTINGS, type DnsSettings } from './dns/settings.ts'
 export { apiError } from './errors.ts'
 export { DEFAULT_MAX_CONNECTIONS_PER_CLIENT } from './http/connections.ts'
-export type { ListenAddress, Listener } from './http/ports.ts'
+export type { HttpListener, ListenAddress } from './http/ports.ts'
 export type { HttpServer } from './http/server.ts'
 export { createHttpApi } from './http-api.ts'
-export { metricsDump } from './routes/metrics.ts'
+export { formatMetricsDump } from './routes/metrics.ts'
 export { DEFAULT_TXN_MAX_BYTES } from './routes/txn.ts'
 export { WorkerPool } from './workers/worker-pool.ts'

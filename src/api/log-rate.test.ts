@@ -8,7 +8,7 @@ import { connect } from 'node:net'
 import { after, before, test } from 'node:test'
 import { type LogFields, ManualClock, Metrics, seededRandom, silentLogger } from '#base'
 import { DnsServer } from './dns/server.ts'
-import type { CallHandler } from './http/route.ts'
+import type { UncachedHandler } from './http/route.ts'
 import { HttpServer } from './http/server.ts'
 import { get, open } from './http/testing/raw-client-fixture.ts'
 import { type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
@@ -46,7 +46,7 @@ test('a client that disconnects during its body logs nothing, and a failing hand
   const { lines, base } = recording()
   const started = Promise.withResolvers<void>()
   const ended = Promise.withResolvers<void>()
-  const reads: CallHandler = {
+  const reads: UncachedHandler = {
     kind: 'call',
     run: async (asked) => {
       started.resolve()
@@ -54,7 +54,7 @@ test('a client that disconnects during its body logs nothing, and a failing hand
       return { status: 200, headers: [], body }
     },
   }
-  const fails: CallHandler = { kind: 'call', run: () => Promise.reject(new Error('a bug')) }
+  const fails: UncachedHandler = { kind: 'call', run: () => Promise.reject(new Error('a bug')) }
   const server = new HttpServer({ ...base, routes: [{ pattern: '/v1/x', methods: { PUT: reads, GET: fails } }] })
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const leaving = connect(port, '127.0.0.1')

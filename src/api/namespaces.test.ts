@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { NodeService, RegisterRequest, ServiceConnect, ServiceVirtualIp } from '#codec'
 import { catalog } from '#endpoints'
-import { parseLookup } from './dns/lookup.ts'
-import { Responder } from './dns/responder.ts'
+import { parseDnsLookup } from './dns/lookup.ts'
+import { DnsResponder } from './dns/responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './dns/settings.ts'
 import { createHttpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
@@ -20,7 +20,7 @@ const oracle: {
 } = createRequire(import.meta.url)('dns-packet')
 
 let federation: TwoDatacenters
-let responder: Responder
+let responder: DnsResponder
 
 async function register(datacenter: 'dc1' | 'dc2', name: string, n: number): Promise<void> {
   const Service = NodeService.of({ Service: name, Port: n, Tags: ['v1'], Connect: ServiceConnect.of({ Native: true }) })
@@ -35,7 +35,7 @@ before(async () => {
   await register('dc2', 'prod_api', 3)
   await register('dc1', 'ingress_api', 4)
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
-  responder = new Responder({ ...base, endpoints: federation.dc1.endpoints }, DEFAULT_DNS_SETTINGS)
+  responder = new DnsResponder({ ...base, endpoints: federation.dc1.endpoints }, DEFAULT_DNS_SETTINGS)
 })
 after(() => federation.close())
 
@@ -105,7 +105,7 @@ test('virtual names select a namespace, a port or a pod, and a datacenter wins o
 })
 
 test('a cached namespaced answer is invalidated, also for worker threads, and an ambiguous name is not cached', async () => {
-  for (let times = 0; times <= ADMISSION_THRESHOLD; times++)
+  for (let times = 0; times <= CACHE_ADMISSION_THRESHOLD; times++)
     await expectAnswers({ 'later.service.prod.ns': 'NXDOMAIN', 'api.service.ingress.ns': '10.0.0.4' })
   const shared = responder.share(query('later.service.prod.ns'))
   assert.ok(shared)
@@ -135,7 +135,7 @@ test('?ns= selects the namespace of a service lookup, and is still rejected wher
   assert.equal(await get('catalog/services?ns=prod'), 400)
 })
 
-test('parseLookup() reads every name of the form <name>.<kind>[.<datacenter>] without a namespace first', () => {
+test('parseDnsLookup() reads every name of the form <name>.<kind>[.<datacenter>] without a namespace first', () => {
   const random = seededRandom(36)
   const zone = { domain: 'consul', altDomain: '', datacenter: 'dc1' }
   const kinds = ['service', 'connect', 'ingress', 'virtual']
@@ -146,6 +146,6 @@ test('parseLookup() reads every name of the form <name>.<kind>[.<datacenter>] wi
     const [service, datacenter] = [pick(words), pick(datacenters)]
     const prefix = Array.from({ length: random.int(5) }, () => pick(words))
     const labels = [...prefix, service, pick(kinds), datacenter, ...(random.int(2) ? ['dc'] : []), 'consul']
-    assert.partialDeepStrictEqual(parseLookup(labels, zone), { service, datacenter }, labels.join('.'))
+    assert.partialDeepStrictEqual(parseDnsLookup(labels, zone), { service, datacenter }, labels.join('.'))
   }
 })

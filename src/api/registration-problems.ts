@@ -7,7 +7,7 @@
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
-import type { Registration } from '#endpoints'
+import type { RegistrationToAuthorize } from '#endpoints'
 import { findIntroducedRegistrationProblem } from '#mesh'
 import { apiError } from './errors.ts'
 
@@ -34,7 +34,7 @@ export function validateServiceChange(service: Described, before: Described | un
  *
  * @throws HanseError INVALID_DEFINITION
  */
-export function rejectInvalidProxies({ services, held }: Registration, datacenter: string): void {
+export function rejectInvalidProxies({ services, held }: RegistrationToAuthorize, datacenter: string): void {
   for (const service of services) {
     const problem = findIntroducedRegistrationProblem(service, held.services(service.ID)[0], datacenter)
     if (problem === undefined) continue

@@ -13,7 +13,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import type { Listener } from './http/ports.ts'
+import type { HttpListener } from './http/ports.ts'
 import type { HttpServer } from './http/server.ts'
 import { createHttpApi } from './http-api.ts'
 import {
@@ -108,7 +108,7 @@ after(async () => {
   await federation.close()
 })
 
-async function serve({ endpoints }: Datacenter): Promise<Listener> {
+async function serve({ endpoints }: Datacenter): Promise<HttpListener> {
   const base = { clock: systemClock, random: seededRandom(7), log: silentLogger, metrics: new Metrics() }
   const server = createHttpApi({ ...base, endpoints, agent: emptyAgent() })
   servers.push(server)

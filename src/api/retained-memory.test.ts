@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { HealthCheck, Node } from '#codec'
 import { DnsServer } from './dns/server.ts'
 import { get, open } from './http/testing/raw-client-fixture.ts'
@@ -48,7 +48,7 @@ async function keptBy(ask: (round: number) => unknown): Promise<number> {
   const atFirst = used()
   for (let round = 0; round < ROUNDS; round++) {
     await change('n0', `${round}`)
-    for (let times = 0; times < ADMISSION_THRESHOLD; times++) await ask(round)
+    for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) await ask(round)
   }
   return used() - atFirst
 }

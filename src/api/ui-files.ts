@@ -6,13 +6,13 @@
  * an ACL check.
  */
 import { readdirSync, readFileSync } from 'node:fs'
-import { codeOf, HANSE_VERSION } from '#base'
-import type { Endpoints } from '#endpoints'
+import { errorCodeOf, HANSE_VERSION } from '#base'
+import type { RpcEndpoints } from '#endpoints'
 import { ENTRY_KINDS } from '#mesh'
-import { gzipBytes, gzipHeaders } from './http/gzip.ts'
+import { gzipBytes, withGzipHeaders } from './http/gzip.ts'
 import type { ApiRequest } from './http/request.ts'
-import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
-import { type Route, requestHandler } from './http/route.ts'
+import { type ApiResponse, type HeaderList, TEXT_CONTENT_TYPE_HEADER } from './http/response.ts'
+import { type Route, uncachedHandler } from './http/route.ts'
 
 /**
  * The directory of the built web interface. The relative path is the same in a source checkout and in a released
@@ -55,7 +55,7 @@ interface File {
   readonly zipped: ApiResponse
 }
 
-export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatacenter' | 'acl'>): Route[] {
+export function uiRoutes(endpoints: Pick<RpcEndpoints, 'datacenter' | 'primaryDatacenter' | 'acl'>): Route[] {
   let files: ReadonlyMap<string, File> | undefined
   let primary = ''
   const serve = (request: ApiRequest): ApiResponse => {
@@ -74,10 +74,10 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
     if (file === undefined) return notFound(files.has(PAGE))
     return /\bgzip\b/.test(request.header('accept-encoding') ?? '') ? file.zipped : file.plain
   }
-  const toPage = requestHandler(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
-  const robots = requestHandler(() => ({
+  const toPage = uncachedHandler(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
+  const robots = uncachedHandler(() => ({
     status: 200,
-    headers: TEXT_TYPE,
+    headers: TEXT_CONTENT_TYPE_HEADER,
     body: Buffer.from('User-agent: *\nDisallow: /\n'),
   }))
   return [
@@ -85,7 +85,7 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
     { pattern: '/robots.txt', methods: { GET: robots }, rejectsParams: 'nothing' },
     { pattern: '/', methods: { GET: toPage }, rejectsParams: 'nothing' },
     { pattern: '/ui', methods: { GET: toPage }, rejectsParams: 'nothing' },
-    { pattern: '/ui/', methods: { GET: requestHandler(serve) }, rejectsParams: 'nothing' },
+    { pattern: '/ui/', methods: { GET: uncachedHandler(serve) }, rejectsParams: 'nothing' },
   ]
 }
 
@@ -100,7 +100,7 @@ function entryKinds(): object {
 
 function notFound(isBuilt: boolean): ApiResponse {
   const text = isBuilt ? 'No such file\n' : 'The web interface is not built in this checkout: run "npm run build"\n'
-  return { status: 404, headers: [...TEXT_TYPE, ...SECURITY_HEADERS], body: Buffer.from(text) }
+  return { status: 404, headers: [...TEXT_CONTENT_TYPE_HEADER, ...SECURITY_HEADERS], body: Buffer.from(text) }
 }
 
 /** Reads all files, both plain and gzipped. Returns none if the web interface is not built. */
@@ -112,7 +112,7 @@ function readFiles(facts: object): ReadonlyMap<string, File> {
       const body = name === PAGE ? Buffer.from(read.toString().replace(SETTINGS_PLACEHOLDER, () => text)) : read
       const type = TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
       const headers = ['Content-Type', type, ...(name === PAGE ? NO_CACHE : CACHE_FOREVER), ...SECURITY_HEADERS]
-      const zipped = { status: 200, headers: gzipHeaders(headers), body: gzipBytes(body) }
+      const zipped = { status: 200, headers: withGzipHeaders(headers), body: gzipBytes(body) }
       return [name, { plain: { status: 200, headers, body }, zipped }]
     }),
   )
@@ -124,7 +124,7 @@ function namesOf(folder: URL): string[] {
       .filter((entry) => entry.isFile())
       .map((entry) => (entry.parentPath.endsWith('assets') ? `assets/${entry.name}` : entry.name))
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return []
+    if (errorCodeOf(error) === 'ENOENT') return []
     throw error
   }
 }

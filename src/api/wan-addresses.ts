@@ -5,7 +5,7 @@
  * Source: the public configuration reference, `translate_wan_addrs`.
  */
 import type { CheckServiceNode, Node, NodeService, ServiceNode } from '#codec'
-import type { Endpoints } from '#endpoints'
+import type { RpcEndpoints } from '#endpoints'
 
 /** The tag of the WAN address. */
 const WAN = 'wan'
@@ -14,13 +14,13 @@ const WAN = 'wan'
 export const WAN_TRANSLATION_HEADER = { 'X-Consul-Translate-Addresses': 'true' }
 
 export interface WanTranslationContext {
-  readonly endpoints: Pick<Endpoints, 'datacenter'>
+  readonly endpoints: Pick<RpcEndpoints, 'datacenter'>
   /** Whether WAN address translation is enabled (`translate_wan_addrs`). */
   readonly translateWanAddresses?: boolean
 }
 
 /** Returns whether results from a datacenter must be translated. An empty name means the local datacenter. */
-export function translatesWanAddresses(
+export function shouldTranslateWanAddresses(
   { endpoints, translateWanAddresses }: WanTranslationContext,
   datacenter: string,
 ): boolean {

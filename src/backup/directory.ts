@@ -14,7 +14,7 @@ const OWNER_ONLY_DIRECTORY = 0o700
  * @param writer - this server's node ID, used in the temporary file's name. The server reuses that name, so crashes
  *   leave at most one temporary file per server.
  */
-export function directoryDestination(directory: string, writer: string): BackupDestination {
+export function directoryBackupDestination(directory: string, writer: string): BackupDestination {
   return {
     kind: 'directory',
     location: directory,

@@ -2,7 +2,7 @@
  * Encrypts backups in the age format (https://age-encryption.org/v1), so that servers need only a public key and the
  * `age` tool can also decrypt a backup.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { backupError } from './errors.ts'
 
 const BECH32 = 'qpzry9x8gf2tvdw0s3jn54khce6mua7l'
@@ -77,7 +77,7 @@ export async function* decryptBackup(
   } catch (error) {
     // Replace the library's "invalid version" message, which quotes the input's first line. That line could be a secret
     // if the user passed a key file instead of a backup.
-    const reason = /invalid version/.test(messageOf(error)) ? 'it is not in the age format' : messageOf(error)
+    const reason = /invalid version/.test(errorMessageOf(error)) ? 'it is not in the age format' : errorMessageOf(error)
     throw backupError('BACKUP_UNDECRYPTABLE', { reason })
   }
 }

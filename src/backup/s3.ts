@@ -2,7 +2,7 @@
  * Stores backups in an S3 or S3-compatible bucket.
  */
 import { readFile } from 'node:fs/promises'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import type { BackupDestination } from './destination.ts'
 import { backupError } from './errors.ts'
 
@@ -23,7 +23,7 @@ export interface S3Settings {
  * Creates an S3 backup destination. Each operation rereads the credentials file, so credentials can be rotated without
  * a restart.
  */
-export function s3Destination({ bucketUrl, region, prefix, credentialsFile }: S3Settings): BackupDestination {
+export function s3BackupDestination({ bucketUrl, region, prefix, credentialsFile }: S3Settings): BackupDestination {
   const connect = async (signal: AbortSignal) => {
     const { S3mini } = await import('s3mini')
     const credentials = await readCredentials(credentialsFile)
@@ -56,7 +56,7 @@ export function s3Destination({ bucketUrl, region, prefix, credentialsFile }: S3
 /** Reads the first profile of an AWS shared credentials file. @throws BACKUP_BAD_CREDENTIALS */
 async function readCredentials(path: string): Promise<{ accessKeyId: string; secretAccessKey: string }> {
   const text = await readFile(path, 'utf8').catch((error: unknown) => {
-    throw backupError('BACKUP_BAD_CREDENTIALS', { path, reason: codeOf(error) ?? messageOf(error) })
+    throw backupError('BACKUP_BAD_CREDENTIALS', { path, reason: errorCodeOf(error) ?? errorMessageOf(error) })
   })
   const profile = text.split(/^\s*\[.*\]\s*$/m).find((part) => /^\s*aws_/im.test(part)) ?? ''
   const setting = (key: string) => new RegExp(`^[ \\t]*${key}[ \\t]*=[ \\t]*([!-~]+)\\s*$`, 'im').exec(profile)?.[1]

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { Metrics, silentLogger, systemRandom, type Timer } from '#base'
-import { buildSnapshotMeta, encodeRecords, readArchive, writeArchive } from '#snapshot'
+import { buildSnapshotMeta, createArchiveStream, encodeRecords, readArchive } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
-import { directoryDestination } from './directory.ts'
+import { directoryBackupDestination } from './directory.ts'
 import { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 import { BackupSchedule } from './schedule.ts'
 
@@ -25,7 +25,12 @@ function archive() {
   const chunks = async function* () {
     yield bytes
   }
-  return writeArchive(meta, { chunks, sum: createHash('sha256').update(bytes).digest('hex') }, START_MS, () => {})
+  return createArchiveStream(
+    meta,
+    { chunks, sum: createHash('sha256').update(bytes).digest('hex') },
+    START_MS,
+    () => {},
+  )
 }
 
 function folder(t: TestContext): string {
@@ -87,7 +92,7 @@ test('writes one private, encrypted backup per interval, and deletes only its ow
     'dc1-bbbbbbbb-20200101T000000Z.snap.age',
   ]
   for (const name of foreign) writeFileSync(join(directory, name), '')
-  const { idle, wake, schedule } = server(t, directoryDestination(directory, 'n'))
+  const { idle, wake, schedule } = server(t, directoryBackupDestination(directory, 'n'))
   assert.equal(await idle(), HOUR_MS)
   await wake()
   await wake()
@@ -104,12 +109,12 @@ test('writes one private, encrypted backup per interval, and deletes only its ow
 
 test('a restart keeps the schedule, and a follower writes only if the leader has not', async (t) => {
   const directory = folder(t)
-  const follower = server(t, directoryDestination(directory, 'f'), { leader: false })
+  const follower = server(t, directoryBackupDestination(directory, 'f'), { leader: false })
   await follower.idle()
   assert.deepEqual(readdirSync(directory), [])
-  await server(t, directoryDestination(directory, 'n')).idle()
+  await server(t, directoryBackupDestination(directory, 'n')).idle()
   await follower.wake()
-  const restarted = server(t, directoryDestination(directory, 'n'), { wallMs: START_MS + HOUR_MS / 4 })
+  const restarted = server(t, directoryBackupDestination(directory, 'n'), { wallMs: START_MS + HOUR_MS / 4 })
   assert.equal(await restarted.idle(), HOUR_MS * 0.75)
   assert.equal(readdirSync(directory).length, 1)
   await follower.wake()
@@ -119,7 +124,7 @@ test('a restart keeps the schedule, and a follower writes only if the leader has
 
 test('a backup that does not read back is deleted and replaces no good one, and the backups become late', async (t) => {
   const directory = folder(t)
-  const real = directoryDestination(directory, 'n')
+  const real = directoryBackupDestination(directory, 'n')
   let isFaulty = false
   const read: BackupDestination['read'] = async function* (name, signal) {
     for await (const chunk of real.read(name, signal)) yield isFaulty ? chunk.subarray(0, -1) : chunk
@@ -140,7 +145,7 @@ test('a backup that does not read back is deleted and replaces no good one, and 
 test('a backup that can be neither read back nor deleted does not count as a backup', async (t) => {
   const directory = folder(t)
   const denied = () => assert.fail('access denied')
-  const writeOnly = { ...directoryDestination(directory, 'n'), read: denied, delete: async () => denied() }
+  const writeOnly = { ...directoryBackupDestination(directory, 'n'), read: denied, delete: async () => denied() }
   const { idle, wake, schedule } = server(t, writeOnly)
   await idle()
   assert.equal(await wake(), HOUR_MS - 60_000)
@@ -153,7 +158,7 @@ test('a backup that can be neither read back nor deleted does not count as a bac
 test('a destination that has never worked is a problem at once', async (t) => {
   const file = join(folder(t), 'file')
   writeFileSync(file, '')
-  const { idle, schedule } = server(t, directoryDestination(join(file, 'backups'), 'n'))
+  const { idle, schedule } = server(t, directoryBackupDestination(join(file, 'backups'), 'n'))
   await idle()
   assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist \(ENOTDIR/)
 })

@@ -7,11 +7,11 @@
  * schedule.
  */
 import type { Readable } from 'node:stream'
-import { type Clock, type Logger, type Metrics, messageOf, type Random, sleep } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics, type Random, sleep } from '#base'
 import type { BackupDestination } from './destination.ts'
-import { directoryDestination } from './directory.ts'
+import { directoryBackupDestination } from './directory.ts'
 import { backupError } from './errors.ts'
-import { type S3Settings, s3Destination } from './s3.ts'
+import { type S3Settings, s3BackupDestination } from './s3.ts'
 import { BackupSeries } from './series.ts'
 
 /** Maximum time for one attempt: listing, writing, verifying and pruning. */
@@ -90,8 +90,8 @@ export class BackupSchedule {
   constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly BackupDestination[]) {
     const { directory, s3 } = settings
     const configured = [
-      ...(directory === undefined ? [] : [directoryDestination(directory, dependencies.nodeId)]),
-      ...(s3 === undefined ? [] : [s3Destination(s3)]),
+      ...(directory === undefined ? [] : [directoryBackupDestination(directory, dependencies.nodeId)]),
+      ...(s3 === undefined ? [] : [s3BackupDestination(s3)]),
     ]
     this.#settings = settings
     this.#dependencies = dependencies
@@ -220,6 +220,6 @@ export class BackupSchedule {
 
 /** Formats an error together with its `cause`, because `fetch` reports every network error as "fetch failed". */
 function describeFailure(error: unknown): string {
-  const cause = error instanceof TypeError && error.cause !== undefined ? `: ${messageOf(error.cause)}` : ''
-  return `${messageOf(error)}${cause}`
+  const cause = error instanceof TypeError && error.cause !== undefined ? `: ${errorMessageOf(error.cause)}` : ''
+  return `${errorMessageOf(error)}${cause}`
 }

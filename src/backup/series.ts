@@ -6,7 +6,7 @@
  * applies per series, so that server never deletes the older backups that are needed for recovery.
  */
 import type { Readable } from 'node:stream'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { readArchive } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
 import { decryptBackup, encryptBackup, generateBackupKey } from './encryption.ts'
@@ -18,7 +18,7 @@ const STAMP = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.snap\.age$/
 const CLEANUP_TIMEOUT_MS = 5000
 
 /** A backup's file name, and the timestamp parsed from that name. */
-export interface Backup {
+export interface BackupFile {
   readonly name: string
   readonly wallMs: number
 }
@@ -35,7 +35,7 @@ export class BackupSeries {
   }
 
   /** Lists the backups, newest first. Files with other names are ignored. */
-  async list(signal: AbortSignal): Promise<readonly Backup[]> {
+  async list(signal: AbortSignal): Promise<readonly BackupFile[]> {
     const names = await this.#destination.list(this.#prefix, signal)
     const backups = names.flatMap((name) => {
       const stamp = name.slice(this.#prefix.length)
@@ -52,7 +52,12 @@ export class BackupSeries {
    *
    * @throws BACKUP_NOT_VERIFIED after deleting the backup, and the destination's errors
    */
-  async add(archive: Readable, recipients: readonly string[], wallMs: number, signal: AbortSignal): Promise<Backup> {
+  async add(
+    archive: Readable,
+    recipients: readonly string[],
+    wallMs: number,
+    signal: AbortSignal,
+  ): Promise<BackupFile> {
     const name = `${this.#prefix}${new Date(wallMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')}${SUFFIX}`
     const verifier = await generateBackupKey()
     await this.#destination.write(name, encryptBackup(archive, [...recipients, verifier.recipient]), signal)
@@ -60,13 +65,13 @@ export class BackupSeries {
       await readArchive(decryptBackup(this.#destination.read(name, signal), verifier.identity), { onState: () => {} })
     } catch (error) {
       await this.#destination.delete(name, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {})
-      throw backupError('BACKUP_NOT_VERIFIED', { name, reason: messageOf(error) }, error)
+      throw backupError('BACKUP_NOT_VERIFIED', { name, reason: errorMessageOf(error) }, error)
     }
     return { name, wallMs }
   }
 
   /** Keeps the newest `retain` backups and deletes the older ones. Backups dated after `latest` are left alone. */
-  async prune(latest: Backup, retain: number, signal: AbortSignal): Promise<void> {
+  async prune(latest: BackupFile, retain: number, signal: AbortSignal): Promise<void> {
     // Skip files with future timestamps. Counting them towards `retain` would cause valid backups to be deleted.
     const past = (await this.list(signal)).filter(({ wallMs }) => wallMs <= latest.wallMs)
     for (const { name } of past.slice(retain)) await this.#destination.delete(name, signal)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CHUNK_ITEMS, ChunkedMemo } from './chunked-memo.ts'
+import { ChunkedListMemo, TARGET_ITEMS_PER_CHUNK } from './chunked-memo.ts'
 import { seededRandom } from './random.ts'
 
 interface Item {
@@ -15,10 +15,10 @@ const items = (count: number): Item[] => Array.from({ length: count }, (_, value
 test('the memoized list equals the per-item results, however the input list changes', () => {
   const random = seededRandom(1)
   // Each item maps to zero, one or two results.
-  const doubled = new ChunkedMemo((all: readonly Item[]) =>
+  const doubled = new ChunkedListMemo((all: readonly Item[]) =>
     all.flatMap(({ value }) => Array.from({ length: value % 3 }, () => ({ value: value * 2 }))),
   )
-  const text = new ChunkedMemo((all: readonly Item[]) => [{ text: all.map(({ value }) => `${value};`).join('') }])
+  const text = new ChunkedListMemo((all: readonly Item[]) => [{ text: all.map(({ value }) => `${value};`).join('') }])
   let list = items(1_000)
   for (let change = 0; change < 500; change++) {
     const at = random.int(list.length + 1)
@@ -39,11 +39,11 @@ test('the memoized list equals the per-item results, however the input list chan
 
 test('a change at any position recomputes only a few chunks, also in a chained memo', () => {
   let looked = 0
-  const copied = new ChunkedMemo((all: readonly Item[]) => {
+  const copied = new ChunkedListMemo((all: readonly Item[]) => {
     looked += all.length
     return all.map(({ value }) => ({ value }))
   })
-  const again = new ChunkedMemo((all: readonly Item[]) => {
+  const again = new ChunkedListMemo((all: readonly Item[]) => {
     looked += all.length
     return [...all]
   })
@@ -54,6 +54,6 @@ test('a change at any position recomputes only a few chunks, also in a chained m
     looked = 0
     list = list.toSpliced(random.int(list.length), random.int(2), ...items(random.int(2)))
     again.get(copied.get(list))
-    assert.ok(looked <= 2 * 3 * CHUNK_ITEMS, `${looked} items at change ${change}`)
+    assert.ok(looked <= 2 * 3 * TARGET_ITEMS_PER_CHUNK, `${looked} items at change ${change}`)
   }
 })

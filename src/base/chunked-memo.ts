@@ -10,7 +10,7 @@
  * The target number of items per chunk. As items are inserted, a chunk can grow to twice this size before it is split.
  * Each change recomputes the whole chunk.
  */
-export const CHUNK_ITEMS = 64
+export const TARGET_ITEMS_PER_CHUNK = 64
 
 type Items = readonly object[]
 
@@ -20,7 +20,7 @@ const chunkAt = new WeakMap<object, Items>()
 const chunksOf = new WeakMap<Items, readonly Items[]>()
 
 /** Memoizes a list transformation chunk by chunk. */
-export class ChunkedMemo<I extends object, O extends object> {
+export class ChunkedListMemo<I extends object, O extends object> {
   readonly #make: (items: readonly I[]) => readonly O[]
   /** Memoized output per chunk. */
   readonly #outputs = new WeakMap<Items, readonly O[]>()
@@ -68,9 +68,9 @@ function chunked<I extends object>(list: readonly I[]): readonly (readonly I[])[
  * chunk, so that the chunks after a changed item stay the same.
  */
 function chunkEnd(list: Items, from: number): number {
-  const most = Math.min(from + 2 * CHUNK_ITEMS, list.length)
+  const most = Math.min(from + 2 * TARGET_ITEMS_PER_CHUNK, list.length)
   for (let end = from + 1; end < most; end++) if (chunkAt.has(list[end]!)) return end
-  return most === list.length ? most : from + CHUNK_ITEMS
+  return most === list.length ? most : from + TARGET_ITEMS_PER_CHUNK
 }
 
 function matchesAt(list: Items, from: number, items: Items): boolean {

@@ -4,7 +4,7 @@
  */
 
 /** A handle for cancelling a scheduled task. */
-export interface Deadline {
+export interface DeadlineHandle {
   cancel(): void
 }
 
@@ -24,7 +24,7 @@ export class DeadlineQueue {
   #order = 0
   #cancelled = 0
 
-  schedule(atMs: number, task: () => void): Deadline {
+  schedule(atMs: number, task: () => void): DeadlineHandle {
     const entry: ScheduledTask = { atMs, order: this.#order++, task }
     this.#heap.push(entry)
     this.#up(this.#heap.length - 1)

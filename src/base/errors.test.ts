@@ -3,10 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { messageOf } from './errors.ts'
+import { errorMessageOf } from './errors.ts'
 
-test('messageOf() joins the inner messages of an AggregateError that has no message', () => {
+test('errorMessageOf() joins the inner messages of an AggregateError that has no message', () => {
   const refused = ['127.0.0.1:1', '[::1]:1'].map((address) => new Error(`connect ECONNREFUSED ${address}`))
-  assert.equal(messageOf(new AggregateError(refused)), 'connect ECONNREFUSED 127.0.0.1:1, connect ECONNREFUSED [::1]:1')
-  assert.equal(messageOf(new AggregateError(refused, 'both')), 'both')
+  assert.equal(
+    errorMessageOf(new AggregateError(refused)),
+    'connect ECONNREFUSED 127.0.0.1:1, connect ECONNREFUSED [::1]:1',
+  )
+  assert.equal(errorMessageOf(new AggregateError(refused, 'both')), 'both')
 })

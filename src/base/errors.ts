@@ -71,9 +71,9 @@ export function errorTable<T extends Record<string, ErrorDefinition<never>>>(tab
 export type ErrorCode<Table extends { readonly codes: readonly string[] }> = Table['codes'][number]
 
 /** Returns the message of any thrown value. */
-export function messageOf(thrown: unknown): string {
+export function errorMessageOf(thrown: unknown): string {
   // Connecting to a name with several addresses fails with an AggregateError, whose own message is empty.
-  if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(messageOf).join(', ')
+  if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(errorMessageOf).join(', ')
   return thrown instanceof Error ? thrown.message : String(thrown)
 }
 
@@ -81,7 +81,7 @@ export function messageOf(thrown: unknown): string {
  * Returns the `code` of a HanseError or of a system error such as ECONNREFUSED, or undefined if there is none. To test
  * for a specific HanseError, use the `is()` function of its error table instead.
  */
-export function codeOf(thrown: unknown): string | undefined {
+export function errorCodeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined
   return typeof thrown.code === 'string' ? thrown.code : undefined
 }

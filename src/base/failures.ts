@@ -8,10 +8,10 @@
 import { inspect } from 'node:util'
 import { isMainThread } from 'node:worker_threads'
 import { setTimerErrorHandler } from './clock.ts'
-import { codeOf } from './errors.ts'
+import { errorCodeOf } from './errors.ts'
 
 /** Receives a description of what failed and the thrown value. */
-export type ReportFailure = (what: string, thrown: unknown) => void
+export type FailureReporter = (what: string, thrown: unknown) => void
 
 /** Error codes of sockets, TLS and HTTP, for both invalid values and connection failures. */
 const CONNECTION_ERROR_CODES =
@@ -25,7 +25,7 @@ const SOCKET_SYSCALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo',
  * @param options.holdsData - false if the thread has no data that could be left inconsistent; it then survives every
  *   exception
  */
-export function surviveUncaughtErrors(report: ReportFailure, { holdsData }: { readonly holdsData: boolean }): void {
+export function surviveUncaughtErrors(report: FailureReporter, { holdsData }: { readonly holdsData: boolean }): void {
   setTimerErrorHandler((thrown) => report('uncaught exception in a timer task', thrown))
   process.on('uncaughtException', (thrown: unknown) => {
     if (holdsData && !isConnectionError(thrown)) crash(thrown)
@@ -47,5 +47,5 @@ function isConnectionError(thrown: unknown): boolean {
   // Connecting to a name with several addresses fails with one error for each.
   if (thrown instanceof AggregateError && thrown.errors.length > 0) return thrown.errors.every(isConnectionError)
   const call = typeof thrown === 'object' && thrown !== null && 'syscall' in thrown ? thrown.syscall : undefined
-  return CONNECTION_ERROR_CODES.test(codeOf(thrown) ?? '') || SOCKET_SYSCALLS.has(call)
+  return CONNECTION_ERROR_CODES.test(errorCodeOf(thrown) ?? '') || SOCKET_SYSCALLS.has(call)
 }

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FairSlots } from './fair-slots.ts'
+import { FairEvictionSet } from './fair-slots.ts'
 import { seededRandom } from './random.ts'
 
 test('when all slots are taken, the holder with the most loses its oldest', () => {
-  const places = new FairSlots<string>(4)
+  const places = new FairEvictionSet<string>(4)
   for (const item of ['g1', 'g2', 'g3']) assert.equal(places.acquire('greedy', item), undefined)
   assert.equal(places.acquire('modest', 'm1'), undefined)
   assert.equal(places.acquire('modest', 'm2'), 'g1')
@@ -19,7 +19,7 @@ test('when all slots are taken, the holder with the most loses its oldest', () =
 })
 
 test('a holder with few slots keeps them, however many the others request', () => {
-  const places = new FairSlots<number>(1000)
+  const places = new FairEvictionSet<number>(1000)
   const random = seededRandom(7)
   const modest = new Set([1, 2, 3])
   for (const item of modest) places.acquire('modest', item)

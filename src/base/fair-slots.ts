@@ -10,7 +10,7 @@
 const RANKS = 32
 
 /** Holds up to `limit` items, grouped by holder, and picks the item to evict when another is added. */
-export class FairSlots<T> {
+export class FairEvictionSet<T> {
   readonly limit: number
   /** Each holder's items, oldest first. */
   readonly #holders = new Map<string, Set<T>>()

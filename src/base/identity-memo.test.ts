@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { IdentityMemo } from './identity-memo.ts'
+import { ObjectIdentityMemo } from './identity-memo.ts'
 
 test('a value is computed once for the same inputs, and again for different or additional inputs', () => {
-  const made = new IdentityMemo<object>()
+  const made = new ObjectIdentityMemo<object>()
   const [a, b] = [{}, {}]
   const get = (...inputs: readonly object[]) => made.get(inputs, () => ({}))
   const first = get(a, b)
@@ -17,7 +17,7 @@ test('a value is computed once for the same inputs, and again for different or a
 })
 
 test('a computation that throws is retried', () => {
-  const made = new IdentityMemo<number>()
+  const made = new ObjectIdentityMemo<number>()
   const input = {}
   const fail = () => {
     throw new Error('not yet')

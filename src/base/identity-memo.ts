@@ -3,8 +3,8 @@
  */
 
 /** Memoizes a function's result for as long as its input objects are alive. */
-export class IdentityMemo<T> {
-  #byNext: WeakMap<object, IdentityMemo<T>> | undefined
+export class ObjectIdentityMemo<T> {
+  #byNext: WeakMap<object, ObjectIdentityMemo<T>> | undefined
   #made: { readonly value: T } | undefined
 
   /**
@@ -12,17 +12,17 @@ export class IdentityMemo<T> {
    * @param inputs - everything that `make` reads and that can differ between calls
    */
   get(inputs: readonly object[], make: () => T): T {
-    let node: IdentityMemo<T> = this
+    let node: ObjectIdentityMemo<T> = this
     for (const input of inputs) node = node.#after(input)
     node.#made ??= { value: make() }
     return node.#made.value
   }
 
-  #after(input: object): IdentityMemo<T> {
+  #after(input: object): ObjectIdentityMemo<T> {
     this.#byNext ??= new WeakMap()
     const known = this.#byNext.get(input)
     if (known) return known
-    const next = new IdentityMemo<T>()
+    const next = new ObjectIdentityMemo<T>()
     this.#byNext.set(input, next)
     return next
   }

@@ -8,12 +8,12 @@ import { ManualClock } from './clock.ts'
 import {
   collectGarbageWhenIdle,
   currentThreadHeap,
-  IDLE_CHECK_MS,
+  IDLE_GC_CHECK_INTERVAL_MS,
   IDLE_GC_MAX_HEAP_BYTES,
-  MIN_HEAP_GROWTH_BYTES,
+  IDLE_GC_MIN_HEAP_GROWTH_BYTES,
 } from './idle-gc.ts'
 
-const LIVE_BYTES = 10 * MIN_HEAP_GROWTH_BYTES
+const LIVE_BYTES = 10 * IDLE_GC_MIN_HEAP_GROWTH_BYTES
 
 test('collectGarbageWhenIdle() collects only a small heap that has grown, and only when idle', () => {
   const clock = new ManualClock()
@@ -22,16 +22,20 @@ test('collectGarbageWhenIdle() collects only a small heap that has grown, and on
   const timer = collectGarbageWhenIdle({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
   const collects = (bytes: number, share = 0): boolean => {
     Object.assign(now, { bytes, share, collected: false })
-    clock.advance(IDLE_CHECK_MS)
+    clock.advance(IDLE_GC_CHECK_INTERVAL_MS)
     return now.collected
   }
   assert.equal(collects(LIVE_BYTES + 1), true, 'garbage from startup')
-  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES - 1), false)
-  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES, 0.5), false)
-  assert.equal(collects(LIVE_BYTES + MIN_HEAP_GROWTH_BYTES), true)
+  assert.equal(collects(LIVE_BYTES + IDLE_GC_MIN_HEAP_GROWTH_BYTES - 1), false)
+  assert.equal(collects(LIVE_BYTES + IDLE_GC_MIN_HEAP_GROWTH_BYTES, 0.5), false)
+  assert.equal(collects(LIVE_BYTES + IDLE_GC_MIN_HEAP_GROWTH_BYTES), true)
   assert.equal(collects(IDLE_GC_MAX_HEAP_BYTES + 1), false)
   assert.equal(collects(LIVE_BYTES / 2), false)
-  assert.equal(collects(LIVE_BYTES / 2 + MIN_HEAP_GROWTH_BYTES), true, 'growth is measured from the shrunken heap size')
+  assert.equal(
+    collects(LIVE_BYTES / 2 + IDLE_GC_MIN_HEAP_GROWTH_BYTES),
+    true,
+    'growth is measured from the shrunken heap size',
+  )
   timer.cancel()
   assert.equal(collects(IDLE_GC_MAX_HEAP_BYTES), false)
 })
@@ -45,5 +49,5 @@ test('currentThreadHeap() collects where Node allows it, and is undefined elsewh
     heap.collect()
     console.log(String(before - heap.usedBytes()))`
   const freed = execFileSync(process.execPath, ['--no-warnings', '--expose-gc', '-e', program], { encoding: 'utf8' })
-  assert.ok(Number(freed) > 5 * MIN_HEAP_GROWTH_BYTES, freed)
+  assert.ok(Number(freed) > 5 * IDLE_GC_MIN_HEAP_GROWTH_BYTES, freed)
 })

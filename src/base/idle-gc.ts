@@ -6,13 +6,13 @@
  * almost all the time.
  */
 import type { Clock, Timer } from './clock.ts'
-import { eventLoopUtilization } from './process-use.ts'
+import { createEventLoopUsageSampler } from './resource-usage.ts'
 
-export const IDLE_CHECK_MS = 30_000
+export const IDLE_GC_CHECK_INTERVAL_MS = 30_000
 /** A process counts as idle if its event-loop utilization is at most this value. */
 const IDLE_UTILIZATION = 0.03
 /** Minimum heap growth that justifies a collection. */
-export const MIN_HEAP_GROWTH_BYTES = 2_097_152
+export const IDLE_GC_MIN_HEAP_GROWTH_BYTES = 2_097_152
 /**
  * Maximum heap size at which a collection is forced. It is enough for the code of a federated server that serves
  * Envoys, plus a small catalog. A forced collection blocks the thread for 100 ms or more, so larger heaps are left to
@@ -21,7 +21,7 @@ export const MIN_HEAP_GROWTH_BYTES = 2_097_152
 export const IDLE_GC_MAX_HEAP_BYTES = 41_943_040
 
 /** Measures this thread's heap size and event-loop utilization, and forces garbage collections. */
-export interface Heap {
+export interface HeapController {
   usedBytes(): number
   /** Returns the event-loop utilization since the previous call. */
   busyShare(): number
@@ -32,13 +32,13 @@ export interface Heap {
  * Returns this thread's heap, or undefined if Node.js was started without `--expose-gc`, which bin/hanse passes for
  * servers.
  */
-export function currentThreadHeap(): Heap | undefined {
+export function currentThreadHeap(): HeapController | undefined {
   const { gc } = globalThis
   if (gc === undefined) return undefined
   // Only the `last-resort` kind of garbage collection returns memory to the operating system and shrinks the young
   // generation.
   const collect = () => void gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
-  return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: eventLoopUtilization(), collect }
+  return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: createEventLoopUsageSampler(), collect }
 }
 
 /**
@@ -46,7 +46,7 @@ export function currentThreadHeap(): Heap | undefined {
  * `limitBytes`; otherwise V8 lets tens of megabytes of such buffers pile up in each thread. Does nothing without
  * `--expose-gc`.
  */
-export function minorGcTrigger(limitBytes: number): (bytes: number) => void {
+export function createMinorGcTrigger(limitBytes: number): (bytes: number) => void {
   let counted = 0
   return (bytes) => {
     counted += bytes
@@ -57,13 +57,13 @@ export function minorGcTrigger(limitBytes: number): (bytes: number) => void {
 }
 
 /** Collects garbage whenever a small heap has grown and the thread has been idle, until the timer is cancelled. */
-export function collectGarbageWhenIdle(heap: Heap, clock: Clock): Timer {
+export function collectGarbageWhenIdle(heap: HeapController, clock: Clock): Timer {
   let leastBytes = 0
-  return clock.every(IDLE_CHECK_MS, () => {
+  return clock.every(IDLE_GC_CHECK_INTERVAL_MS, () => {
     const isIdle = heap.busyShare() <= IDLE_UTILIZATION
     const usedBytes = heap.usedBytes()
     leastBytes = Math.min(leastBytes, usedBytes)
-    if (!isIdle || usedBytes > IDLE_GC_MAX_HEAP_BYTES || usedBytes - leastBytes < MIN_HEAP_GROWTH_BYTES) return
+    if (!isIdle || usedBytes > IDLE_GC_MAX_HEAP_BYTES || usedBytes - leastBytes < IDLE_GC_MIN_HEAP_GROWTH_BYTES) return
     heap.collect()
     leastBytes = heap.usedBytes()
   })

@@ -14,7 +14,7 @@ export {
 } from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
 export { cgroupLimits } from './cgroup.ts'
-export { ChunkedMemo } from './chunked-memo.ts'
+export { ChunkedListMemo } from './chunked-memo.ts'
 export {
   type Clock,
   ManualClock,
@@ -25,15 +25,22 @@ export {
   waitForAbort,
 } from './clock.ts'
 export { closestMatch } from './closest-match.ts'
-export { type Deadline, DeadlineQueue } from './deadlines.ts'
+export { type DeadlineHandle, DeadlineQueue } from './deadlines.ts'
 export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } from './durations.ts'
 export { environment } from './environment.ts'
-export { codeOf, type ErrorCode, type ErrorMessageParams, errorTable, HanseError, messageOf } from './errors.ts'
+export {
+  type ErrorCode,
+  type ErrorMessageParams,
+  errorCodeOf,
+  errorMessageOf,
+  errorTable,
+  HanseError,
+} from './errors.ts'
 export { surviveUncaughtErrors } from './failures.ts'
-export { FairSlots } from './fair-slots.ts'
+export { FairEvictionSet } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'
-export { IdentityMemo } from './identity-memo.ts'
-export { collectGarbageWhenIdle, currentThreadHeap, minorGcTrigger } from './idle-gc.ts'
+export { ObjectIdentityMemo } from './identity-memo.ts'
+export { collectGarbageWhenIdle, createMinorGcTrigger, currentThreadHeap } from './idle-gc.ts'
 export * from './intention-names.ts'
 export { lazy } from './lazy.ts'
 export {
@@ -46,15 +53,21 @@ export {
   parseLogLevel,
   silentLogger,
 } from './log.ts'
-export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
+export { type MetricLabels, Metrics, type SampleSeries } from './metrics.ts'
 export * from './namespaces.ts'
 export { type CidrMatcher, createCidrMatcher, isCidr } from './networks.ts'
 export { InterruptibleSleep } from './pause.ts'
-export { CORES, eventLoopUtilization, openFileLimit, ProcessUsage, residentBytes } from './process-use.ts'
-export { killGroupOnExit, type ProgramExit, runProgram, TruncatingOutputBuffer } from './program.ts'
+export { type ChildProcessExit, killProcessGroupOnExit, runChildProcess, TruncatingOutputBuffer } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
+export {
+  CPU_CORE_COUNT,
+  createEventLoopUsageSampler,
+  openFileLimit,
+  ProcessUsage,
+  residentMemoryBytes,
+} from './resource-usage.ts'
 export { credentialHash, tokenLookupHash } from './secret-hashes.ts'
-export { SharedMemoryBudget } from './shared-bytes.ts'
-export { TickBudget } from './tick-budget.ts'
+export { FairMemoryBudget } from './shared-bytes.ts'
+export { PerTickTaskLimiter } from './tick-budget.ts'
 export { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from './version.ts'
 export { escapeControlCharacters } from './visible-text.ts'

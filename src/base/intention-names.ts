@@ -23,7 +23,7 @@ export const isWildcardName = (name: string): boolean => name === '*' || isNames
  * Ranks an intention's source or destination by how much it matches: 0 for a service, 1 for a namespace wildcard, 2 for
  * `*`.
  */
-export const wildcardRank = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
+export const intentionWildcardRank = (name: string): number => (name === '*' ? 2 : Number(isNamespaceWildcard(name)))
 
 /**
  * Returns a name's namespace for matching wildcard intentions. Unlike `splitQualifiedName()`, this function puts the
@@ -45,7 +45,7 @@ export function matchingIntentionPatterns(name: string): readonly string[] {
 }
 
 /** Whether `pattern` matches every service that `name` matches. */
-export function patternCoversName(pattern: string, name: string): boolean {
+export function intentionPatternCovers(pattern: string, name: string): boolean {
   if (pattern === '*') return true
   return isNamespaceWildcard(pattern)
     ? matchingIntentionPatterns(name).includes(foldCase(pattern))

@@ -57,7 +57,7 @@ function textValue(value: string | number | boolean | null): string {
 }
 
 /** Formats a record as a Consul log line: time, [LEVEL], component, message and the fields, quoted if needed. */
-export function formatText(record: LogRecord): string {
+export function formatLogAsText(record: LogRecord): string {
   const pairs = Object.entries(record.fields)
     .filter(([, value]) => value !== undefined)
     .map(([key, value]) => ` ${key}=${textValue(value ?? null)}`)
@@ -67,7 +67,7 @@ export function formatText(record: LogRecord): string {
 }
 
 /** Formats a record as Consul does with `log_json`: one JSON object whose standard keys start with "@". */
-export function formatJson(record: LogRecord): string {
+export function formatLogAsJson(record: LogRecord): string {
   return JSON.stringify({
     '@level': record.level,
     '@message': record.message,
@@ -110,10 +110,10 @@ export class LogSink {
     const wanted = rank >= LOG_LEVELS.indexOf(this.level)
     if (!wanted && this.#listeners.size === 0) return
     const record: LogRecord = { wallMs: this.#wallMs(), level, component, message, fields }
-    if (wanted) this.#write(this.#json ? formatJson(record) : formatText(record))
+    if (wanted) this.#write(this.#json ? formatLogAsJson(record) : formatLogAsText(record))
     for (const listener of this.#listeners) {
       if (rank >= LOG_LEVELS.indexOf(listener.level)) {
-        listener.write(listener.json ? formatJson(record) : formatText(record))
+        listener.write(listener.json ? formatLogAsJson(record) : formatLogAsText(record))
       }
     }
   }

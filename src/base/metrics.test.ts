@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_SERIES, Metrics } from './metrics.ts'
+import { MAX_METRIC_SERIES, Metrics } from './metrics.ts'
 
 test('quantile() covers the most recent values', () => {
   const metrics = new Metrics()
@@ -28,7 +28,7 @@ test('after() returns the new values that are still retained', () => {
 test('a full registry drops new series and keeps updating existing series', () => {
   const metrics = new Metrics()
   metrics.sample('known', 1)
-  for (let at = 1; at < MAX_SERIES; at++) metrics.gauge('g', 1, { at: String(at) })
+  for (let at = 1; at < MAX_METRIC_SERIES; at++) metrics.gauge('g', 1, { at: String(at) })
   metrics.sample('new', 1)
   metrics.sample('known', 1)
   assert.deepEqual([metrics.samplesOf('new'), metrics.samplesOf('known')?.count, metrics.dropped], [undefined, 2, 2])

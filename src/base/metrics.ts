@@ -8,11 +8,11 @@
  * Labels that distinguish the series of one metric, such as { method: "GET" }. Each combination of values is a separate
  * series.
  */
-export type Labels = Readonly<Record<string, string>>
+export type MetricLabels = Readonly<Record<string, string>>
 
 interface Series {
   readonly name: string
-  readonly labels: Labels
+  readonly labels: MetricLabels
 }
 
 /** A counter: the number of increments since startup, and their sum. */
@@ -30,7 +30,7 @@ const RECENT_VALUES = 128
  */
 export class SampleSeries implements Series {
   readonly name: string
-  readonly labels: Labels
+  readonly labels: MetricLabels
   count = 0
   sum = 0
   sumOfSquares = 0
@@ -38,7 +38,7 @@ export class SampleSeries implements Series {
   max = Number.NEGATIVE_INFINITY
   readonly #recent = new Float64Array(RECENT_VALUES)
 
-  constructor(name: string, labels: Labels) {
+  constructor(name: string, labels: MetricLabels) {
     this.name = name
     this.labels = labels
   }
@@ -74,9 +74,9 @@ export interface GaugeSeries extends Series {
   value: number
 }
 
-const NO_LABELS: Labels = {}
+const NO_LABELS: MetricLabels = {}
 
-function keyOf(name: string, labels: Labels): string {
+function keyOf(name: string, labels: MetricLabels): string {
   if (labels === NO_LABELS) return name
   const pairs = Object.keys(labels)
     .sort()
@@ -85,7 +85,7 @@ function keyOf(name: string, labels: Labels): string {
 }
 
 /** Maximum series per registry. Further series are dropped and counted in `dropped`. */
-export const MAX_SERIES = 10_000
+export const MAX_METRIC_SERIES = 10_000
 
 /** An agent's metrics registry. Components write to it by name, and /v1/agent/metrics reads it. */
 export class Metrics {
@@ -95,7 +95,7 @@ export class Metrics {
   dropped = 0
 
   #full(): boolean {
-    if (this.counters.size + this.gauges.size + this.samples.size < MAX_SERIES) return false
+    if (this.counters.size + this.gauges.size + this.samples.size < MAX_METRIC_SERIES) return false
     this.dropped++
     return true
   }

@@ -20,7 +20,7 @@ const groups = new Set<number>()
 let isWatched = false
 
 /** Kills a process group when this process exits. @returns a function to call once the group has exited */
-export function killGroupOnExit(group: number): () => void {
+export function killProcessGroupOnExit(group: number): () => void {
   groups.add(group)
   if (!isWatched) {
     isWatched = true
@@ -40,7 +40,7 @@ function killGroup(group: number, how: NodeJS.Signals): void {
 }
 
 /** The command, environment, input, output streams and termination settings of a child process. */
-export interface ProgramOptions {
+export interface ChildProcessOptions {
   /** The executable and its arguments. Every user on the host can read them, so they must not contain secrets. */
   readonly words: readonly string[]
   readonly env: Readonly<Record<string, string | undefined>>
@@ -55,7 +55,7 @@ export interface ProgramOptions {
 }
 
 /** How a child process exited. */
-export type ProgramExit =
+export type ChildProcessExit =
   | { readonly kind: 'exit'; readonly code: number }
   /** The child process was killed by a signal, sent by this process or by another process. */
   | { readonly kind: 'signal'; readonly signal: string }
@@ -65,7 +65,7 @@ export type ProgramExit =
 /**
  * Starts a child process and resolves with how it exited. It never rejects: a process that cannot start is a `failure`.
  */
-export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
+export function runChildProcess(options: ChildProcessOptions): Promise<ChildProcessExit> {
   const { words, env, input, stdout, stderr, signal, graceMs } = options
   const [program = '', ...args] = words
   return new Promise((resolve) => {
@@ -90,7 +90,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
     const kill = (how: NodeJS.Signals) => {
       if (child.pid !== undefined) killGroup(child.pid, how)
     }
-    const isOver = child.pid === undefined ? undefined : killGroupOnExit(child.pid)
+    const isOver = child.pid === undefined ? undefined : killProcessGroupOnExit(child.pid)
     const killNow = () => {
       kill('SIGKILL')
       // A descendant that left the process group may hold the output pipes open forever.
@@ -104,7 +104,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
       kill('SIGTERM')
       timer = setTimeout(killNow, graceMs)
     }
-    const done = (end: ProgramExit) => {
+    const done = (end: ChildProcessExit) => {
       clearTimeout(timer)
       isOver?.()
       signal.removeEventListener('abort', stop)
@@ -124,7 +124,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
   })
 }
 
-function exitOf(code: number | null, killed: string | null): ProgramExit {
+function exitOf(code: number | null, killed: string | null): ChildProcessExit {
   return killed === null ? { kind: 'exit', code: code ?? 0 } : { kind: 'signal', signal: killed }
 }
 

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SharedMemoryBudget } from './shared-bytes.ts'
+import { FairMemoryBudget } from './shared-bytes.ts'
 
 test('when the budget is full, the largest holder is evicted, even if it is the requester', () => {
-  const shared = new SharedMemoryBudget<string>(100)
+  const shared = new FairMemoryBudget<string>(100)
   assert.equal(shared.hold('small', 10), undefined)
   assert.equal(shared.hold('large', 60), undefined)
   assert.equal(shared.hold('medium', 30), undefined)

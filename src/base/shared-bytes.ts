@@ -4,7 +4,7 @@
  */
 
 /** Tracks the bytes that each holder uses, and picks the largest holder when the total exceeds the limit. */
-export class SharedMemoryBudget<T> {
+export class FairMemoryBudget<T> {
   readonly limitBytes: number
   readonly #held = new Map<T, number>()
   #totalBytes = 0

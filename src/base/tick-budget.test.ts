@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { TickBudget } from './tick-budget.ts'
+import { PerTickTaskLimiter } from './tick-budget.ts'
 
 test('tasks beyond the budget of one tick wait, and clients are served round-robin', async () => {
-  const turns = new TickBudget(4)
+  const turns = new PerTickTaskLimiter(4)
   const done: string[] = []
   const ask = (client: string) => {
     const wait = turns.wait(client)

@@ -4,7 +4,7 @@
  */
 
 /** Starts a fixed number of tasks per event-loop tick and queues the rest by client. */
-export class TickBudget {
+export class PerTickTaskLimiter {
   readonly #perTick: number
   readonly #waiting = new Map<string, (() => void)[]>()
   #begun = 0

@@ -5,7 +5,7 @@
  * Pure state machine: each function takes a state and returns a new state with effects, which a driver must run in
  * order, one at a time. The state holds a private key only as an opaque handle, which reveals nothing when printed. The
  * key appears as PEM only in the `store` effect. ACLs are not checked here: the client must already be authorized for
- * the identity from `csrIdentity()` (acl/).
+ * the identity from `parseCsrIdentity()` (acl/).
  *
  * Source: docs/protocol/federation.md §9; the errors of ConnectCA.Sign in test/vectors/identities.json.
  */
@@ -15,31 +15,31 @@ import {
   type CARoot,
   CARoot as CARootSchema,
   type CertificateRequest,
+  type CertificateSigner,
   type FederationTrust,
   type IndexedCARoots,
   type IssuedCert,
   parseCertificateRequest,
-  type Signer,
   signerFromPem,
 } from '#codec'
-import { crossSignedCertificatesOf, keyPem, makeLeaf } from './certificates.ts'
-import type { CASettings, CheckedConfiguration, KeySpec } from './configuration.ts'
+import { issueLeafCertificate, privateKeyToPem, unexpiredCrossSignedCerts } from './certificates.ts'
+import type { CASettings, PrivateKeySpec, ValidatedCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
-import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
-import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
-import { parseStaging, type StagedSigner, type Staging, serializeStaging } from './staging.ts'
+import { parseSpiffeId, type SpiffeId, serverCertificateSans, trustDomainForClusterId } from './names.ts'
+import { newTokenBucket, type TokenBucketState, takeRateLimitToken } from './rate-limit.ts'
+import { parseStagedCAState, type StagedCAState, type StagedSigner, serializeStagedCAState } from './staging.ts'
 
 /** Maximum number of roots trusted at once. After each rotation, the old root stays trusted for twice the leaf TTL. */
-export const MAX_ROOTS = 8
+export const MAX_TRUSTED_ROOTS = 8
 /** Each server reserves serial numbers in the store in blocks, so that signing a leaf rarely needs a write. */
-export const SERIAL_BLOCK_SIZE = 256
+export const SERIAL_NUMBER_BLOCK_SIZE = 256
 
 /** Maximum length of a DNS name, in characters (RFC 1035 §2.3.4). */
 const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
 /** The primary's view of the federation's members (datacenters), based on the trust reports that they send. */
-export interface MemberTrustView {
+export interface DatacenterTrustStatus {
   /**
    * Returns how widely proxies trust a root. `all`: in every member datacenter. `reporting`: in every member that sends
    * reports, but some members never send any. `some`: not yet in every member that sends reports.
@@ -62,9 +62,9 @@ export interface CAStepContext {
   readonly random: Random
   /** This datacenter's copy of the trust record. */
   readonly trust?: FederationTrust | undefined
-  readonly members?: MemberTrustView | undefined
+  readonly members?: DatacenterTrustStatus | undefined
   /** Set if the operator supplies the root in files. `signer` is undefined while the files are unusable. */
-  readonly files?: { readonly signer?: Signer | undefined } | undefined
+  readonly files?: { readonly signer?: CertificateSigner | undefined } | undefined
 }
 
 /**
@@ -72,7 +72,7 @@ export interface CAStepContext {
  * certificates, unless the primary has a separate intermediate for that purpose (`Staging.issuer`).
  */
 export interface SigningAuthority {
-  readonly signer: Signer
+  readonly signer: CertificateSigner
   /** The certificates that are appended to each leaf's PEM. */
   readonly chain: readonly string[]
   readonly rootId: string
@@ -96,12 +96,12 @@ export interface StoredCA {
   readonly nextSerial: number
   /** The time at which each root stops being trusted, in Unix milliseconds, by root ID. */
   readonly pruneAtMs: Readonly<Record<string, number>>
-  /** The serialized `Staging` state (see staging.ts). It contains private keys. */
+  /** The serialized `StagedCAState` state (see staging.ts). It contains private keys. */
   readonly staging?: string
 }
 
 /** The result of a request: a value or an error. */
-export type Reply =
+export type CARequestResult =
   | {
       readonly kind: 'reply'
       readonly requestId: number
@@ -112,7 +112,7 @@ export type Reply =
 
 /** A side effect that the driver must perform after a step. */
 export type CAEffect =
-  | Reply
+  | CARequestResult
   /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
   /**
@@ -121,7 +121,7 @@ export type CAEffect =
    */
   | { readonly kind: 'store-trust'; readonly change: (trust: FederationTrust) => FederationTrust }
   /** The driver generates a key, and responds with the input `key` or `key-failed`. */
-  | { readonly kind: 'make-key'; readonly key: KeySpec }
+  | { readonly kind: 'make-key'; readonly key: PrivateKeySpec }
   | { readonly kind: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
   /**
    * The driver calls ConnectCA.SignIntermediate on the primary, and responds with `intermediate` or
@@ -130,21 +130,21 @@ export type CAEffect =
   | { readonly kind: 'sign-intermediate'; readonly csr: string }
 
 /** The datacenter that a CA signs for. */
-export type CADatacenter = Pick<CACore, 'datacenter' | 'domain'>
+export type CADatacenter = Pick<CommonCAState, 'datacenter' | 'domain'>
 
 /** The state common to primary and secondary CAs. */
-export interface CACore {
+export interface CommonCAState {
   readonly datacenter: string
   /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
   /** The cluster ID, which determines the trust domain. Empty until the federation's CA is known. */
   readonly clusterId: string
-  readonly configuration: CheckedConfiguration
+  readonly configuration: ValidatedCAConfiguration
   readonly roots: readonly CARoot[]
   readonly pruneAtMs: Readonly<Record<string, number>>
   readonly authority: SigningAuthority | undefined
-  readonly staging: Staging
-  readonly limit: RateLimit
+  readonly staging: StagedCAState
+  readonly limit: TokenBucketState
   /** The next serial number in this server's reserved block. */
   readonly nextSerial: number
   /** The exclusive end of this server's reserved block of serial numbers. */
@@ -154,17 +154,17 @@ export interface CACore {
 }
 
 /** The result of an input: the new state, and the effects to run in order. */
-export interface Step<S> {
+export interface CAStepResult<S> {
   readonly state: S
   readonly effects: readonly CAEffect[]
 }
 
 /** Returns the state of a CA that has no roots yet. */
-export function newCACore(
+export function newCommonCAState(
   { datacenter, domain }: CADatacenter,
-  configuration: CheckedConfiguration,
+  configuration: ValidatedCAConfiguration,
   nowMs: number,
-): CACore {
+): CommonCAState {
   return {
     datacenter,
     domain,
@@ -174,7 +174,7 @@ export function newCACore(
     pruneAtMs: {},
     authority: undefined,
     staging: {},
-    limit: rateLimit(configuration.settings.csrMaxPerSecond, nowMs),
+    limit: newTokenBucket(configuration.settings.csrMaxPerSecond, nowMs),
     nextSerial: 1,
     reservedSerial: 1,
     storedSerial: 1,
@@ -187,7 +187,11 @@ export function newCACore(
  *
  * @throws CA_BAD_STATE if the certificate and key do not match
  */
-export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, configuration: CheckedConfiguration): S {
+export function restoreCommonCAState<S extends CommonCAState>(
+  state: S,
+  stored: StoredCA,
+  configuration: ValidatedCAConfiguration,
+): S {
   const { authority, clusterId, roots, pruneAtMs, nextSerial } = stored
   let restored: SigningAuthority | undefined
   try {
@@ -195,7 +199,7 @@ export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, conf
       signer: signerFromPem(authority.certPem, authority.keyPem, 'CA'),
       chain: authority.chain,
       rootId: authority.rootId,
-      trustDomain: trustDomainOf(clusterId),
+      trustDomain: trustDomainForClusterId(clusterId),
     }
   } catch (error) {
     throw caError('CA_BAD_STATE', { reason: error instanceof HanseError ? error.message : 'unreadable' }, error)
@@ -205,9 +209,9 @@ export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, conf
   return { ...state, clusterId, configuration, roots, pruneAtMs, limit, ...loaded }
 }
 
-function restoreStaging({ staging = '', roots }: StoredCA): Staging {
+function restoreStaging({ staging = '', roots }: StoredCA): StagedCAState {
   try {
-    const parsed = parseStaging(staging)
+    const parsed = parseStagedCAState(staging)
     // Drop the issuer if its root is gone. A server that runs an older Hanse release may have pruned that root.
     return roots.some(({ ID }) => ID === parsed.issuer?.rootId) ? parsed : { ...parsed, issuer: undefined }
   } catch {
@@ -216,19 +220,19 @@ function restoreStaging({ staging = '', roots }: StoredCA): Staging {
 }
 
 /** Returns the CA certificate and key that sign this datacenter's leaves. */
-export function currentLeafSigner({ authority, staging }: CACore): StagedSigner | undefined {
+export function currentLeafSigner({ authority, staging }: CommonCAState): StagedSigner | undefined {
   return staging.issuer ?? authority
 }
 
-function leafAuthorityOf({ authority, staging: { issuer }, roots }: CACore, nowMs: number) {
+function leafAuthorityOf({ authority, staging: { issuer }, roots }: CommonCAState, nowMs: number) {
   const row = roots.find(({ ID }) => ID === issuer?.rootId)
   if (!authority || !issuer || !row) return authority
-  const crossed = crossSignedCertificatesOf(row, nowMs).filter((pem) => pem !== issuer.signer.certPem)
+  const crossed = unexpiredCrossSignedCerts(row, nowMs).filter((pem) => pem !== issuer.signer.certPem)
   return { ...authority, ...issuer, chain: [issuer.signer.certPem, ...crossed] }
 }
 
 /** Returns the CA record to persist. The record contains a private key. */
-export function toStoredCA(state: CACore): StoredCA {
+export function toStoredCA(state: CommonCAState): StoredCA {
   const { authority, clusterId, configuration, roots, pruneAtMs, storedSerial } = state
   return {
     clusterId,
@@ -237,12 +241,12 @@ export function toStoredCA(state: CACore): StoredCA {
     authority: authority && {
       rootId: authority.rootId,
       certPem: authority.signer.certPem,
-      keyPem: keyPem(authority.signer.key),
+      keyPem: privateKeyToPem(authority.signer.key),
       chain: authority.chain,
     },
     nextSerial: storedSerial,
     pruneAtMs,
-    staging: serializeStaging(state.staging),
+    staging: serializeStagedCAState(state.staging),
   }
 }
 
@@ -250,7 +254,7 @@ export function toStoredCA(state: CACore): StoredCA {
  * Returns the effect that stores a CA state. Once the state is stored, its reserved serial numbers are never reused,
  * even if no later state is stored.
  */
-export function storeEffect(state: CACore): CAEffect {
+export function persistCAStateEffect(state: CommonCAState): CAEffect {
   return { kind: 'store', record: toStoredCA(state) }
 }
 
@@ -258,15 +262,15 @@ export function storeEffect(state: CACore): CAEffect {
  * Allocates a serial number. If a new block of serial numbers had to be reserved, `stored` holds a `store` effect,
  * which must complete before the serial number is used.
  */
-export function allocateSerialNumber<S extends CACore>(
+export function allocateSerialNumber<S extends CommonCAState>(
   state: S,
 ): { state: S; serial: number; stored: readonly CAEffect[] } {
   const { nextSerial, reservedSerial, storedSerial } = state
   if (nextSerial < reservedSerial)
     return { state: { ...state, nextSerial: nextSerial + 1 }, serial: nextSerial, stored: [] }
-  const end = storedSerial + SERIAL_BLOCK_SIZE
+  const end = storedSerial + SERIAL_NUMBER_BLOCK_SIZE
   const reserved = { ...state, nextSerial: storedSerial + 1, reservedSerial: end, storedSerial: end }
-  return { state: reserved, serial: storedSerial, stored: [storeEffect(reserved)] }
+  return { state: reserved, serial: storedSerial, stored: [persistCAStateEffect(reserved)] }
 }
 
 /** The identity that a CSR requests. The CSR's signature has been verified. */
@@ -281,7 +285,7 @@ export interface CsrIdentity {
  * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST, CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID, CA_CSR_KIND, CA_CSR_NAMES,
  *   CA_CSR_AUTHORITY
  */
-export function csrIdentity(csr: string): CsrIdentity {
+export function parseCsrIdentity(csr: string): CsrIdentity {
   const request = parseCertificateRequest(csr)
   const { uris, dnsNames, ipAddresses, otherNames, authority } = request
   const [uri, ...more] = uris
@@ -315,8 +319,8 @@ function checkAgentName(name: string, domain: string): void {
 }
 
 /** Checks that the DNS and IP SANs in a server's CSR are only the standard SANs for servers of this datacenter. */
-function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datacenter, domain }: CACore): void {
-  const own = serverNames(datacenter, domain)
+function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datacenter, domain }: CommonCAState): void {
+  const own = serverCertificateSans(datacenter, domain)
   const foreign = [
     ...dnsNames.filter((name) => !own.dnsNames.includes(name)),
     ...ipAddresses.filter((address) => !own.ipAddresses.includes(address)),
@@ -350,43 +354,52 @@ function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string
   }
 }
 
-export function replyOk(requestId: number, value: IssuedCert | string | true): CAEffect {
+export function successReplyEffect(requestId: number, value: IssuedCert | string | true): CAEffect {
   return { kind: 'reply', requestId, ok: true, value }
 }
 
 /** Converts a thrown error to a reply. Anything other than a HanseError is a bug and is rethrown. */
-export function replyError(requestId: number, error: unknown): CAEffect {
+export function errorReplyEffect(requestId: number, error: unknown): CAEffect {
   if (error instanceof HanseError) return { kind: 'reply', requestId, ok: false, error }
   throw error
 }
 
 /** Signs a leaf for this datacenter, or replies with an error. */
-export function signLeaf<S extends CACore>(state: S, requestId: number, csr: string, nowMs: number): Step<S> {
+export function signLeaf<S extends CommonCAState>(
+  state: S,
+  requestId: number,
+  csr: string,
+  nowMs: number,
+): CAStepResult<S> {
   const { datacenter } = state
   const authority = leafAuthorityOf(state, nowMs)
-  const { limit, allowed } = takeToken(state.limit, nowMs)
+  const { limit, allowed } = takeRateLimitToken(state.limit, nowMs)
   const limited = { ...state, limit }
   try {
     if (!authority || authority.signer.notAfterMs <= nowMs) throw caError('CA_NOT_READY', {})
     if (!allowed) throw caError('CA_RATE_LIMITED', {})
-    const asked = csrIdentity(csr)
+    const asked = parseCsrIdentity(csr)
     const { trustDomain } = authority
     checkScope(asked, trustDomain, datacenter, asked.request.uris[0] ?? '')
     if (asked.id.kind === 'server') checkServerNames(asked.request, state)
     else for (const name of asked.request.dnsNames) checkAgentName(name, state.domain)
     const { state: next, serial, stored } = allocateSerialNumber(limited)
     const ttlMs = state.configuration.settings.leafTtlMs
-    const leaf = makeLeaf(asked.request, { ...asked.id, trustDomain }, authority, serial, nowMs, ttlMs)
-    return { state: next, effects: [...stored, replyOk(requestId, leaf)] }
+    const leaf = issueLeafCertificate(asked.request, { ...asked.id, trustDomain }, authority, serial, nowMs, ttlMs)
+    return { state: next, effects: [...stored, successReplyEffect(requestId, leaf)] }
   } catch (error) {
-    return { state: limited, effects: [replyError(requestId, error)] }
+    return { state: limited, effects: [errorReplyEffect(requestId, error)] }
   }
 }
 
 /** Applies a new CA configuration. If the configuration includes a private key, the key is not retained as PEM text. */
-export function withCAConfiguration<S extends CACore>(state: S, configuration: CheckedConfiguration, nowMs: number): S {
+export function withCAConfiguration<S extends CommonCAState>(
+  state: S,
+  configuration: ValidatedCAConfiguration,
+  nowMs: number,
+): S {
   const { csrMaxPerSecond } = configuration.settings
-  const limit = csrMaxPerSecond === state.limit.perSecond ? state.limit : rateLimit(csrMaxPerSecond, nowMs)
+  const limit = csrMaxPerSecond === state.limit.perSecond ? state.limit : newTokenBucket(csrMaxPerSecond, nowMs)
   const settings = { ...configuration.settings, given: undefined }
   return { ...state, configuration: { settings, shown: configuration.shown }, limit }
 }
@@ -396,18 +409,18 @@ export function hasSameKeySpec(a: CASettings, b: CASettings): boolean {
 }
 
 /** Returns the ConnectCA.Roots response without its query metadata. */
-export function rootsResponse(
-  core: Pick<CACore, 'clusterId' | 'roots'>,
+export function buildCARootsResponse(
+  core: Pick<CommonCAState, 'clusterId' | 'roots'>,
 ): Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'> {
   return {
     ActiveRootID: core.roots.find(({ Active }) => Active)?.ID ?? '',
-    TrustDomain: core.clusterId === '' ? '' : trustDomainOf(core.clusterId),
+    TrustDomain: core.clusterId === '' ? '' : trustDomainForClusterId(core.clusterId),
     Roots: core.roots,
   }
 }
 
 /** Marks a root as rotated out if it was active. */
-export function markRotatedOut(row: CARoot, at: string): CARoot {
+export function markRootRotatedOut(row: CARoot, at: string): CARoot {
   return row.Active ? CARootSchema.of({ ...row, Active: false, RotatedOutAt: at }) : row
 }
 

@@ -4,7 +4,7 @@
 import { CAConfiguration } from '#codec'
 import { hasActiveRootPrivateKey, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
 import { type StoredCA, serializeForComparison } from './authority.ts'
-import { STAGING_SECRET_NAME } from './staging.ts'
+import { STAGED_CA_SECRET_NAME } from './staging.ts'
 
 /** The result of serializeStoredCA() for a datacenter that has no CA yet. */
 export const SERIALIZED_EMPTY_CA = ''
@@ -22,7 +22,7 @@ export function readStoredCA(tx: ReadTx): StoredCA | undefined {
       : undefined,
     nextSerial: authority?.NextSerial ?? 1,
     pruneAtMs: authority?.PruneAtMs ?? {},
-    staging: tx.trustSecrets.get(STAGING_SECRET_NAME) ?? '',
+    staging: tx.trustSecrets.get(STAGED_CA_SECRET_NAME) ?? '',
   }
 }
 
@@ -51,8 +51,8 @@ export function writeStoredCA(tx: WriteTx, record: StoredCA): void {
   })
   tx.putCaAuthority(signer)
   tx.putCaRoots(trusted)
-  if (staging) tx.putTrustSecret(STAGING_SECRET_NAME, staging)
-  else tx.deleteTrustSecret(STAGING_SECRET_NAME)
+  if (staging) tx.putTrustSecret(STAGED_CA_SECRET_NAME, staging)
+  else tx.deleteTrustSecret(STAGED_CA_SECRET_NAME)
   // After a snapshot restore, `Origin` is the ID of the store that the snapshot came from. The roots written here may
   // come from a different, previously restored snapshot. If the active root's private key is missing, clear `Origin`,
   // so that this store cannot be mistaken for the snapshot's store. state/restore.ts applies the same rule.

@@ -10,20 +10,20 @@ import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
 import {
   CARoot,
   type CertificateRequest,
-  distinguishedName,
-  EMPTY_NAME,
+  type CertificateSigner,
+  computeMeshKeyIdentifier,
+  EMPTY_DISTINGUISHED_NAME,
+  encodeDistinguishedName,
   encodeMeshSubject,
   IssuedCert,
   issueMeshCertificate,
-  issueSelfSigned,
-  meshKeyIdentifier,
-  rawSubjectAndKeyIds,
-  type Signer,
-  serialBytes,
+  issueSelfSignedCertificate,
+  parseRawSubjectAndKeyIds,
+  serialNumberToBytes,
   summarizeCertificate,
 } from '#codec'
 import { BUILT_IN_CA_PROVIDER } from './configuration.ts'
-import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
+import { formatSpiffeId, type SpiffeId, trustDomainForClusterId } from './names.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
@@ -35,31 +35,33 @@ export const CROSS_SIGNED_TTL_MS = 7 * DAY_MS
 const ROOT_NAME = 'Consul CA Primary Cert'
 
 /** Formats bytes as colon-separated lower-case hex, the format of root and key IDs. */
-export function colonHex(bytes: Uint8Array): string {
+export function formatColonHex(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('hex')
     .replace(/..(?=.)/g, '$&:')
 }
 
 /** Encodes a private key as PEM, in the format that Consul uses. The result is a secret. */
-export function keyPem(key: KeyObject): string {
+export function privateKeyToPem(key: KeyObject): string {
   const type = key.asymmetricKeyType === 'rsa' ? 'pkcs1' : 'sec1'
   return key.export({ type, format: 'pem' }).toString()
 }
 
 /** Returns a certificate's ID: its SHA-1 fingerprint. */
 export function certificateId(certificate: X509Certificate): string {
-  return colonHex(createHash('sha1').update(certificate.raw).digest())
+  return formatColonHex(createHash('sha1').update(certificate.raw).digest())
 }
 
 /** Returns a certificate's subject key identifier. */
-export function keyIdOf(certificate: X509Certificate): string {
-  return colonHex(rawSubjectAndKeyIds(certificate.raw).subjectKeyId ?? meshKeyIdentifier(certificate.publicKey))
+export function subjectKeyIdOf(certificate: X509Certificate): string {
+  return formatColonHex(
+    parseRawSubjectAndKeyIds(certificate.raw).subjectKeyId ?? computeMeshKeyIdentifier(certificate.publicKey),
+  )
 }
 
 /** Returns a certificate's authority key identifier; empty if it has none. */
 export function authorityKeyIdOf(certificate: X509Certificate): string {
-  return colonHex(rawSubjectAndKeyIds(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
+  return formatColonHex(parseRawSubjectAndKeyIds(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
 }
 
 /** Whether a certificate has this CA as its issuer and was signed with the CA's key. */
@@ -76,21 +78,25 @@ export function formatCertificateTime(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }
 
-export function notAfterMs(pem: string): number {
+export function certificateNotAfterMs(pem: string): number {
   return summarizeCertificate(new X509Certificate(pem)).notAfterMs
 }
 
 /** Returns the unexpired cross-signed certificates that link other roots to the root in `row`. */
-export function crossSignedCertificatesOf(row: CARoot, nowMs: number): readonly string[] {
-  return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
+export function unexpiredCrossSignedCerts(row: CARoot, nowMs: number): readonly string[] {
+  return (row.IntermediateCerts ?? []).filter((pem) => certificateNotAfterMs(pem) > nowMs)
 }
 
-function backdated(signer: Signer, nowMs: number, ttlMs: number): { notBeforeMs: number; notAfterMs: number } {
+function backdated(
+  signer: CertificateSigner,
+  nowMs: number,
+  ttlMs: number,
+): { notBeforeMs: number; notAfterMs: number } {
   const notBeforeMs = nowMs - MINUTE_MS
   return { notBeforeMs, notAfterMs: Math.min(notBeforeMs + ttlMs, signer.notAfterMs) }
 }
 
-export interface NewRoot {
+export interface RootCertificateParams {
   readonly clusterId: string
   /** A short random string that makes each root's common name unique. */
   readonly nameId: string
@@ -102,8 +108,16 @@ export interface NewRoot {
 }
 
 /** Creates a self-signed root certificate as PEM. Unlike other certificates, a root is not backdated. */
-export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, nowMs, ttlMs }: NewRoot): string {
-  return issueSelfSigned(
+export function createRootCertificate({
+  clusterId,
+  nameId,
+  serial,
+  publicKey,
+  privateKey,
+  nowMs,
+  ttlMs,
+}: RootCertificateParams): string {
+  return issueSelfSignedCertificate(
     {
       serial: BigInt(serial),
       subject: encodeMeshSubject(`pri-${nameId}.${BUILT_IN_CA_PROVIDER}.ca.${clusterId.slice(0, 8)}.consul`),
@@ -111,7 +125,7 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
       notBeforeMs: nowMs,
       notAfterMs: nowMs + ttlMs,
       use: { authority: true },
-      uris: [`spiffe://${trustDomainOf(clusterId)}`],
+      uris: [`spiffe://${trustDomainForClusterId(clusterId)}`],
       urisCritical: false,
     },
     privateKey,
@@ -122,9 +136,9 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
  * Cross-signs the new root's subject and public key with the old root, so that proxies that trust only the old root can
  * verify new leaf certificates.
  */
-export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
+export function crossSign(newRootPem: string, oldRoot: CertificateSigner, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
-  const { subject, subjectKeyId } = rawSubjectAndKeyIds(root.raw)
+  const { subject, subjectKeyId } = parseRawSubjectAndKeyIds(root.raw)
   return issueMeshCertificate(
     {
       serial: BigInt(serial),
@@ -147,9 +161,9 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
  *
  * @param commonName - if empty, the certificate has no subject
  */
-export function makeIntermediate(
+export function issueIntermediateCertificate(
   request: Pick<CertificateRequest, 'publicKey' | 'uris'>,
-  root: Signer,
+  root: CertificateSigner,
   serial: number,
   nowMs: number,
   ttlMs: number,
@@ -158,7 +172,7 @@ export function makeIntermediate(
   return issueMeshCertificate(
     {
       serial: BigInt(serial),
-      subject: commonName === '' ? EMPTY_NAME : distinguishedName(commonName),
+      subject: commonName === '' ? EMPTY_DISTINGUISHED_NAME : encodeDistinguishedName(commonName),
       publicKey: request.publicKey,
       ...backdated(root, nowMs, ttlMs),
       use: { authority: true, maxPathLength: 0 },
@@ -172,10 +186,10 @@ export function makeIntermediate(
 /**
  * Issues a leaf certificate as a ConnectCA.Sign response. The certificates in `chain` are appended to the leaf's PEM.
  */
-export function makeLeaf(
+export function issueLeafCertificate(
   request: CertificateRequest,
   id: SpiffeId,
-  issuer: { readonly signer: Signer; readonly chain: readonly string[] },
+  issuer: { readonly signer: CertificateSigner; readonly chain: readonly string[] },
   serial: number,
   nowMs: number,
   ttlMs: number,
@@ -183,7 +197,7 @@ export function makeLeaf(
   const { signer, chain } = issuer
   const uri = formatSpiffeId(id)
   const dates = backdated(signer, nowMs, ttlMs)
-  const template = { serial: BigInt(serial), subject: EMPTY_NAME, publicKey: request.publicKey, ...dates }
+  const template = { serial: BigInt(serial), subject: EMPTY_DISTINGUISHED_NAME, publicKey: request.publicKey, ...dates }
   const use = { authority: false } as const
   const { dnsNames, ipAddresses } = request
   const leaf = issueMeshCertificate(
@@ -191,7 +205,7 @@ export function makeLeaf(
     signer,
   )
   return IssuedCert.of({
-    SerialNumber: colonHex(serialBytes(BigInt(serial))),
+    SerialNumber: formatColonHex(serialNumberToBytes(BigInt(serial))),
     CertPEM: leaf + chain.join(''),
     ...identityFields(id, uri),
     ValidAfter: formatCertificateTime(dates.notBeforeMs),
@@ -212,7 +226,7 @@ function identityFields(id: SpiffeId, uri: string): Partial<IssuedCert> {
 }
 
 /** Builds the CARoot record that publishes a root. */
-export function caRootRecord(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
+export function buildCARootRecord(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
   const certificate = new X509Certificate(pem)
   const { notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey
@@ -223,7 +237,7 @@ export function caRootRecord(pem: string, clusterId: string, intermediates: read
     // The serial number of an operator-supplied root may exceed 64 bits. Such a number is truncated, since this field
     // is only informational.
     SerialNumber: serial <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(serial) : BigInt.asUintN(64, serial),
-    SigningKeyID: keyIdOf(certificate),
+    SigningKeyID: subjectKeyIdOf(certificate),
     ExternalTrustDomain: clusterId,
     NotBefore: formatCertificateTime(notBeforeMs),
     NotAfter: formatCertificateTime(notAfterMs),

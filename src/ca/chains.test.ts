@@ -14,8 +14,8 @@ import { after, test } from 'node:test'
 import { createServer, type TLSSocket, connect as tlsConnect } from 'node:tls'
 import { systemClock } from '#base'
 import { IndexedCARoots, splitPem, summarizeCertificate } from '#codec'
-import { rootsResponse } from './authority.ts'
-import { caRootRecord, certificateId } from './certificates.ts'
+import { buildCARootsResponse } from './authority.ts'
+import { buildCARootRecord, certificateId } from './certificates.ts'
 import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'hanse-ca-'))
@@ -136,19 +136,19 @@ test('the recorded chains verify with the recorded bundles by the same rules', (
   assert.ok(checked >= 30, `only ${checked}`)
 })
 
-test('caRootRecord() reproduces the recorded row of every recorded root', () => {
+test('buildCARootRecord() reproduces the recorded row of every recorded root', () => {
   for (const name of ['before rotation: /v1/connect/ca/roots of dc1', 'after rotation: /v1/connect/ca/roots of dc1']) {
     const answer = recordedRoots(name)
     for (const row of answer.Roots ?? []) {
       const { CreateIndex, ModifyIndex, Active } = row
-      const made = caRootRecord(row.RootCert, row.ExternalTrustDomain, row.IntermediateCerts ?? [])
+      const made = buildCARootRecord(row.RootCert, row.ExternalTrustDomain, row.IntermediateCerts ?? [])
       assert.deepEqual({ ...made, CreateIndex, ModifyIndex, Active }, row)
       assert.equal(certificateId(new X509Certificate(row.RootCert)), row.ID)
     }
   }
 })
 
-test('rootsResponse() has the recorded field names, field order and value formats', () => {
+test('buildCARootsResponse() has the recorded field names, field order and value formats', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
@@ -160,7 +160,7 @@ test('rootsResponse() has the recorded field names, field order and value format
       .replace(/\d{4}-\d\d-\d\dT[\d:]+Z/g, 'TIME')
       .replace(/"(SerialNumber|CreateIndex|ModifyIndex)":\d+/g, '"$1":N')
   for (const name of ['dc1', 'dc2']) {
-    const ours = JSON.stringify(IndexedCARoots.toJson(IndexedCARoots.of(rootsResponse(all.of(name)))))
+    const ours = JSON.stringify(IndexedCARoots.toJson(IndexedCARoots.of(buildCARootsResponse(all.of(name)))))
     const theirs = JSON.stringify(
       IndexedCARoots.toJson(recordedRoots(`after rotation: /v1/connect/ca/roots of ${name}`)),
     )

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { CAConfiguration } from '#codec'
-import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
+import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configuration.ts'
 
 interface Exchange {
   readonly path: string
@@ -21,7 +21,7 @@ const exchanges = http.filter(({ path }) => path === '/v1/connect/ca/configurati
 
 const read = (json: unknown) => CAConfiguration.fromJson(json, '', { unknownKeys: 'refuse' })
 const check = (config: unknown, more: object = {}) =>
-  checkConfiguration(read({ Provider: 'consul', Config: config, ...more }))
+  validateCAConfiguration(read({ Provider: 'consul', Config: config, ...more }))
 const reasonOf = (config: unknown) => {
   try {
     check(config)
@@ -31,20 +31,23 @@ const reasonOf = (config: unknown) => {
   }
 }
 
-test('checkConfiguration() rejects every recorded invalid configuration with the recorded message', () => {
+test('validateCAConfiguration() rejects every recorded invalid configuration with the recorded message', () => {
   let checked = 0
   for (const { method, status, request_body, response_body } of exchanges) {
     if (method !== 'PUT' || status !== 500 || request_body === undefined) continue
-    assert.throws(() => checkConfiguration(read(JSON.parse(request_body))), { message: response_body, status: 500 })
+    assert.throws(() => validateCAConfiguration(read(JSON.parse(request_body))), {
+      message: response_body,
+      status: 500,
+    })
     checked++
   }
   assert.equal(checked, 4)
 })
 
-test('checkConfiguration() shows the default configuration as recorded', () => {
+test('validateCAConfiguration() shows the default configuration as recorded', () => {
   const recorded = exchanges.find(({ method, status }) => method === 'GET' && status === 200)
   const { CreateIndex, ModifyIndex } = JSON.parse(recorded?.response_body ?? '{}')
-  const { shown, settings } = checkConfiguration(DEFAULT_CONFIGURATION)
+  const { shown, settings } = validateCAConfiguration(DEFAULT_CA_CONFIGURATION)
   assert.equal(
     JSON.stringify(CAConfiguration.toJson(CAConfiguration.of({ ...shown, CreateIndex, ModifyIndex }))),
     recorded?.response_body,
@@ -61,7 +64,7 @@ test('checkConfiguration() shows the default configuration as recorded', () => {
   })
 })
 
-test('checkConfiguration() accepts snake_case keys and numbers as strings', () => {
+test('validateCAConfiguration() accepts snake_case keys and numbers as strings', () => {
   const { settings } = check({
     leaf_cert_ttl: '24h',
     private_key_type: 'rsa',
@@ -74,13 +77,13 @@ test('checkConfiguration() accepts snake_case keys and numbers as strings', () =
   assert.ok(check({}, { ForceWithoutCrossSigning: true }).settings.forceWithoutCrossSigning)
 })
 
-test('checkConfiguration() omits the private key from the displayed configuration', () => {
+test('validateCAConfiguration() omits the private key from the displayed configuration', () => {
   const { settings, shown } = check({ PrivateKey: 'KEY', RootCert: 'CERT' })
   assert.deepEqual(settings.given, { keyPem: 'KEY', rootPem: 'CERT' })
   assert.ok(!JSON.stringify(shown).includes('KEY'))
 })
 
-test('checkConfiguration() explains each invalid value', () => {
+test('validateCAConfiguration() explains each invalid value', () => {
   const prefix = 'error configuring provider: '
   const decoding = `${prefix}error decoding config: 1 error(s) decoding:\n\n* `
   for (const [config, message] of [
@@ -107,7 +110,7 @@ test('checkConfiguration() explains each invalid value', () => {
   }
 })
 
-test('checkConfiguration() throws only typed errors for arbitrary Config values', () => {
+test('validateCAConfiguration() throws only typed errors for arbitrary Config values', () => {
   const random = seededRandom(3)
   const keys = [
     'LeafCertTTL',

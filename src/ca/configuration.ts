@@ -28,7 +28,7 @@ const RSA_BITS = [2048, 4096]
 const DEFAULT_TTLS = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' } as const
 
 /** The type of a private key, and its size in bits. */
-export interface KeySpec {
+export interface PrivateKeySpec {
   readonly type: 'ec' | 'rsa'
   readonly bits: number
 }
@@ -37,7 +37,7 @@ export interface CASettings {
   readonly leafTtlMs: number
   readonly intermediateTtlMs: number
   readonly rootTtlMs: number
-  readonly key: KeySpec
+  readonly key: PrivateKeySpec
   /** Maximum number of leaves signed per second; 0 means no limit. */
   readonly csrMaxPerSecond: number
   readonly forceWithoutCrossSigning: boolean
@@ -48,14 +48,14 @@ export interface CASettings {
   readonly given: { readonly rootPem: string; readonly keyPem: string } | undefined
 }
 
-export interface CheckedConfiguration {
+export interface ValidatedCAConfiguration {
   readonly settings: CASettings
   /** The configuration to store and show: with the effective TTLs, without a private key. */
   readonly shown: CAConfiguration
 }
 
 /** The initial configuration of a federation. */
-export const DEFAULT_CONFIGURATION: CAConfiguration = CAConfiguration.of({
+export const DEFAULT_CA_CONFIGURATION: CAConfiguration = CAConfiguration.of({
   Provider: BUILT_IN_CA_PROVIDER,
   Config: DEFAULT_TTLS,
 })
@@ -155,7 +155,7 @@ function ttlsOf(values: Values): Pick<CASettings, 'leafTtlMs' | 'intermediateTtl
   return { leafTtlMs, intermediateTtlMs, rootTtlMs }
 }
 
-function keySpecOf(values: Values): KeySpec {
+function keySpecOf(values: Values): PrivateKeySpec {
   const type = textOf(values, 'PrivateKeyType') || 'ec'
   if (type !== 'ec' && type !== 'rsa') throw badConfig("private key type must be either 'ec' or 'rsa'")
   const allowed = type === 'ec' ? EC_BITS : RSA_BITS
@@ -177,7 +177,7 @@ function givenOf(values: Values): CASettings['given'] {
  *
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */
-export function checkConfiguration(configuration: CAConfiguration): CheckedConfiguration {
+export function validateCAConfiguration(configuration: CAConfiguration): ValidatedCAConfiguration {
   const { Provider, Config, ForceWithoutCrossSigning } = configuration
   if (Provider !== BUILT_IN_CA_PROVIDER) throw caError('CA_UNKNOWN_PROVIDER', { provider: Provider })
   const values = valuesOf(Config)

@@ -9,11 +9,11 @@ import { type TestContext, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificateAuthority, createCertificateRequest, IndexedCARoots } from '#codec'
 import { State } from '#state'
-import { type Engine, type KeyValueRecord, openMemoryStore, storeError } from '#store'
+import { type KeyValueRecord, openMemoryStore, type StoreEngine, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { SERIAL_BLOCK_SIZE } from './authority.ts'
+import { SERIAL_NUMBER_BLOCK_SIZE } from './authority.ts'
 import { CADriver } from './driver.ts'
-import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
+import { buildServiceSpiffeId, formatSpiffeId, trustDomainForClusterId } from './names.ts'
 import type { PrimaryCAClient } from './primary-client.ts'
 import { configured } from './testing/fixture.ts'
 
@@ -23,7 +23,7 @@ async function servers(
   count: number,
   datacenter = 'dc1',
   primary?: PrimaryCAClient,
-  given?: Engine,
+  given?: StoreEngine,
 ) {
   const engine = given ?? (await openMemoryStore())
   context.after(() => engine.close())
@@ -45,10 +45,13 @@ async function servers(
       await state.close()
     })
     await driver.start()
-    const trustDomain = () => trustDomainOf(state.read((tx) => tx.caRoots()).value?.ClusterID ?? '')
+    const trustDomain = () => trustDomainForClusterId(state.read((tx) => tx.caRoots()).value?.ClusterID ?? '')
     const csr = (service: string) => {
       const { privateKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-      return createCertificateRequest({ key, uris: [formatSpiffeId(serviceId(trustDomain(), datacenter, service))] })
+      return createCertificateRequest({
+        key,
+        uris: [formatSpiffeId(buildServiceSpiffeId(trustDomain(), datacenter, service))],
+      })
     }
     made.push({ state, driver, csr, roots: () => state.read((tx) => tx.caRoots()).value?.Roots ?? [] })
   }
@@ -61,7 +64,7 @@ test("a follower signs with the leader's root, and serial numbers are unique acr
   const [leader, follower] = await servers(context, 2)
   await assert.rejects(follower.driver.sign(follower.csr('early')), { code: 'CA_NOT_READY' })
   await leader.driver.lead()
-  const asked = Array.from({ length: SERIAL_BLOCK_SIZE + 20 }, (_, each) => each)
+  const asked = Array.from({ length: SERIAL_NUMBER_BLOCK_SIZE + 20 }, (_, each) => each)
   // The default limit of 50 CSRs per second would reject most.
   await follower.driver.configure(configured({ CSRMaxPerSecond: 0 }))
   const leafs = await Promise.all(
@@ -102,7 +105,7 @@ test('a rotation that could not be stored can be retried, and does not block oth
   const engine = await openMemoryStore()
   let isFull = false
   const plain = engine.commit.bind(engine)
-  const commit: Engine['commit'] = async (...args) => {
+  const commit: StoreEngine['commit'] = async (...args) => {
     if (isFull) throw storeError('STORE_FULL', { path: 'store.db', reason: 'disk is full' })
     return plain(...args)
   }
@@ -195,7 +198,7 @@ test('an external root with a long serial number signs in the primary and is tru
   await follower.state.consistent()
   assert.ok(await follower.driver.sign(follower.csr('web')))
 
-  const TrustDomain = trustDomainOf(leader.driver.ca.clusterId)
+  const TrustDomain = trustDomainForClusterId(leader.driver.ca.clusterId)
   const roots = IndexedCARoots.of({ ActiveRootID: active?.ID ?? '', TrustDomain, Roots: leader.roots(), Index: 1 })
   const [secondary] = await servers(context, 2, 'dc2', {
     roots: (minIndex, signal) => (minIndex === 0 ? Promise.resolve(roots) : once(signal, 'abort').then(() => roots)),

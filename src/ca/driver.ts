@@ -11,29 +11,46 @@
  * repeated on the newer state.
  */
 
-import { type Clock, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
+import { type Clock, errorMessageOf, HanseError, type Logger, type Random, type Timer } from '#base'
 import type { CAConfiguration, FederationTrust, IndexedCARoots, IssuedCert } from '#codec'
 import type { State, Watch } from '#state'
-import { type CADatacenter, type CAEffect, type CAStepContext, type MemberTrustView, storeEffect } from './authority.ts'
+import {
+  type CADatacenter,
+  type CAEffect,
+  type CAStepContext,
+  type DatacenterTrustStatus,
+  persistCAStateEffect,
+} from './authority.ts'
 import { readStoredCA, SERIALIZED_EMPTY_CA, serializeStoredCA, writeStoredCA } from './ca-store.ts'
 import { caError } from './errors.ts'
-import { makeKey } from './keys.ts'
+import { generatePrivateKey } from './keys.ts'
 import {
+  applyPrimaryCAInput,
   newPrimaryCA,
+  nextPrimaryCATickMs,
   type PrimaryCA,
-  type PrimaryInput,
-  primaryWakeAtMs,
-  stepPrimary,
+  type PrimaryCAInput,
   withoutPendingRotation,
 } from './primary.ts'
 import { type PrimaryCAClient, watchPrimaryRoots } from './primary-client.ts'
-import type { IntermediateCaller } from './primary-issuers.ts'
-import { type RotationProgress, type RotationRequest, rootFilesProblem, rotationProgress } from './primary-staging.ts'
-import { type RootFilePaths, RootFiles } from './root-files.ts'
-import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
+import type { IntermediateCertRequester } from './primary-issuers.ts'
+import {
+  findRootCAFilesProblem,
+  type RootRotationProgress,
+  type RootRotationRequest,
+  rootRotationProgress,
+} from './primary-staging.ts'
+import { type RootCAFilePaths, RootCAFiles } from './root-files.ts'
+import {
+  applySecondaryCAInput,
+  newSecondaryCA,
+  nextSecondaryCATickMs,
+  type SecondaryCA,
+  type SecondaryCAInput,
+} from './secondary.ts'
 
 /** Maximum number of queued requests. Further requests are rejected. */
-export const MAX_QUEUED_REQUESTS = 4_096
+export const MAX_QUEUED_CA_REQUESTS = 4_096
 /**
  * Maximum time between checks of the CA's deadlines. Deadlines must be rechecked periodically because they use the wall
  * clock, which can jump.
@@ -63,9 +80,9 @@ export interface CADriverDependencies {
    * The trust reports of the federation's datacenters; absent if the datacenter is not federated. Call reconcile() when
    * they change.
    */
-  readonly members?: MemberTrustView | undefined
+  readonly members?: DatacenterTrustStatus | undefined
   /** The files in which the operator supplies the root. Only the primary uses their content. */
-  readonly rootFiles?: RootFilePaths | undefined
+  readonly rootFiles?: RootCAFilePaths | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -73,9 +90,9 @@ export interface CADriverDependencies {
 
 type Request =
   | { kind: 'sign-leaf'; csr: string }
-  | { kind: 'sign-intermediate'; csr: string; caller: IntermediateCaller | undefined }
+  | { kind: 'sign-intermediate'; csr: string; caller: IntermediateCertRequester | undefined }
   | { kind: 'configure'; configuration: CAConfiguration }
-type Input = PrimaryInput | SecondaryInput
+type Input = PrimaryCAInput | SecondaryCAInput
 const SECONDARY_INPUTS = new Set<Input['kind']>(['follow', 'roots', 'intermediate', 'intermediate-refused'])
 type EffectResult = IssuedCert | string | true
 
@@ -88,7 +105,7 @@ export class CADriver {
   readonly #place: CADatacenter
   readonly #waiting = new Map<number, PromiseWithResolvers<EffectResult>>()
   readonly #stop = new AbortController()
-  readonly #files: RootFiles | undefined
+  readonly #files: RootCAFiles | undefined
   #ca: PrimaryCA | SecondaryCA
   #queue: Promise<void> = Promise.resolve()
   #nextRequest = 1
@@ -104,7 +121,7 @@ export class CADriver {
   constructor(place: CADatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
     this.#place = place
-    this.#files = dependencies.rootFiles && new RootFiles(dependencies.rootFiles, dependencies.clock)
+    this.#files = dependencies.rootFiles && new RootCAFiles(dependencies.rootFiles, dependencies.clock)
     this.#ca = this.#newCA()
   }
 
@@ -187,7 +204,7 @@ export class CADriver {
    *
    * @returns PEM
    */
-  async signIntermediate(csr: string, caller?: IntermediateCaller): Promise<string> {
+  async signIntermediate(csr: string, caller?: IntermediateCertRequester): Promise<string> {
     const result = await this.#request({ kind: 'sign-intermediate', csr, caller })
     if (typeof result !== 'string') throw caError('CA_NOT_READY', {})
     return result
@@ -198,7 +215,7 @@ export class CADriver {
   }
 
   /** Advances a root rotation towards the requested step. Only the primary datacenter's leader may call this. */
-  async rotate(rotation: RotationRequest): Promise<RotationProgress> {
+  async rotate(rotation: RootRotationRequest): Promise<RootRotationProgress> {
     // After this datacenter is promoted to primary, the rotation task can call this before lead() has finished. That is
     // expected, so throw outside #enqueue(), which would log the error as a CA failure.
     if (!this.#leading) throw caError('CA_NOT_READY', {})
@@ -207,7 +224,7 @@ export class CADriver {
       await this.#step({ kind: 'rotation', rotation })
       await this.#step({ kind: 'tick' })
     })
-    return rotationProgress(this.#ca, rotation.id, this.#context())
+    return rootRotationProgress(this.#ca, rotation.id, this.#context())
   }
 
   /** Whether the operator supplies the root in files. */
@@ -219,7 +236,7 @@ export class CADriver {
   rootFilesProblem(): string | undefined {
     if (!this.#files || this.#ca.kind !== 'primary') return undefined
     const { signer, problem } = this.#files.content
-    const reason = signer && rootFilesProblem(this.#ca, signer, this.#context())
+    const reason = signer && findRootCAFilesProblem(this.#ca, signer, this.#context())
     return reason ? `the CA in "${this.#files.paths.certFile}" ${reason}` : problem
   }
 
@@ -234,7 +251,7 @@ export class CADriver {
   }
 
   #request(request: Request): Promise<EffectResult> {
-    if (this.#stop.signal.aborted || this.#waiting.size >= MAX_QUEUED_REQUESTS)
+    if (this.#stop.signal.aborted || this.#waiting.size >= MAX_QUEUED_CA_REQUESTS)
       return Promise.reject(caError('CA_NOT_READY', {}))
     const requestId = this.#nextRequest++
     const waiting = Promise.withResolvers<EffectResult>()
@@ -248,7 +265,7 @@ export class CADriver {
     const done = this.#queue.then(task)
     this.#queue = done.catch((error: unknown) => {
       if (!this.#stop.signal.aborted)
-        this.#dependencies.log.error('the certificate authority failed', { error: messageOf(error) })
+        this.#dependencies.log.error('the certificate authority failed', { error: errorMessageOf(error) })
     })
     return done
   }
@@ -323,7 +340,7 @@ export class CADriver {
   async #storeIfMissing(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== SERIALIZED_EMPTY_CA) return
     this.#dependencies.log.warn('the restored snapshot has no CA, so the current CA is being written back to the store')
-    await this.#save([storeEffect(this.#ca)])
+    await this.#save([persistCAStateEffect(this.#ca)])
   }
 
   /**
@@ -351,8 +368,8 @@ export class CADriver {
     // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
     const step =
       this.#ca.kind === 'primary'
-        ? stepPrimary(this.#ca, input as PrimaryInput, context)
-        : stepSecondary(this.#ca, input as SecondaryInput, context)
+        ? applyPrimaryCAInput(this.#ca, input as PrimaryCAInput, context)
+        : applySecondaryCAInput(this.#ca, input as SecondaryCAInput, context)
     this.#ca = step.state
     return step.effects
   }
@@ -372,9 +389,9 @@ export class CADriver {
         return undefined
       case 'make-key':
         try {
-          return { kind: 'key', key: await makeKey(effect.key) }
+          return { kind: 'key', key: await generatePrivateKey(effect.key) }
         } catch (error) {
-          return { kind: 'key-failed', reason: messageOf(error) }
+          return { kind: 'key-failed', reason: errorMessageOf(error) }
         }
       case 'sign-intermediate':
         // Not awaited: the current intermediate keeps signing leaves in the meantime.
@@ -384,12 +401,12 @@ export class CADriver {
   }
 
   async #requestIntermediate(csr: string): Promise<void> {
-    let input: SecondaryInput
+    let input: SecondaryCAInput
     try {
       const pem = await this.#dependencies.primary?.signIntermediate(csr)
       input = { kind: 'intermediate', pem: pem ?? '' }
     } catch (error) {
-      input = { kind: 'intermediate-refused', reason: messageOf(error) }
+      input = { kind: 'intermediate-refused', reason: errorMessageOf(error) }
     }
     if (!this.#stop.signal.aborted) await this.#enqueue(() => this.#step(input)).catch(() => undefined)
   }
@@ -427,7 +444,8 @@ export class CADriver {
   #schedule(minDelayMs = 100): void {
     this.#timer?.cancel()
     if (this.#stop.signal.aborted || !this.#leading) return
-    const at = this.#ca.kind === 'primary' ? primaryWakeAtMs(this.#ca, this.#tickedAtMs) : secondaryWakeAtMs(this.#ca)
+    const at =
+      this.#ca.kind === 'primary' ? nextPrimaryCATickMs(this.#ca, this.#tickedAtMs) : nextSecondaryCATickMs(this.#ca)
     const now = this.#dependencies.clock.wallMs()
     const delayMs = at === undefined ? MAX_TICK_MS : Math.min(MAX_TICK_MS, Math.max(minDelayMs, at - now))
     this.#timer = this.#dependencies.clock.after(delayMs, () => this.reconcile())

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { CertificateExpiries } from './expiry.ts'
+import { CertificateExpiryTracker } from './expiry.ts'
 import { Authorities, configured } from './testing/fixture.ts'
 
 const DAY_MS = 86_400_000
 
-test('CertificateExpiries lists every root, intermediate, leaf and server certificate, earliest expiry first', () => {
+test('CertificateExpiryTracker lists every root, intermediate, leaf and server certificate, earliest expiry first', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
@@ -19,7 +19,7 @@ test('CertificateExpiries lists every root, intermediate, leaf and server certif
   const server = createCertificate({ ca, commonName: 'server.dc2.consul', days: 30 }, { clock: all.clock })
   const leafs = [all.leaf('dc2', 'web').certificate.CertPEM]
   const sources = { roots: all.secondary('dc2').roots, leafs, server: server.certPem }
-  const expiries = new CertificateExpiries()
+  const expiries = new CertificateExpiryTracker()
   const found = expiries.list(sources, all.clock.wallMs())
   assert.deepEqual(
     found.map(({ kind }) => kind),
@@ -47,14 +47,14 @@ test('CertificateExpiries lists every root, intermediate, leaf and server certif
   assert.equal(later[0]?.remainingMs, (found[0]?.remainingMs ?? 0) - 28 * DAY_MS)
 })
 
-test('CertificateExpiries lists the HTTPS certificate separately, unless it is the server certificate', () => {
+test('CertificateExpiryTracker lists the HTTPS certificate separately, unless it is the server certificate', () => {
   const ca = createCertificateAuthority({})
   const [server, https] = [30, 20].map(
     (days) => createCertificate({ ca, commonName: `for-${days}-days`, days }).certPem,
   )
   const kinds = (shown: { server?: string | undefined; https?: string | undefined }) => {
     const given = Object.fromEntries(Object.entries(shown).filter(([, pem]) => pem !== undefined))
-    const found = new CertificateExpiries().list({ roots: [], ...given }, systemClock.wallMs())
+    const found = new CertificateExpiryTracker().list({ roots: [], ...given }, systemClock.wallMs())
     return found.map(({ kind, name, active }) => [kind, name, active])
   }
   assert.deepEqual(kinds({ server, https }), [
@@ -65,6 +65,6 @@ test('CertificateExpiries lists the HTTPS certificate separately, unless it is t
   assert.deepEqual(kinds({ https }), [['https', 'for-20-days', true]])
 })
 
-test('CertificateExpiries rejects text that is not a certificate', () => {
-  assert.throws(() => new CertificateExpiries().list({ roots: [], server: 'zz' }, 0), { code: 'X509_NOT_PEM' })
+test('CertificateExpiryTracker rejects text that is not a certificate', () => {
+  assert.throws(() => new CertificateExpiryTracker().list({ roots: [], server: 'zz' }, 0), { code: 'X509_NOT_PEM' })
 })

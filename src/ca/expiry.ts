@@ -2,8 +2,8 @@
  * Certificate expiry for status output and metrics: roots, intermediates, leaves, and the TLS certificates of this
  * server's ports.
  */
-import { type CARoot, certificatesFromPem, maxPathLength, summarizeCertificate } from '#codec'
-import { colonHex, keyIdOf } from './certificates.ts'
+import { type CARoot, certificatesFromPem, readPathLenConstraint, summarizeCertificate } from '#codec'
+import { formatColonHex, subjectKeyIdOf } from './certificates.ts'
 
 /** A certificate's role, as named in status output and metrics. */
 export type CertificateKind =
@@ -37,7 +37,7 @@ export interface CertificateExpiry {
   readonly active: boolean
 }
 
-export interface ExpirySources {
+export interface CertificateExpirySources {
   readonly roots: readonly Pick<CARoot, 'RootCert' | 'IntermediateCerts' | 'Active' | 'SigningKeyID'>[]
   /** The leaf certificates as PEM. Only the first certificate of each chain is used. */
   readonly leafs?: readonly string[]
@@ -69,10 +69,10 @@ function read(pem: string, source: string): ReadCertificate | undefined {
   const { subject, uris, dnsNames, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   return {
     subject,
-    signsOnlyLeaves: maxPathLength(certificate) === 0,
+    signsOnlyLeaves: readPathLenConstraint(certificate) === 0,
     name: /CN=([^,]+)/.exec(subject)?.[1] ?? uris[0] ?? dnsNames[0] ?? subject,
-    serial: colonHex(Buffer.from(certificate.serialNumber, 'hex')),
-    keyId: keyIdOf(certificate),
+    serial: formatColonHex(Buffer.from(certificate.serialNumber, 'hex')),
+    keyId: subjectKeyIdOf(certificate),
     notBeforeMs,
     notAfterMs,
   }
@@ -91,7 +91,7 @@ function expiryOf(
 }
 
 /** Lists certificate expiry times, and caches the parsed certificates between calls. */
-export class CertificateExpiries {
+export class CertificateExpiryTracker {
   /** Parsed certificates by PEM. Holds only the certificates from the last call of list(). */
   #known = new Map<string, ReadCertificate | undefined>()
 
@@ -100,7 +100,10 @@ export class CertificateExpiries {
    *
    * @throws X509_NOT_PEM or X509_BAD_CERTIFICATE for input that is not a certificate
    */
-  list({ roots, leafs = [], server, https, grpc, wan, serverCa }: ExpirySources, nowMs: number): CertificateExpiry[] {
+  list(
+    { roots, leafs = [], server, https, grpc, wan, serverCa }: CertificateExpirySources,
+    nowMs: number,
+  ): CertificateExpiry[] {
     const seen = new Map<string, ReadCertificate | undefined>()
     const found: CertificateExpiry[] = []
     const first = (pem: string, source: string) => {

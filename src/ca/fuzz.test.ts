@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { CARoot } from '#codec'
-import { rootsResponse } from './authority.ts'
-import { stepLeafs } from './leaf-manager.ts'
-import { stepSecondary } from './secondary.ts'
+import { buildCARootsResponse } from './authority.ts'
+import { applyLeafManagerInput } from './leaf-manager.ts'
+import { applySecondaryCAInput } from './secondary.ts'
 import { Authorities, configured, makeKey } from './testing/fixture.ts'
 
 /** PEM text with a few bytes changed, truncated, or random bytes. The base64 often stays valid. */
@@ -23,10 +23,14 @@ function damaged(text: string, random: Random): string {
 test('a secondary keeps its signer when it receives corrupt roots or intermediates', () => {
   const all = new Authorities(['dc2'])
   all.start()
-  const good = rootsResponse(all.primary)
+  const good = buildCARootsResponse(all.primary)
   const before = all.secondary('dc2')
-  const wanted = stepSecondary({ ...before, renewNow: true }, { kind: 'tick' }, all.moment).state
-  const asked = stepSecondary(wanted, { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) }, all.moment).state
+  const wanted = applySecondaryCAInput({ ...before, renewNow: true }, { kind: 'tick' }, all.moment).state
+  const asked = applySecondaryCAInput(
+    wanted,
+    { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) },
+    all.moment,
+  ).state
   const random = seededRandom(17)
   for (let round = 0; round < 400; round++) {
     const row = good.Roots?.[0]
@@ -36,10 +40,10 @@ test('a secondary keeps its signer when it receives corrupt roots or intermediat
       random.int(2) === 0
         ? bad
         : { ...good, [random.int(2) === 0 ? 'ActiveRootID' : 'TrustDomain']: damaged('x.consul', random) }
-    const told = stepSecondary(before, { kind: 'roots', roots }, all.moment).state
+    const told = applySecondaryCAInput(before, { kind: 'roots', roots }, all.moment).state
     assert.equal(told.authority?.signer, before.authority?.signer)
     const pem = damaged(before.authority?.signer.certPem ?? '', random)
-    const signed = stepSecondary(asked, { kind: 'intermediate', pem }, all.moment).state
+    const signed = applySecondaryCAInput(asked, { kind: 'intermediate', pem }, all.moment).state
     assert.equal(signed.authority?.signer, before.authority?.signer)
   }
 })
@@ -74,7 +78,7 @@ test('the leaf manager handles corrupt leaf certificates without throwing', () =
   all.start()
   const { certificate, keyPem } = all.leaf('dc1', 'web')
   const uri = certificate.ServiceURI
-  const { state } = stepLeafs(
+  const { state } = applyLeafManagerInput(
     { leafs: new Map(), signingKeyId: '', isPrompt: false },
     { kind: 'want', uri },
     all.moment,
@@ -82,7 +86,7 @@ test('the leaf manager handles corrupt leaf certificates without throwing', () =
   const random = seededRandom(29)
   for (let round = 0; round < 400; round++) {
     const bad = { ...certificate, CertPEM: damaged(certificate.CertPEM, random) }
-    const { effects } = stepLeafs(state, { kind: 'issued', uri, certificate: bad, keyPem }, all.moment)
+    const { effects } = applyLeafManagerInput(state, { kind: 'issued', uri, certificate: bad, keyPem }, all.moment)
     assert.ok(effects.every(({ kind }) => kind === 'changed' || kind === 'unavailable'))
   }
 })

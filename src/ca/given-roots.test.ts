@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
-import { MAX_ROOTS, rootsResponse } from './authority.ts'
-import { caRootRecord, keyPem } from './certificates.ts'
-import { secondaryWakeAtMs } from './secondary.ts'
+import { buildCARootsResponse, MAX_TRUSTED_ROOTS } from './authority.ts'
+import { buildCARootRecord, privateKeyToPem } from './certificates.ts'
+import { nextSecondaryCATickMs } from './secondary.ts'
 import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 
 const DAY_MS = 86_400_000
@@ -24,7 +24,7 @@ function file(name: string, text: string): string {
   return join(directory, name)
 }
 
-const newKey = () => keyPem(makeKey({ type: 'ec', bits: 256 }))
+const newKey = () => privateKeyToPem(makeKey({ type: 'ec', bits: 256 }))
 
 /** Returns `RootCert` and `PrivateKey` of a new root that is valid from now. */
 function root(extensions: Readonly<Record<string, string>> = {}, days = 400, PrivateKey = newKey()) {
@@ -55,7 +55,7 @@ const activeIds = (all: Authorities, name: string) => all.of(name).roots.flatMap
 
 /** Makes a root the active one without any check, as an earlier release did. */
 function force(all: Authorities, { RootCert, PrivateKey }: ReturnType<typeof root>): void {
-  const row = caRootRecord(RootCert, all.primary.clusterId, [])
+  const row = buildCARootRecord(RootCert, all.primary.clusterId, [])
   const { trustDomain = '' } = all.primary.authority ?? {}
   const authority = { signer: signerFromPem(RootCert, PrivateKey, 'root'), chain: [], rootId: row.ID, trustDomain }
   all.primary = { ...all.primary, roots: [row], authority }
@@ -117,7 +117,7 @@ test('pathlen:0 is rejected in a federation only, and a secondary keeps its inte
 
 test('rotating back and forth lists each root once, and does not lengthen the chain', () => {
   const [all, one, other] = [started(), root(), root()]
-  for (let round = 0; round < MAX_ROOTS; round++) {
+  for (let round = 0; round < MAX_TRUSTED_ROOTS; round++) {
     for (const given of [one, other]) {
       all.configure('dc1', configured(given))
       all.deliverRoots('dc2')
@@ -133,7 +133,7 @@ test('rotating back and forth lists each root once, and does not lengthen the ch
 
 test('a secondary deduplicates a root that an earlier release lists twice', () => {
   const all = started()
-  const roots = rootsResponse(all.primary)
+  const roots = buildCARootsResponse(all.primary)
   const Roots = [...all.primary.roots, ...all.primary.roots]
   all.inSecondary('dc2', { kind: 'roots', roots: IndexedCARoots.of({ ...roots, Roots }) })
   assert.equal(all.secondary('dc2').roots.length, 1)
@@ -162,12 +162,12 @@ test('a secondary backs off while the primary signs with a root that it does not
   const all = started()
   const signing = all.primary
   all.configure('dc1', configured(root()))
-  const roots = rootsResponse(all.primary)
+  const roots = buildCARootsResponse(all.primary)
   all.primary = signing
   const before = intermediates(all)
   all.inSecondary('dc2', { kind: 'roots', roots })
   assert.equal(intermediates(all), before, 'an intermediate that is no better is not stored')
-  assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs())
+  assert.ok((nextSecondaryCATickMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs())
 
   // A secondary that has no intermediate accepts one from an inactive root.
   all.secondaries.set('dc2', { ...all.secondary('dc2'), authority: undefined, retryAtMs: 0 })
@@ -177,5 +177,5 @@ test('a secondary backs off while the primary signs with a root that it does not
 
   // When that root is active again, no retry is left over.
   all.deliverRoots('dc2')
-  assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs() + DAY_MS)
+  assert.ok((nextSecondaryCATickMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs() + DAY_MS)
 })

@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { maxPathLength } from '#codec'
-import { issuersOf, MAX_ISSUERS_PER_MEMBER, MAX_RECENT_ISSUERS } from './issuers.ts'
+import { readPathLenConstraint } from '#codec'
+import { datacenterIssuers, MAX_ISSUERS_PER_DATACENTER, MAX_NEW_ISSUERS_PER_WINDOW } from './issuers.ts'
 import { ISSUER_REPLICATION_GRACE_MS } from './secondary-staging.ts'
 import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { verifies } from './testing/fixture.ts'
-import { withUpdatedMember } from './trust-record.ts'
+import { withUpdatedFederationMember } from './trust-record.ts'
 
 const DAY_MS = 86_400_000
 const BOTH = ['dc1', 'dc2']
@@ -18,9 +18,9 @@ test('an intermediate is named after its datacenter, with a generation that rise
   const all = new BoundAuthorities('', ['My_DC'])
   const now = Math.floor(all.clock.wallMs() / 1000)
   assert.deepEqual([all.request('my_dc'), all.request('MY_dc')], [`CN=my_dc.${now}`, `CN=my_dc.${now + 1}`])
-  const issuers = issuersOf(all.federation.trust, 'my_dc')
+  const issuers = datacenterIssuers(all.federation.trust, 'my_dc')
   assert.deepEqual(
-    issuers.map(({ CertPEM }) => maxPathLength(new X509Certificate(CertPEM))),
+    issuers.map(({ CertPEM }) => readPathLenConstraint(new X509Certificate(CertPEM))),
     [0, 0],
   )
   assert.match(all.signer('dc1'), /^CN=pri-/, 'the primary signs with its root until the binding starts')
@@ -42,7 +42,7 @@ test('an earlier release gets a named intermediate only once the binding is enfo
     assert.equal(new BoundAuthorities(binding, ['dc3']).request('dc3', false), '')
   const all = new BoundAuthorities('enforced', ['dc3'])
   assert.match(all.request('dc3', false), /^CN=dc3\./)
-  assert.equal(issuersOf(all.federation.trust, 'dc3')[0]?.Released, true, 'a first issuer is released at once')
+  assert.equal(datacenterIssuers(all.federation.trust, 'dc3')[0]?.Released, true, 'a first issuer is released at once')
 })
 
 test('while a member runs an earlier release, no intermediate is named before the binding starts', () => {
@@ -56,7 +56,7 @@ test('while a member runs an earlier release, no intermediate is named before th
 
 test("nobody gets an intermediate without a secondary's certificate, in the primary's name, or after an eviction", () => {
   const all = new BoundAuthorities('preparing')
-  all.changeTrust((trust) => withUpdatedMember(trust, 'dc2', (member) => ({ ...member, Status: 'evicted' })))
+  all.changeTrust((trust) => withUpdatedFederationMember(trust, 'dc2', (member) => ({ ...member, Status: 'evicted' })))
   const before = all.federation.trust
   for (const name of [undefined, 'DC1', 'dc2', 'unknown'])
     assert.throws(() => all.request(name), { code: 'CA_ISSUER_REFUSED' })
@@ -66,11 +66,11 @@ test("nobody gets an intermediate without a secondary's certificate, in the prim
 test('a member can neither change its issuers often nor make their list grow', () => {
   const all = new BoundAuthorities('enforced', ['dc3'])
   for (let round = 0; round < 4; round++) {
-    for (let each = 0; each < MAX_RECENT_ISSUERS; each++) all.request('dc3')
+    for (let each = 0; each < MAX_NEW_ISSUERS_PER_WINDOW; each++) all.request('dc3')
     assert.throws(() => all.request('dc3'), { code: 'CA_TOO_MANY_ISSUERS' })
     all.clock.advance(610_000)
   }
-  assert.equal(all.subjects('dc3').length, MAX_ISSUERS_PER_MEMBER)
+  assert.equal(all.subjects('dc3').length, MAX_ISSUERS_PER_DATACENTER)
   assert.equal(all.subjects('dc2').length, 1)
 })
 
@@ -106,7 +106,7 @@ test('an intermediate that is about to expire is replaced without a release', ()
 test('a secondary replaces an intermediate that a restored primary has forgotten, but allows for replication lag', () => {
   const all = new BoundAuthorities('enforced')
   const first = all.signer('dc2')
-  all.changeTrust((trust) => withUpdatedMember(trust, 'dc2', (member) => ({ ...member, Issuers: [] })))
+  all.changeTrust((trust) => withUpdatedFederationMember(trust, 'dc2', (member) => ({ ...member, Issuers: [] })))
   all.settle()
   assert.equal(all.signer('dc2'), first)
   all.clock.advance(ISSUER_REPLICATION_GRACE_MS)

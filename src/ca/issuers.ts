@@ -7,17 +7,17 @@
 import { createHash, X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
 import { type FederationTrust, MeshIssuer, ZERO_TIME } from '#codec'
-import { formatCertificateTime, keyIdOf } from './certificates.ts'
+import { formatCertificateTime, subjectKeyIdOf } from './certificates.ts'
 import { caError } from './errors.ts'
-import { activeMember, withUpdatedMember } from './trust-record.ts'
+import { findActiveFederationMember, withUpdatedFederationMember } from './trust-record.ts'
 
 /** Maximum number of issuers (intermediate CAs) per datacenter. Limited because all issuers are sent to every proxy. */
-export const MAX_ISSUERS_PER_MEMBER = 8
+export const MAX_ISSUERS_PER_DATACENTER = 8
 /**
  * Maximum number of new intermediates per datacenter and root within `RECENT_MS`. Limited because each new intermediate
  * triggers an update of every proxy.
  */
-export const MAX_RECENT_ISSUERS = 4
+export const MAX_NEW_ISSUERS_PER_WINDOW = 4
 const RECENT_MS = 600_000
 /**
  * Maximum length of the datacenter part of the common name `<datacenter>.<generation>`. A common name has at most 64
@@ -27,30 +27,30 @@ const MAX_NAME_LENGTH = 53
 const HASH_LENGTH = 16
 
 /** Returns a datacenter's issuers (intermediate CAs), oldest first. Empty if it is not an active federation member. */
-export function issuersOf(trust: FederationTrust | undefined, datacenter: string): readonly MeshIssuer[] {
-  return activeMember(trust, datacenter)?.Issuers ?? []
+export function datacenterIssuers(trust: FederationTrust | undefined, datacenter: string): readonly MeshIssuer[] {
+  return findActiveFederationMember(trust, datacenter)?.Issuers ?? []
 }
 
 /** Returns the trust record's entry for one of a datacenter's intermediates. */
-export function findListedIssuer(
+export function findIssuerInTrustRecord(
   trust: FederationTrust | undefined,
   datacenter: string,
   certPem: string,
 ): MeshIssuer | undefined {
-  return issuersOf(trust, datacenter).find(({ CertPEM }) => CertPEM === certPem)
+  return datacenterIssuers(trust, datacenter).find(({ CertPEM }) => CertPEM === certPem)
 }
 
 const keyIds = new WeakMap<MeshIssuer, string>()
 
 /** Returns an issuer's subject key ID, which is the authority key ID of the leaves that it signs. */
 export function issuerKeyId(issuer: MeshIssuer): string {
-  const keyId = keyIds.get(issuer) ?? keyIdOf(new X509Certificate(issuer.CertPEM))
+  const keyId = keyIds.get(issuer) ?? subjectKeyIdOf(new X509Certificate(issuer.CertPEM))
   keyIds.set(issuer, keyId)
   return keyId
 }
 
 /** Returns an intermediate's subject; empty if it has none. */
-export function subjectOf(certPem: string): string {
+export function certificateSubject(certPem: string): string {
   return new X509Certificate(certPem).subject ?? ''
 }
 
@@ -81,12 +81,17 @@ function isRecent(issuer: MeshIssuer, rootId: string, nowMs: number): boolean {
 
 /**
  * Rate-limits a datacenter's new intermediates. Applies only when issuer binding is enabled.
- * @throws CA_TOO_MANY_ISSUERS if the datacenter has reached `MAX_RECENT_ISSUERS`
+ * @throws CA_TOO_MANY_ISSUERS if the datacenter has reached `MAX_NEW_ISSUERS_PER_WINDOW`
  */
-export function checkIssuerRate(trust: FederationTrust, datacenter: string, rootId: string, nowMs: number): void {
-  const recent = issuersOf(trust, datacenter).filter((issuer) => isRecent(issuer, rootId, nowMs))
-  if (trust.IssuerBinding === '' || recent.length < MAX_RECENT_ISSUERS) return
-  throw caError('CA_TOO_MANY_ISSUERS', { datacenter, limit: MAX_RECENT_ISSUERS, minutes: RECENT_MS / 60_000 })
+export function enforceNewIssuerRateLimit(
+  trust: FederationTrust,
+  datacenter: string,
+  rootId: string,
+  nowMs: number,
+): void {
+  const recent = datacenterIssuers(trust, datacenter).filter((issuer) => isRecent(issuer, rootId, nowMs))
+  if (trust.IssuerBinding === '' || recent.length < MAX_NEW_ISSUERS_PER_WINDOW) return
+  throw caError('CA_TOO_MANY_ISSUERS', { datacenter, limit: MAX_NEW_ISSUERS_PER_WINDOW, minutes: RECENT_MS / 60_000 })
 }
 
 /** A newly signed intermediate to add to the trust record. */
@@ -103,20 +108,20 @@ export interface NewIssuer {
  * Adds an intermediate to its datacenter's issuers. If the list is full, drops the issuer that is least likely to be
  * needed.
  */
-export function withIssuer(trust: FederationTrust, added: NewIssuer): FederationTrust {
+export function withIssuerAdded(trust: FederationTrust, added: NewIssuer): FederationTrust {
   const { certPem, rootId, keyIdsInUse, nowMs } = added
-  return withUpdatedMember(trust, added.datacenter, (member) => {
+  return withUpdatedFederationMember(trust, added.datacenter, (member) => {
     const before = (member.Issuers ?? []).filter(({ NotAfter }) => Date.parse(NotAfter) > nowMs)
     const issuer = MeshIssuer.of({
       Datacenter: member.Datacenter,
-      Subject: subjectOf(certPem),
+      Subject: certificateSubject(certPem),
       CertPEM: certPem,
       RootID: rootId,
       NotAfter: formatCertificateTime(new X509Certificate(certPem).validToDate.getTime()),
       Released: trust.IssuerBinding !== 'enforced' || before.length === 0,
     })
-    if (before.length < MAX_ISSUERS_PER_MEMBER) return { ...member, Issuers: [...before, issuer] }
-    // Retain recent issuers even if the datacenter reports them as unused, because checkIssuerRate() counts them.
+    if (before.length < MAX_ISSUERS_PER_DATACENTER) return { ...member, Issuers: [...before, issuer] }
+    // Retain recent issuers even if the datacenter reports them as unused, because enforceNewIssuerRateLimit() counts them.
     const older = before.filter((each) => !isRecent(each, rootId, nowMs))
     const unused = older.filter((each) => !keyIdsInUse.includes(issuerKeyId(each)))
     const dropped = unused.find(({ ReplacedAt }) => ReplacedAt !== ZERO_TIME) ?? unused[0] ?? older[0] ?? before[0]
@@ -125,7 +130,7 @@ export function withIssuer(trust: FederationTrust, added: NewIssuer): Federation
 }
 
 /** Marks all issuers as outdated, which makes every datacenter request a new intermediate. */
-export function withIssuersOutdated(trust: FederationTrust): FederationTrust {
+export function markAllIssuersOutdated(trust: FederationTrust): FederationTrust {
   const Members = (trust.Members ?? []).map((member) => ({
     ...member,
     Issuers: member.Issuers?.map((issuer) => ({ ...issuer, Outdated: true })) ?? null,
@@ -137,6 +142,6 @@ export function withIssuersOutdated(trust: FederationTrust): FederationTrust {
  * Enables issuer binding in its first phase, `preparing`, unless it is already enabled. Once the binding is enforced,
  * proxies accept a service certificate only if an intermediate of the service's datacenter signed it.
  */
-export function withIssuerBinding(trust: FederationTrust): FederationTrust {
+export function withIssuerBindingEnabled(trust: FederationTrust): FederationTrust {
   return trust.IssuerBinding === '' ? { ...trust, IssuerBinding: 'preparing' } : trust
 }

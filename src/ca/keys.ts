@@ -2,11 +2,11 @@
  * Generates the private keys of CAs, off the main thread.
  */
 import { generateKeyPair, type KeyObject } from 'node:crypto'
-import type { KeySpec } from './configuration.ts'
+import type { PrivateKeySpec } from './configuration.ts'
 
 const CURVES: Readonly<Record<number, string>> = { 224: 'secp224r1', 256: 'P-256', 384: 'P-384', 521: 'P-521' }
 
-export function makeKey({ type, bits }: KeySpec): Promise<KeyObject> {
+export function generatePrivateKey({ type, bits }: PrivateKeySpec): Promise<KeyObject> {
   return new Promise((resolve, reject) => {
     const done = (error: Error | null, _publicKey: KeyObject, privateKey: KeyObject) =>
       error ? reject(error) : resolve(privateKey)

@@ -3,17 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import {
-  type LeafEffect,
-  type LeafInput,
-  MAX_LEAFS,
-  newLeafManager,
-  nextLeafTickAtMs,
-  stepLeafs,
+  applyLeafManagerInput,
+  type LeafManagerEffect,
+  type LeafManagerInput,
+  MAX_CACHED_LEAF_CERTS,
+  newLeafManagerState,
+  nextLeafManagerTickMs,
 } from './leaf-manager.ts'
-import { formatSpiffeId, parseSpiffeId, serviceId } from './names.ts'
-import { rateLimit, takeToken } from './rate-limit.ts'
+import { buildServiceSpiffeId, formatSpiffeId, parseSpiffeId } from './names.ts'
+import { newTokenBucket, takeRateLimitToken } from './rate-limit.ts'
 import { Authorities, configured } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
@@ -21,17 +21,17 @@ const HOUR_MS = 3_600_000
 /** A simulated agent in dc1. `issue` effects run only when the test calls `answer()`. */
 class Agent {
   readonly all = new Authorities([], 7)
-  state = newLeafManager()
+  state = newLeafManagerState()
   readonly pending: string[] = []
-  readonly seen: LeafEffect[] = []
+  readonly seen: LeafManagerEffect[] = []
 
   constructor() {
     this.all.start()
     this.roots()
   }
 
-  input(input: LeafInput): void {
-    const { state, effects } = stepLeafs(this.state, input, this.all.moment)
+  input(input: LeafManagerInput): void {
+    const { state, effects } = applyLeafManagerInput(this.state, input, this.all.moment)
     this.state = state
     for (const effect of effects) {
       if (effect.kind === 'issue') this.pending.push(effect.uri)
@@ -53,28 +53,28 @@ class Agent {
         this.input({ kind: 'issued', uri, certificate, keyPem })
       } catch (error) {
         refused++
-        this.input({ kind: 'refused', uri, reason: messageOf(error) })
+        this.input({ kind: 'refused', uri, reason: errorMessageOf(error) })
       }
     }
     return refused
   }
 
   want(service: string): string {
-    const uri = formatSpiffeId(serviceId(this.all.primary.authority?.trustDomain ?? '', 'dc1', service))
+    const uri = formatSpiffeId(buildServiceSpiffeId(this.all.primary.authority?.trustDomain ?? '', 'dc1', service))
     this.input({ kind: 'want', uri })
     return uri
   }
 
   /** Advances the clock to the next deadline and ticks. */
   next(): number {
-    const waitMs = Math.max(0, (nextLeafTickAtMs(this.state) ?? 0) - this.all.clock.wallMs())
+    const waitMs = Math.max(0, (nextLeafManagerTickMs(this.state) ?? 0) - this.all.clock.wallMs())
     this.all.clock.advance(waitMs)
     this.input({ kind: 'tick' })
     return waitMs
   }
 }
 
-test('stepLeafs() requests a leaf once, with its key, and renews it at 60 to 90% of its lifetime', () => {
+test('applyLeafManagerInput() requests a leaf once, with its key, and renews it at 60 to 90% of its lifetime', () => {
   const agent = new Agent()
   const uri = agent.want('web')
   agent.want('web')
@@ -116,7 +116,7 @@ test('after a root rotation all leafs are renewed within 30 seconds, with jitter
   assert.ok(Math.max(...perSecond.values()) <= 8)
   const keyId = agent.all.primary.roots.find(({ Active }) => Active)?.SigningKeyID
   for (const { authorityKeyId } of agent.state.leafs.values()) assert.equal(authorityKeyId, keyId)
-  assert.ok((nextLeafTickAtMs(agent.state) ?? 0) > from + HOUR_MS)
+  assert.ok((nextLeafManagerTickMs(agent.state) ?? 0) > from + HOUR_MS)
 })
 
 test('while issuers are bound, leaves are renewed one after the other, below the default rate limit', () => {
@@ -143,7 +143,7 @@ test('a leaf signed by a root that was just rotated out is requested again', () 
   agent.all.configure('dc1', configured({ PrivateKeyBits: 384 }))
   agent.roots()
   agent.input({ kind: 'issued', uri, certificate: late.certificate, keyPem: late.keyPem })
-  assert.ok((nextLeafTickAtMs(agent.state) ?? 0) <= agent.all.clock.wallMs() + 30_000)
+  assert.ok((nextLeafManagerTickMs(agent.state) ?? 0) <= agent.all.clock.wallMs() + 30_000)
 })
 
 test('rejected requests are retried with backoff, and clients waiting for a first leaf are notified', () => {
@@ -198,7 +198,7 @@ test('leaf renewals do not speed up without bound as the CA nears expiry', () =>
   }
 })
 
-test('stepLeafs() renews a leaf that is not valid yet because the clock was set back', () => {
+test('applyLeafManagerInput() renews a leaf that is not valid yet because the clock was set back', () => {
   const agent = new Agent()
   const uri = agent.want('web')
   agent.answer()
@@ -228,7 +228,7 @@ test('stepLeafs() renews a leaf that is not valid yet because the clock was set 
   }
 })
 
-test("stepLeafs() requests a leaf only once a minute while the signer's clock is ahead", () => {
+test("applyLeafManagerInput() requests a leaf only once a minute while the signer's clock is ahead", () => {
   const agent = new Agent()
   const uri = agent.want('web')
   const signed = agent.all.leaf('dc1', 'web')
@@ -245,9 +245,9 @@ test("stepLeafs() requests a leaf only once a minute while the signer's clock is
   assert.deepEqual(agent.pending, [uri])
 })
 
-test('stepLeafs() limits the number of leafs, and ignores results for forgotten ones', () => {
+test('applyLeafManagerInput() limits the number of leafs, and ignores results for forgotten ones', () => {
   const agent = new Agent()
-  for (let count = 0; count < MAX_LEAFS; count++) agent.input({ kind: 'want', uri: `spiffe://x/${count}` })
+  for (let count = 0; count < MAX_CACHED_LEAF_CERTS; count++) agent.input({ kind: 'want', uri: `spiffe://x/${count}` })
   assert.throws(() => agent.input({ kind: 'want', uri: 'spiffe://x/more' }), { code: 'CA_TOO_MANY_LEAFS', status: 429 })
   agent.input({ kind: 'forget', uri: 'spiffe://x/0' })
   agent.input({ kind: 'want', uri: 'spiffe://x/more' })
@@ -263,15 +263,15 @@ test('stepLeafs() limits the number of leafs, and ignores results for forgotten 
   assert.match(agent.state.leafs.get('spiffe://x/1')?.lastError ?? '', /cannot be parsed/)
 })
 
-test('takeToken() admits requests at the configured rate, and all at rate 0', () => {
-  let limit = rateLimit(50, 0)
+test('takeRateLimitToken() admits requests at the configured rate, and all at rate 0', () => {
+  let limit = newTokenBucket(50, 0)
   let passed = 0
   for (let ms = 0; ms < 10_000; ms++) {
-    const taken = takeToken(limit, ms)
+    const taken = takeRateLimitToken(limit, ms)
     limit = taken.limit
     if (taken.allowed) passed++
   }
   assert.ok(passed >= 549 && passed <= 550)
-  assert.ok(takeToken(rateLimit(0, 0), 0).allowed)
-  assert.ok(!takeToken({ ...limit, tokens: 0, atMs: 10_000 }, 5_000).allowed)
+  assert.ok(takeRateLimitToken(newTokenBucket(0, 0), 0).allowed)
+  assert.ok(!takeRateLimitToken({ ...limit, tokens: 0, atMs: 10_000 }, 5_000).allowed)
 })

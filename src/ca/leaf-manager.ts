@@ -17,9 +17,9 @@ import { authorityKeyIdOf } from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** Maximum number of leaves that one agent caches. */
-export const MAX_LEAFS = 4096
+export const MAX_CACHED_LEAF_CERTS = 4096
 /** The window over which renewals are spread after a root rotation. */
-export const ROOT_CHANGE_SPREAD_MS = 30_000
+export const ROOT_CHANGE_RENEWAL_JITTER_MS = 30_000
 /**
  * Interval between leaf renewals after a CA change when issuer binding is enabled. It is short because a datacenter
  * eviction or root rotation cannot proceed until every leaf is renewed. The resulting rate is below the CA's default
@@ -41,7 +41,7 @@ const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
 const REQUEST_TIMEOUT_MS = 60_000
 
 /** One cached leaf certificate and its renewal state. */
-export interface Leaf {
+export interface CachedLeafCert {
   readonly uri: string
   /**
    * The certificate in use; undefined until the first certificate is signed. The certificate's private key is a secret.
@@ -59,8 +59,8 @@ export interface Leaf {
 }
 
 /** The state of all leaf certificates of an agent. */
-export interface LeafManager {
-  readonly leafs: ReadonlyMap<string, Leaf>
+export interface LeafManagerState {
+  readonly leafs: ReadonlyMap<string, CachedLeafCert>
   /**
    * The key identifier of the CA certificate that currently signs this datacenter's leaves; empty until the CA roots
    * arrive.
@@ -68,13 +68,13 @@ export interface LeafManager {
   readonly signingKeyId: string
   /**
    * If true, a change of the signing CA renews all leaves in quick succession, instead of at random times within
-   * `ROOT_CHANGE_SPREAD_MS`.
+   * `ROOT_CHANGE_RENEWAL_JITTER_MS`.
    */
   readonly isPrompt: boolean
 }
 
 /** Inputs to the leaf manager. */
-export type LeafInput =
+export type LeafManagerInput =
   | { readonly kind: 'want'; readonly uri: string }
   /** Stops renewing a leaf that is no longer needed. */
   | { readonly kind: 'forget'; readonly uri: string }
@@ -88,7 +88,7 @@ export type LeafInput =
   | { readonly kind: 'tick' }
 
 /** A side effect that the driver must perform after a step. */
-export type LeafEffect =
+export type LeafManagerEffect =
   /**
    * The driver generates a key and CSR for this URI, has the CSR signed, and responds with the input `issued` or
    * `refused`.
@@ -102,33 +102,33 @@ export type LeafEffect =
    */
   | { readonly kind: 'unavailable'; readonly uri: string; readonly reason: string }
 
-export interface LeafStep {
-  readonly state: LeafManager
-  readonly effects: readonly LeafEffect[]
+export interface LeafManagerStepResult {
+  readonly state: LeafManagerState
+  readonly effects: readonly LeafManagerEffect[]
 }
 
 /** Returns the state of an agent that has no leaf certificates yet. */
-export function newLeafManager(): LeafManager {
+export function newLeafManagerState(): LeafManagerState {
   return { leafs: new Map(), signingKeyId: '', isPrompt: false }
 }
 
-function withLeaf(state: LeafManager, leaf: Leaf): LeafManager {
+function withLeaf(state: LeafManagerState, leaf: CachedLeafCert): LeafManagerState {
   return { ...state, leafs: new Map(state.leafs).set(leaf.uri, leaf) }
 }
 
 type On = {
-  readonly [K in LeafInput['kind']]: (
-    state: LeafManager,
-    input: Extract<LeafInput, { kind: K }>,
+  readonly [K in LeafManagerInput['kind']]: (
+    state: LeafManagerState,
+    input: Extract<LeafManagerInput, { kind: K }>,
     context: CAStepContext,
-  ) => LeafStep
+  ) => LeafManagerStepResult
 }
 
 const on: On = {
   want: (state, { uri }, { nowMs }) => {
     if (state.leafs.has(uri)) return { state, effects: [] }
-    if (state.leafs.size >= MAX_LEAFS) throw caError('CA_TOO_MANY_LEAFS', { limit: MAX_LEAFS })
-    const leaf: Leaf = {
+    if (state.leafs.size >= MAX_CACHED_LEAF_CERTS) throw caError('CA_TOO_MANY_LEAFS', { limit: MAX_CACHED_LEAF_CERTS })
+    const leaf: CachedLeafCert = {
       uri,
       certificate: undefined,
       authorityKeyId: '',
@@ -161,22 +161,30 @@ const on: On = {
  *
  * @throws CA_TOO_MANY_LEAFS for `want`
  */
-export function stepLeafs(state: LeafManager, input: LeafInput, context: CAStepContext): LeafStep {
+export function applyLeafManagerInput(
+  state: LeafManagerState,
+  input: LeafManagerInput,
+  context: CAStepContext,
+): LeafManagerStepResult {
   // The cast is safe: the handler is looked up by the input's own kind.
-  const handle = on[input.kind] as (state: LeafManager, input: LeafInput, context: CAStepContext) => LeafStep
+  const handle = on[input.kind] as (
+    state: LeafManagerState,
+    input: LeafManagerInput,
+    context: CAStepContext,
+  ) => LeafManagerStepResult
   return handle(state, input, context)
 }
 
 function jitteredSoon({ nowMs, random }: CAStepContext): number {
-  return nowMs + random.float() * ROOT_CHANGE_SPREAD_MS
+  return nowMs + random.float() * ROOT_CHANGE_RENEWAL_JITTER_MS
 }
 
 function onRoots(
-  state: LeafManager,
+  state: LeafManagerState,
   roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[],
   isPrompt: boolean,
   context: CAStepContext,
-): LeafStep {
+): LeafManagerStepResult {
   const signingKeyId = roots.find(({ Active }) => Active)?.SigningKeyID ?? ''
   if (signingKeyId === '' || (signingKeyId === state.signingKeyId && isPrompt === state.isPrompt))
     return { state, effects: [] }
@@ -190,7 +198,13 @@ function onRoots(
   return { state: { ...state, leafs, signingKeyId, isPrompt }, effects: [] }
 }
 
-function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: string, context: CAStepContext): LeafStep {
+function issued(
+  state: LeafManagerState,
+  uri: string,
+  signed: IssuedCert,
+  keyPem: string,
+  context: CAStepContext,
+): LeafManagerStepResult {
   const leaf = state.leafs.get(uri)
   if (!leaf) return { state, effects: [] }
   let authorityKeyId: string
@@ -209,7 +223,15 @@ function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: str
   const early = Date.parse(signed.ValidAfter) > context.nowMs
   const soonMs = () => (state.isPrompt ? context.nowMs + RETRY.minMs : jitteredSoon(context))
   const dueAtMs = outdated ? Math.min(renewal, soonMs()) : early ? context.nowMs + RETRY.maxMs : renewal
-  const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, requestedAtMs: undefined, failures: 0, lastError: '' }
+  const next: CachedLeafCert = {
+    uri,
+    certificate,
+    authorityKeyId,
+    dueAtMs,
+    requestedAtMs: undefined,
+    failures: 0,
+    lastError: '',
+  }
   return { state: withLeaf(state, next), effects: [{ kind: 'changed', uri, certificate }] }
 }
 
@@ -218,16 +240,21 @@ function renewAtMs({ ValidAfter, ValidBefore }: IssuedCert, { random }: CAStepCo
   return from + (until - from) * (RENEW_FROM_FRACTION + random.float() * (RENEW_UNTIL_FRACTION - RENEW_FROM_FRACTION))
 }
 
-function refused(state: LeafManager, uri: string, reason: string, { nowMs, random }: CAStepContext): LeafStep {
+function refused(
+  state: LeafManagerState,
+  uri: string,
+  reason: string,
+  { nowMs, random }: CAStepContext,
+): LeafManagerStepResult {
   const leaf = state.leafs.get(uri)
   if (!leaf) return { state, effects: [] }
   const dueAtMs = nowMs + backoffMs(RETRY, leaf.failures, random)
   const next = { ...leaf, dueAtMs, requestedAtMs: undefined, failures: leaf.failures + 1, lastError: reason }
-  const effects: LeafEffect[] = leaf.certificate ? [] : [{ kind: 'unavailable', uri, reason }]
+  const effects: LeafManagerEffect[] = leaf.certificate ? [] : [{ kind: 'unavailable', uri, reason }]
   return { state: withLeaf(state, next), effects }
 }
 
-function wakeOf({ dueAtMs, requestedAtMs }: Leaf): number {
+function wakeOf({ dueAtMs, requestedAtMs }: CachedLeafCert): number {
   return requestedAtMs === undefined ? dueAtMs : requestedAtMs + REQUEST_TIMEOUT_MS
 }
 
@@ -235,7 +262,7 @@ function wakeOf({ dueAtMs, requestedAtMs }: Leaf): number {
  * Whether it is time to request the next certificate. Also handles a clock that was set back. In that case the leaf may
  * not be valid yet, and its recorded request and renewal times may lie too far in the future.
  */
-function isDue(leaf: Leaf, nowMs: number): boolean {
+function isDue(leaf: CachedLeafCert, nowMs: number): boolean {
   if (wakeOf(leaf) <= nowMs) return true
   if (leaf.requestedAtMs !== undefined) return leaf.requestedAtMs > nowMs
   const fromMs = leaf.certificate ? Date.parse(leaf.certificate.ValidAfter) : 0
@@ -243,7 +270,7 @@ function isDue(leaf: Leaf, nowMs: number): boolean {
 }
 
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
-export function nextLeafTickAtMs(state: LeafManager): number | undefined {
+export function nextLeafManagerTickMs(state: LeafManagerState): number | undefined {
   let earliest: number | undefined
   for (const leaf of state.leafs.values()) earliest = Math.min(earliest ?? Number.POSITIVE_INFINITY, wakeOf(leaf))
   return earliest

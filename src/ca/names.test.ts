@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { formatSpiffeId, parseSpiffeId, serviceId, trustDomainOf } from './names.ts'
+import { buildServiceSpiffeId, formatSpiffeId, parseSpiffeId, trustDomainForClusterId } from './names.ts'
 
 const T = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
 const vectors = readFileSync(new URL('../../test/vectors/identities.json', import.meta.url), 'utf8')
@@ -29,8 +29,8 @@ test('parseSpiffeId() reads partitions and percent-encoded names, and formatSpif
   const id = parseSpiffeId(uri)
   assert.ok(id.kind === 'service' && id.service === 'a b' && id.partition === 'east')
   assert.equal(formatSpiffeId(id), uri)
-  assert.equal(trustDomainOf('AB'), 'ab.consul')
-  assert.equal(formatSpiffeId(serviceId(T, 'dc1', 'web')), `spiffe://${T}/ns/default/dc/dc1/svc/web`)
+  assert.equal(trustDomainForClusterId('AB'), 'ab.consul')
+  assert.equal(formatSpiffeId(buildServiceSpiffeId(T, 'dc1', 'web')), `spiffe://${T}/ns/default/dc/dc1/svc/web`)
 })
 
 test('parseSpiffeId() rejects URIs that are not mesh identities', () => {

@@ -9,7 +9,7 @@
 import { caError } from './errors.ts'
 
 /** Returns a federation's trust domain. It always ends in `.consul`, regardless of the `domain` setting. */
-export function trustDomainOf(clusterId: string): string {
+export function trustDomainForClusterId(clusterId: string): string {
   return `${clusterId.toLowerCase()}.consul`
 }
 
@@ -130,7 +130,7 @@ export function formatSpiffeId(id: SpiffeId): string {
 }
 
 /** The DNS and IP SANs in a server's certificate, for clients that verify the host name. */
-export function serverNames(
+export function serverCertificateSans(
   datacenter: string,
   domain: string,
 ): {
@@ -141,6 +141,6 @@ export function serverNames(
 }
 
 /** The identity of a service in the default namespace. */
-export function serviceId(trustDomain: string, datacenter: string, service: string): SpiffeId {
+export function buildServiceSpiffeId(trustDomain: string, datacenter: string, service: string): SpiffeId {
   return { kind: 'service', trustDomain, partition: 'default', namespace: 'default', datacenter, service }
 }

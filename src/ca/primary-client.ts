@@ -1,7 +1,7 @@
 /**
  * How a secondary's CA reaches the primary's CA, and the loop that watches the primary's roots.
  */
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random } from '#base'
+import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random } from '#base'
 import type { IndexedCARoots } from '#codec'
 import { netError } from '#net'
 import type { State } from '#state'
@@ -45,7 +45,7 @@ export async function watchPrimaryRoots(
       index = 0
       if (refetch.signal.aborted) continue
       if (backoff.failures === 0 && !netError.is(error, 'REMOTE_DC_UNREACHABLE')) {
-        log.warn('failed to read the roots of the primary datacenter, retrying', { error: messageOf(error) })
+        log.warn('failed to read the roots of the primary datacenter, retrying', { error: errorMessageOf(error) })
       }
       await backoff.pause(signal)
     } finally {

@@ -10,24 +10,30 @@ import { foldCase } from '#base'
 import { type CertificateRequest, createSigner, type FederationTrust, parseCertificateRequest } from '#codec'
 import {
   allocateSerialNumber,
-  type CACore,
   type CAEffect,
   type CAStepContext,
-  replyOk,
+  type CAStepResult,
+  type CommonCAState,
+  persistCAStateEffect,
   type SigningAuthority,
-  type Step,
-  storeEffect,
+  successReplyEffect,
 } from './authority.ts'
-import { makeIntermediate } from './certificates.ts'
+import { issueIntermediateCertificate } from './certificates.ts'
 import { caError } from './errors.ts'
-import { checkIssuerRate, findListedIssuer, nextIssuerName, subjectOf, withIssuer } from './issuers.ts'
+import {
+  certificateSubject,
+  enforceNewIssuerRateLimit,
+  findIssuerInTrustRecord,
+  nextIssuerName,
+  withIssuerAdded,
+} from './issuers.ts'
 import { formatSpiffeId, parseSpiffeId } from './names.ts'
-import { signsWithRoot } from './primary-roots.ts'
-import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
-import { activeMember, isFormerMember } from './trust-record.ts'
+import { hasActiveRootKey } from './primary-roots.ts'
+import { type StagedSigner, signerReplacementDeadlineMs } from './staging.ts'
+import { findActiveFederationMember, isFormerFederationMember } from './trust-record.ts'
 
 /** The server that requests an intermediate. */
-export interface IntermediateCaller {
+export interface IntermediateCertRequester {
   /** The datacenter in the caller's server certificate. */
   readonly datacenter: string | undefined
   /**
@@ -38,7 +44,10 @@ export interface IntermediateCaller {
 }
 
 /** Returns the trust record if it lists this datacenter as the primary. Only the primary may modify the record. */
-export function writableTrustRecord({ datacenter }: CACore, { trust }: CAStepContext): FederationTrust | undefined {
+export function trustRecordIfPrimary(
+  { datacenter }: CommonCAState,
+  { trust }: CAStepContext,
+): FederationTrust | undefined {
   return trust && foldCase(trust.Primary) === foldCase(datacenter) ? trust : undefined
 }
 
@@ -71,7 +80,7 @@ function reencoded(key: KeyObject): KeyObject {
  * Issues an intermediate with the member datacenter's name in its subject. The `recorded` effect adds the intermediate
  * to the trust record.
  */
-function issueNamed<S extends CACore>(
+function issueNamed<S extends CommonCAState>(
   before: S,
   root: SigningAuthority,
   member: { readonly datacenter: string; readonly publicKey: KeyObject; readonly trust: FederationTrust },
@@ -81,9 +90,16 @@ function issueNamed<S extends CACore>(
   const { state, serial, stored } = allocateSerialNumber(before)
   const request = { publicKey: reencoded(publicKey), uris: [`spiffe://${root.trustDomain}`] }
   const ttlMs = state.configuration.settings.intermediateTtlMs
-  const certPem = makeIntermediate(request, root.signer, serial, nowMs, ttlMs, nextIssuerName(trust, datacenter, nowMs))
+  const certPem = issueIntermediateCertificate(
+    request,
+    root.signer,
+    serial,
+    nowMs,
+    ttlMs,
+    nextIssuerName(trust, datacenter, nowMs),
+  )
   const keyIdsInUse = members?.keyIdsInUse(datacenter) ?? []
-  const { Members } = withIssuer(trust, { datacenter, certPem, rootId: root.rootId, keyIdsInUse, nowMs })
+  const { Members } = withIssuerAdded(trust, { datacenter, certPem, rootId: root.rootId, keyIdsInUse, nowMs })
   return { state, certPem, stored, recorded: { kind: 'store-trust', change: (current) => ({ ...current, Members }) } }
 }
 
@@ -92,40 +108,43 @@ function issueNamed<S extends CACore>(
  *
  * @throws CA_NOT_READY, CA_ISSUER_REFUSED, CA_TOO_MANY_ISSUERS, and the errors of an unusable CSR
  */
-export function signIntermediate<S extends CACore>(
+export function signIntermediate<S extends CommonCAState>(
   state: S,
-  call: { readonly requestId: number; readonly csr: string; readonly caller?: IntermediateCaller | undefined },
+  call: { readonly requestId: number; readonly csr: string; readonly caller?: IntermediateCertRequester | undefined },
   context: CAStepContext,
-): Step<S> {
+): CAStepResult<S> {
   const { requestId, caller: { datacenter, acceptsName } = {} } = call
   const { authority } = state
   if (!authority) throw caError('CA_NOT_READY', {})
   const refusal = (reason: string) => caError('CA_ISSUER_REFUSED', { reason })
-  if (!signsWithRoot(state))
+  if (!hasActiveRootKey(state))
     throw refusal('this datacenter was promoted to primary, and not all datacenters trust its root CA yet')
   const request = checkedRequest(call.csr, authority)
-  const own = writableTrustRecord(state, context)
+  const own = trustRecordIfPrimary(state, context)
   // Never issue an intermediate with the primary's name to a caller: the primary creates its intermediate locally.
   const isSecondary = datacenter !== undefined && foldCase(datacenter) !== foldCase(state.datacenter)
-  if (isSecondary && isFormerMember(context.trust, datacenter)) {
+  if (isSecondary && isFormerFederationMember(context.trust, datacenter)) {
     throw refusal(`"${datacenter}" is no longer a member of the federation`)
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
-  const isMember = isSecondary && trust !== undefined && activeMember(trust, datacenter) !== undefined
+  const isMember = isSecondary && trust !== undefined && findActiveFederationMember(trust, datacenter) !== undefined
   // Avoid named intermediates while any server runs an older release, unless issuer binding needs them. With
   // `auto_encrypt`, older releases mistake any leaf of a named intermediate for a certificate from the servers' CA.
   const mayName = acceptsName && (Boolean(trust?.IssuerBinding) || !context.members?.hasEarlierRelease())
   if (isMember && (mayName || trust.IssuerBinding === 'enforced')) {
-    checkIssuerRate(trust, datacenter, authority.rootId, context.nowMs)
+    enforceNewIssuerRateLimit(trust, datacenter, authority.rootId, context.nowMs)
     const issued = issueNamed(state, authority, { datacenter, publicKey: request.publicKey, trust }, context)
-    return { state: issued.state, effects: [...issued.stored, issued.recorded, replyOk(requestId, issued.certPem)] }
+    return {
+      state: issued.state,
+      effects: [...issued.stored, issued.recorded, successReplyEffect(requestId, issued.certPem)],
+    }
   }
   if (context.trust?.IssuerBinding && !isMember)
     throw refusal('the caller did not present the server certificate of a secondary datacenter')
   const { state: next, serial, stored } = allocateSerialNumber(state)
   const ttlMs = state.configuration.settings.intermediateTtlMs
-  const pem = makeIntermediate(request, authority.signer, serial, context.nowMs, ttlMs)
-  return { state: next, effects: [...stored, replyOk(requestId, pem)] }
+  const pem = issueIntermediateCertificate(request, authority.signer, serial, context.nowMs, ttlMs)
+  return { state: next, effects: [...stored, successReplyEffect(requestId, pem)] }
 }
 
 /**
@@ -141,55 +160,66 @@ function renewAtMs({ signer }: StagedSigner, root: SigningAuthority): number {
  * Whether one of the primary's own intermediates is in the trust record, was signed by the active root, and needs no
  * renewal.
  */
-function isCurrent(state: CACore, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
+function isCurrent(state: CommonCAState, issuer: StagedSigner | undefined, { trust, nowMs }: CAStepContext): boolean {
   if (!issuer || !state.authority || issuer.rootId !== state.authority.rootId) return false
-  const entry = findListedIssuer(trust, state.datacenter, issuer.signer.certPem)
+  const entry = findIssuerInTrustRecord(trust, state.datacenter, issuer.signer.certPem)
   return entry !== undefined && !entry.Outdated && nowMs < renewAtMs(issuer, state.authority)
 }
 
-function needsOwnIssuer(state: CACore, context: CAStepContext): boolean {
-  const trust = writableTrustRecord(state, context)
-  if (!trust?.IssuerBinding || !activeMember(trust, state.datacenter) || !signsWithRoot(state)) return false
+function needsOwnIssuer(state: CommonCAState, context: CAStepContext): boolean {
+  const trust = trustRecordIfPrimary(state, context)
+  if (!trust?.IssuerBinding || !findActiveFederationMember(trust, state.datacenter) || !hasActiveRootKey(state))
+    return false
   const { issuer, nextIssuer } = state.staging
   const isRootValid = (state.authority?.signer.notAfterMs ?? 0) > context.nowMs
   return isRootValid && !isCurrent(state, nextIssuer ?? issuer, context)
 }
 
 /** Issues the primary's next intermediate for a newly generated key. */
-export function stagePrimaryIssuer<S extends CACore>(state: S, key: KeyObject, context: CAStepContext): Step<S> {
+export function stagePrimaryIssuer<S extends CommonCAState>(
+  state: S,
+  key: KeyObject,
+  context: CAStepContext,
+): CAStepResult<S> {
   const { authority, datacenter } = state
   const { trust } = context
   if (!authority || !trust || !needsOwnIssuer(state, context)) return { state, effects: [] }
   const issued = issueNamed(state, authority, { datacenter, publicKey: createPublicKey(key), trust }, context)
   const nextIssuer = { signer: createSigner(issued.certPem, key, 'intermediate'), rootId: authority.rootId }
   const next = { ...issued.state, staging: { ...state.staging, nextIssuer } }
-  return { state: next, effects: [storeEffect(next), issued.recorded] }
+  return { state: next, effects: [persistCAStateEffect(next), issued.recorded] }
 }
 
 /**
  * Switches leaf signing to the primary's staged intermediate once the trust record marks it as released (approved for
  * signing). Returns `needs key` if a new intermediate is needed, so that the caller generates its key.
  */
-export function reconcilePrimaryIssuer<S extends CACore>(
+export function reconcilePrimaryIssuer<S extends CommonCAState>(
   state: S,
   context: CAStepContext,
-): Step<S> | 'needs key' | undefined {
+): CAStepResult<S> | 'needs key' | undefined {
   if (needsOwnIssuer(state, context)) return 'needs key'
   const { issuer, nextIssuer } = state.staging
-  if (!nextIssuer || !signsWithRoot(state)) return undefined
-  const entryOf = ({ signer }: StagedSigner) => findListedIssuer(context.trust, state.datacenter, signer.certPem)
+  if (!nextIssuer || !hasActiveRootKey(state)) return undefined
+  const entryOf = ({ signer }: StagedSigner) => findIssuerInTrustRecord(context.trust, state.datacenter, signer.certPem)
   const canWait =
-    issuer && entryOf(issuer) && context.nowMs < forcedReplacementAtMs(issuer, state.configuration.settings.leafTtlMs)
+    issuer &&
+    entryOf(issuer) &&
+    context.nowMs < signerReplacementDeadlineMs(issuer, state.configuration.settings.leafTtlMs)
   if (canWait && !entryOf(nextIssuer)?.Released) return undefined
   const next = { ...state, staging: { ...state.staging, issuer: nextIssuer, nextIssuer: undefined } }
-  const text = `leaf certificates are now signed by intermediate "${subjectOf(nextIssuer.signer.certPem)}"`
-  return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }] }
+  const text = `leaf certificates are now signed by intermediate "${certificateSubject(nextIssuer.signer.certPem)}"`
+  return { state: next, effects: [persistCAStateEffect(next), { kind: 'log', level: 'info', text }] }
 }
 
 /** Returns the wall-clock times at which the primary's intermediate is due for renewal and for forced replacement. */
-export function primaryIssuerDeadlinesMs({ authority, staging: { issuer }, configuration }: CACore): readonly number[] {
+export function primaryIssuerDeadlinesMs({
+  authority,
+  staging: { issuer },
+  configuration,
+}: CommonCAState): readonly number[] {
   if (!authority || !issuer) return []
-  return [renewAtMs(issuer, authority), forcedReplacementAtMs(issuer, configuration.settings.leafTtlMs)].filter(
+  return [renewAtMs(issuer, authority), signerReplacementDeadlineMs(issuer, configuration.settings.leafTtlMs)].filter(
     Number.isFinite,
   )
 }

@@ -4,28 +4,34 @@
  * Source: docs/protocol/federation.md §9.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { type CARoot, createSigner, meshKeyIdentifier, type Signer, summarizeCertificate } from '#codec'
+import {
+  type CARoot,
+  type CertificateSigner,
+  computeMeshKeyIdentifier,
+  createSigner,
+  summarizeCertificate,
+} from '#codec'
 import {
   allocateSerialNumber,
-  type CACore,
   type CAEffect,
   type CAStepContext,
-  markRotatedOut,
+  type CAStepResult,
+  type CommonCAState,
+  markRootRotatedOut,
+  persistCAStateEffect,
   type SigningAuthority,
-  type Step,
-  storeEffect,
 } from './authority.ts'
 import {
   authorityKeyIdOf,
-  caRootRecord,
+  buildCARootRecord,
+  certificateNotAfterMs,
+  createRootCertificate,
   crossSign,
   formatCertificateTime,
   isIssuedBy,
-  keyIdOf,
-  makeRoot,
-  notAfterMs,
+  subjectKeyIdOf,
 } from './certificates.ts'
-import { trustDomainOf } from './names.ts'
+import { trustDomainForClusterId } from './names.ts'
 
 /** The number of random bytes in a root's common name. */
 const NAME_ID_BYTES = 5
@@ -39,7 +45,7 @@ export function rootsExcept(roots: readonly CARoot[], exceptId: string | undefin
 }
 
 /** Whether the CA has the active root's private key. */
-export function signsWithRoot({ authority, roots }: CACore): boolean {
+export function hasActiveRootKey({ authority, roots }: CommonCAState): boolean {
   return authority !== undefined && isRootCertificate(authority.signer.certPem, authority.rootId, roots)
 }
 
@@ -55,16 +61,16 @@ export function isRootCertificate(certPem: string, rootId: string, roots: readon
 }
 
 /** Returns a hash of a certificate's public key, independent of the certificate's subject key identifier. */
-export function keyHashOf(certPem: string): string {
-  return meshKeyIdentifier(new X509Certificate(certPem).publicKey).toString('hex')
+export function certificatePublicKeyHash(certPem: string): string {
+  return computeMeshKeyIdentifier(new X509Certificate(certPem).publicKey).toString('hex')
 }
 
 /** Creates a self-signed root for a key. The returned state must be stored, because it has used a serial number. */
-export function generateRoot<S extends CACore>(
+export function generateRoot<S extends CommonCAState>(
   before: S,
   key: KeyObject,
   { nowMs, random }: CAStepContext,
-): { readonly state: S; readonly signer: Signer } {
+): { readonly state: S; readonly signer: CertificateSigner } {
   const { state, serial } = allocateSerialNumber(before)
   const nameId = random
     .bytes(NAME_ID_BYTES)
@@ -72,7 +78,15 @@ export function generateRoot<S extends CACore>(
     .toString(36)
   const { clusterId, configuration } = state
   const ttlMs = configuration.settings.rootTtlMs
-  const pem = makeRoot({ clusterId, nameId, serial, publicKey: createPublicKey(key), privateKey: key, nowMs, ttlMs })
+  const pem = createRootCertificate({
+    clusterId,
+    nameId,
+    serial,
+    publicKey: createPublicKey(key),
+    privateKey: key,
+    nowMs,
+    ttlMs,
+  })
   return { state, signer: createSigner(pem, key, 'root') }
 }
 
@@ -81,25 +95,30 @@ export function generateRoot<S extends CACore>(
  *
  * @param options.leafTtlMs - the longest lifetime of the leaves under the old root
  */
-export function installRoot<S extends CACore>(
+export function activateRoot<S extends CommonCAState>(
   before: S,
-  signer: Signer,
+  signer: CertificateSigner,
   { crossSigns, leafTtlMs }: { readonly crossSigns: boolean; readonly leafTtlMs: number },
   { nowMs, trust }: CAStepContext,
-): Step<S> {
+): CAStepResult<S> {
   const { state, serial } = allocateSerialNumber(before)
   const { clusterId, authority: old } = state
-  const hadRoot = signsWithRoot(state)
+  const hadRoot = hasActiveRootKey(state)
   const crossed = old && hadRoot && crossSigns ? crossSigned(signer.certPem, old, serial, nowMs) : []
-  const row = caRootRecord(signer.certPem, clusterId, crossed)
-  const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
+  const row = buildCARootRecord(signer.certPem, clusterId, crossed)
+  const authority: SigningAuthority = {
+    signer,
+    chain: crossed,
+    rootId: row.ID,
+    trustDomain: trustDomainForClusterId(clusterId),
+  }
   // Prune the old root no later than its expiry. If the new root is a renewal of the old root, a proxy that trusts both
   // could pick the expired root and reject the chain.
   const oldExpiresMs = old && hadRoot ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const retired = old && { [old.rootId]: Math.min(nowMs + 2 * leafTtlMs, oldExpiresMs) }
   const { [row.ID]: _, ...pruneAtMs } = { ...state.pruneAtMs, ...retired }
   const roots = [
-    ...rootsExcept(state.roots, row.ID).map((each) => markRotatedOut(each, formatCertificateTime(nowMs))),
+    ...rootsExcept(state.roots, row.ID).map((each) => markRootRotatedOut(each, formatCertificateTime(nowMs))),
     row,
   ]
   // A secondary that was promoted to primary continues to sign with its old intermediate until proxies have received
@@ -108,7 +127,7 @@ export function installRoot<S extends CACore>(
   const staging = { rotation: state.staging.rotation, issuer: trust?.IssuerBinding ? kept : undefined }
   const next = { ...state, authority, roots, pruneAtMs, staging }
   const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
-  return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }] }
+  return { state: next, effects: [persistCAStateEffect(next), { kind: 'log', level: 'info', text }] }
 }
 
 /**
@@ -131,15 +150,15 @@ function isStillUseful(pem: string, trustedKeyIds: readonly string[], nowMs: num
 }
 
 /** Returns the roots that have been rotated out, oldest first. */
-export function retiredRoots({ roots, staging }: CACore): readonly CARoot[] {
+export function retiredRoots({ roots, staging }: CommonCAState): readonly CARoot[] {
   return roots.filter(({ ID, Active }) => !Active && ID !== staging.nextRoot?.rootId)
 }
 
 /** Removes retired roots, and the cross-signed certificates that are no longer useful. */
-export function withoutRoots<S extends CACore>(state: S, gone: readonly CARoot[], nowMs: number): S {
+export function withoutRoots<S extends CommonCAState>(state: S, gone: readonly CARoot[], nowMs: number): S {
   const { authority } = state
   const kept = state.roots.filter((row) => !gone.includes(row))
-  const keyIds = kept.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
+  const keyIds = kept.map(({ RootCert }) => subjectKeyIdOf(new X509Certificate(RootCert)))
   const chain = (authority?.chain ?? []).filter((pem) => isStillUseful(pem, keyIds, nowMs))
   const intermediates = chain.length === 0 ? null : chain
   const roots = kept.map((row) => (row.Active ? { ...row, IntermediateCerts: intermediates } : row))
@@ -153,29 +172,33 @@ export function withoutRoots<S extends CACore>(state: S, gone: readonly CARoot[]
  * Whether a retired root must be retained past its prune time. A datacenter may still sign leaves under that root
  * because it is unreachable, or because it cannot switch intermediates until another datacenter is reachable again.
  */
-function isStillNeeded(state: CACore, { ID, RootCert }: CARoot, { nowMs, trust, members }: CAStepContext): boolean {
-  if (!(trust?.IssuerBinding || trust?.Promotion) || notAfterMs(RootCert) <= nowMs) return false
+function isStillNeeded(
+  state: CommonCAState,
+  { ID, RootCert }: CARoot,
+  { nowMs, trust, members }: CAStepContext,
+): boolean {
+  if (!(trust?.IssuerBinding || trust?.Promotion) || certificateNotAfterMs(RootCert) <= nowMs) return false
   // After a promotion, `pruneAtMs` has no entry for roots that the former primary rotated out. Retain those roots.
   return state.pruneAtMs[ID] === undefined || state.staging.issuer?.rootId === ID || members?.useOf(ID) === 'yes'
 }
 
 /** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
-export function pruneRoots<S extends CACore>(state: S, context: CAStepContext): Step<S> | undefined {
+export function pruneRoots<S extends CommonCAState>(state: S, context: CAStepContext): CAStepResult<S> | undefined {
   const { nowMs } = context
-  if (!state.authority || !pruneDeadlinesMs(state).some((at) => at <= nowMs)) return undefined
+  if (!state.authority || !rootPruneDeadlinesMs(state).some((at) => at <= nowMs)) return undefined
   const due = retiredRoots(state).filter(({ ID }) => (state.pruneAtMs[ID] ?? 0) <= nowMs)
   const needed = due.filter((row) => isStillNeeded(state, row, context))
   const gone = due.filter((row) => !needed.includes(row))
   const laterMs = nowMs + state.configuration.settings.leafTtlMs
-  const postponed = needed.map(({ ID, RootCert }) => [ID, Math.min(laterMs, notAfterMs(RootCert))] as const)
+  const postponed = needed.map(({ ID, RootCert }) => [ID, Math.min(laterMs, certificateNotAfterMs(RootCert))] as const)
   const pruneAtMs = { ...state.pruneAtMs, ...Object.fromEntries(postponed) }
   const next = withoutRoots({ ...state, pruneAtMs }, gone, nowMs)
   const logs = gone.map(({ ID }): CAEffect => ({ kind: 'log', level: 'info', text: `root certificate ${ID} pruned` }))
-  return { state: next, effects: [storeEffect(next), ...logs] }
+  return { state: next, effects: [persistCAStateEffect(next), ...logs] }
 }
 
 /** Returns the wall-clock times at which there is something to prune. */
-export function pruneDeadlinesMs(state: CACore): readonly number[] {
+export function rootPruneDeadlinesMs(state: CommonCAState): readonly number[] {
   const pruned = retiredRoots(state).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
-  return [...pruned, ...(state.authority?.chain ?? []).map(notAfterMs)]
+  return [...pruned, ...(state.authority?.chain ?? []).map(certificateNotAfterMs)]
 }

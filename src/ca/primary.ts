@@ -15,58 +15,75 @@
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { uuid } from '#base'
-import { type CAConfiguration, meshKeyIdentifier, privateKeyFromPem, type Signer, signerFromPem } from '#codec'
 import {
-  type CACore,
+  type CAConfiguration,
+  type CertificateSigner,
+  computeMeshKeyIdentifier,
+  privateKeyFromPem,
+  signerFromPem,
+} from '#codec'
+import {
   type CADatacenter,
   type CAEffect,
   type CAStepContext,
+  type CAStepResult,
+  type CommonCAState,
+  errorReplyEffect,
   hasSameKeySpec,
-  MAX_ROOTS,
-  newCACore,
-  replyError,
-  replyOk,
-  restoreCACore,
-  type Step,
+  MAX_TRUSTED_ROOTS,
+  newCommonCAState,
+  persistCAStateEffect,
+  restoreCommonCAState,
   type StoredCA,
   signLeaf,
-  storeEffect,
+  successReplyEffect,
   withCAConfiguration,
 } from './authority.ts'
 import { certificateId } from './certificates.ts'
-import { type CheckedConfiguration, checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
+import { DEFAULT_CA_CONFIGURATION, type ValidatedCAConfiguration, validateCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
-import { trustDomainOf } from './names.ts'
+import { trustDomainForClusterId } from './names.ts'
 import {
-  type IntermediateCaller,
+  type IntermediateCertRequester,
   primaryIssuerDeadlinesMs,
   reconcilePrimaryIssuer,
   signIntermediate,
   stagePrimaryIssuer,
 } from './primary-issuers.ts'
-import { generateRoot, installRoot, pruneDeadlinesMs, pruneRoots, rootsExcept, signsWithRoot } from './primary-roots.ts'
 import {
-  advanceRotation,
+  activateRoot,
+  generateRoot,
+  hasActiveRootKey,
+  pruneRoots,
+  rootPruneDeadlinesMs,
+  rootsExcept,
+} from './primary-roots.ts'
+import {
+  advanceRootRotation,
   hasRoomForRoot,
-  isRotating,
+  isRootRotationPending,
   needsGeneratedRoot,
-  type RotationRequest,
-  reconcileNextRoot,
+  type RootRotationRequest,
   shouldStageRootChanges,
   stagedRootDeadlinesMs,
+  stageOrActivateNextRoot,
   stageRoot,
 } from './primary-staging.ts'
-import { checkRoot, isSupportedKey } from './root-check.ts'
+import { isSupportedCAKey, validateRootCertificate } from './root-check.ts'
 
 /** The purpose of the key that the driver is generating. */
 type PendingKey =
   /** The first root, or a root that a configuration change needs. */
-  | { readonly purpose: 'root'; readonly configuration: CheckedConfiguration; readonly requestId: number | undefined }
+  | {
+      readonly purpose: 'root'
+      readonly configuration: ValidatedCAConfiguration
+      readonly requestId: number | undefined
+    }
   /** The root of a rotation or a promotion, or the primary's own intermediate. */
   | { readonly purpose: 'staged root' | 'issuer'; readonly requestId?: undefined }
 
 /** The state of the primary CA. */
-export interface PrimaryCA extends CACore {
+export interface PrimaryCA extends CommonCAState {
   readonly kind: 'primary'
   /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
   readonly isFederated: boolean
@@ -74,7 +91,7 @@ export interface PrimaryCA extends CACore {
 }
 
 /** Inputs to the primary CA. */
-export type PrimaryInput =
+export type PrimaryCAInput =
   /** This server becomes the leader, with the stored state or for a new federation. */
   | { readonly kind: 'start'; readonly stored: StoredCA | undefined; readonly clusterId?: string }
   /** State that another server has stored. */
@@ -87,10 +104,10 @@ export type PrimaryInput =
       readonly kind: 'sign-intermediate'
       readonly requestId: number
       readonly csr: string
-      readonly caller?: IntermediateCaller | undefined
+      readonly caller?: IntermediateCertRequester | undefined
     }
-  | { readonly kind: 'rotation'; readonly rotation: RotationRequest }
-  /** Runs scheduled work. Sent at `primaryWakeAtMs()`, and harmless at any other time. */
+  | { readonly kind: 'rotation'; readonly rotation: RootRotationRequest }
+  /** Runs scheduled work. Sent at `nextPrimaryCATickMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
 
 /**
@@ -103,11 +120,11 @@ export type PrimaryInput =
 export function newPrimaryCA(
   place: CADatacenter,
   nowMs: number,
-  configuration = DEFAULT_CONFIGURATION,
+  configuration = DEFAULT_CA_CONFIGURATION,
   isFederated = true,
 ): PrimaryCA {
   return {
-    ...newCACore(place, checkConfiguration(configuration), nowMs),
+    ...newCommonCAState(place, validateCAConfiguration(configuration), nowMs),
     kind: 'primary',
     isFederated,
     making: undefined,
@@ -115,18 +132,18 @@ export function newPrimaryCA(
 }
 
 type On = {
-  readonly [K in PrimaryInput['kind']]: (
+  readonly [K in PrimaryCAInput['kind']]: (
     state: PrimaryCA,
-    input: Extract<PrimaryInput, { kind: K }>,
+    input: Extract<PrimaryCAInput, { kind: K }>,
     context: CAStepContext,
-  ) => Step<PrimaryCA>
+  ) => CAStepResult<PrimaryCA>
 }
 
 const on: On = {
   start: (state, { stored, clusterId }, context) => {
     if (stored) {
-      const restored = restoreCACore(state, stored, checkConfiguration(stored.configuration))
-      if (signsWithRoot(restored)) return tick(restored, context)
+      const restored = restoreCommonCAState(state, stored, validateCAConfiguration(stored.configuration))
+      if (hasActiveRootKey(restored)) return tick(restored, context)
       // A secondary datacenter has been promoted to primary. The datacenter's intermediate cannot sign other
       // intermediates, so the datacenter needs a new root.
       if (restored.authority && shouldStageRootChanges(context)) return tick(restored, context)
@@ -136,7 +153,7 @@ const on: On = {
     return context.files ? tick(begun, context) : change(begun, begun.configuration, undefined, context)
   },
   adopt: (state, { stored }) => ({
-    state: restoreCACore(state, stored, checkConfiguration(stored.configuration)),
+    state: restoreCommonCAState(state, stored, validateCAConfiguration(stored.configuration)),
     effects: [],
   }),
   key: (state, { key }, context) => onKey(state, key, context),
@@ -144,14 +161,14 @@ const on: On = {
     const { requestId } = state.making ?? {}
     const error = caError('CA_NO_KEY', { reason })
     const effects: CAEffect[] = [{ kind: 'log', level: 'error', text: error.message }]
-    if (requestId !== undefined) effects.push(replyError(requestId, error))
+    if (requestId !== undefined) effects.push(errorReplyEffect(requestId, error))
     return { state: { ...state, making: undefined }, effects }
   },
   configure: (state, { requestId, configuration }, context) => {
     try {
       return configure(state, configuration, requestId, context)
     } catch (error) {
-      return { state, effects: [replyError(requestId, error)] }
+      return { state, effects: [errorReplyEffect(requestId, error)] }
     }
   },
   'sign-leaf': (state, { requestId, csr }, { nowMs }) => signLeaf(state, requestId, csr, nowMs),
@@ -159,10 +176,10 @@ const on: On = {
     try {
       return signIntermediate(state, request, context)
     } catch (error) {
-      return { state, effects: [replyError(request.requestId, error)] }
+      return { state, effects: [errorReplyEffect(request.requestId, error)] }
     }
   },
-  rotation: (state, { rotation }, context) => advanceRotation(state, rotation, context),
+  rotation: (state, { rotation }, context) => advanceRootRotation(state, rotation, context),
   tick: (state, _input, context) => tick(state, context),
 }
 
@@ -171,9 +188,17 @@ const on: On = {
  *
  * @throws CA_BAD_STATE for `start` with an unusable record; X509_* for `start` with an unusable supplied root
  */
-export function stepPrimary(state: PrimaryCA, input: PrimaryInput, context: CAStepContext): Step<PrimaryCA> {
+export function applyPrimaryCAInput(
+  state: PrimaryCA,
+  input: PrimaryCAInput,
+  context: CAStepContext,
+): CAStepResult<PrimaryCA> {
   // The cast is safe: the handler is looked up by the input's own kind.
-  const handle = on[input.kind] as (state: PrimaryCA, input: PrimaryInput, context: CAStepContext) => Step<PrimaryCA>
+  const handle = on[input.kind] as (
+    state: PrimaryCA,
+    input: PrimaryCAInput,
+    context: CAStepContext,
+  ) => CAStepResult<PrimaryCA>
   return handle(state, input, context)
 }
 
@@ -182,8 +207,8 @@ function configure(
   requested: CAConfiguration,
   requestId: number,
   context: CAStepContext,
-): Step<PrimaryCA> {
-  const checked = checkConfiguration(requested)
+): CAStepResult<PrimaryCA> {
+  const checked = validateCAConfiguration(requested)
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
   if (context.files && checked.settings.given) {
@@ -193,14 +218,14 @@ function configure(
   }
   if (context.files || !needsNewRoot(state, checked)) {
     const next = withCAConfiguration(state, checked, context.nowMs)
-    return { state: next, effects: [storeEffect(next), replyOk(requestId, true)] }
+    return { state: next, effects: [persistCAStateEffect(next), successReplyEffect(requestId, true)] }
   }
-  if (isRotating(state)) throw caError('CA_BUSY', {})
+  if (isRootRotationPending(state)) throw caError('CA_BUSY', {})
   const rootPem = checked.settings.given?.rootPem
   const givenId = rootPem ? certificateId(new X509Certificate(givenCertificate(rootPem))) : undefined
-  const isFull = rootsExcept(state.roots, givenId).length >= MAX_ROOTS
+  const isFull = rootsExcept(state.roots, givenId).length >= MAX_TRUSTED_ROOTS
   if (isFull && !(stagesConfiguredRoot(state, context) && hasRoomForRoot(state, context)))
-    throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
+    throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_TRUSTED_ROOTS })
   return change(state, checked, requestId, context)
 }
 
@@ -212,7 +237,7 @@ export function withoutPendingRotation(state: PrimaryCA): PrimaryCA {
 }
 
 /** Whether the requested configuration needs a root other than the active one. */
-function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguration): boolean {
+function needsNewRoot(state: PrimaryCA, { settings, shown }: ValidatedCAConfiguration): boolean {
   const current = state.configuration
   const latestPem = (state.staging.nextRoot ?? state.authority)?.signer.certPem ?? ''
   if (settings.given?.rootPem) {
@@ -224,7 +249,7 @@ function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguratio
     // Avoids KeyObject.equals(): for keys of different types it leaves an error in OpenSSL's error queue, which makes
     // parsing the next key fail.
     const activeKey = new X509Certificate(latestPem).publicKey
-    return !meshKeyIdentifier(activeKey).equals(meshKeyIdentifier(requested))
+    return !computeMeshKeyIdentifier(activeKey).equals(computeMeshKeyIdentifier(requested))
   }
   const wasGiven = current.shown.Config?.RootCert !== undefined && shown.Config?.RootCert === undefined
   return wasGiven || !hasSameKeySpec(current.settings, settings)
@@ -244,34 +269,39 @@ function givenCertificate(pem: string): string {
  */
 function change(
   state: PrimaryCA,
-  configuration: CheckedConfiguration,
+  configuration: ValidatedCAConfiguration,
   requestId: number | undefined,
   context: CAStepContext,
-): Step<PrimaryCA> {
+): CAStepResult<PrimaryCA> {
   const making = { purpose: 'root', configuration, requestId } as const
   const { given, key } = configuration.settings
   if (!given) return { state: { ...state, making }, effects: [{ kind: 'make-key', key }] }
   if (given.keyPem === '') throw caError('CA_BAD_CONFIG', { reason: 'RootCert needs its PrivateKey' })
   const givenKey = privateKeyFromPem(given.keyPem, 'PrivateKey')
-  if (!isSupportedKey(givenKey)) {
+  if (!isSupportedCAKey(givenKey)) {
     throw caError('CA_BAD_CONFIG', { reason: 'PrivateKey must be EC on a NIST curve, or RSA of 2048 bits or more' })
   }
   if (given.rootPem === '') return rotate(state, givenKey, making, context)
   const signer = signerFromPem(given.rootPem, given.keyPem, 'RootCert')
   const { datacenter, isFederated } = state
-  checkRoot(signer, { trustDomain: trustDomainOf(state.clusterId), datacenter, isFederated, nowMs: context.nowMs })
+  validateRootCertificate(signer, {
+    trustDomain: trustDomainForClusterId(state.clusterId),
+    datacenter,
+    isFederated,
+    nowMs: context.nowMs,
+  })
   return rotate(state, signer, making, context)
 }
 
 /** Rotates to the root that a configuration needs, at once or when all proxies trust the root. */
 function rotate(
   state: PrimaryCA,
-  root: Signer | KeyObject,
+  root: CertificateSigner | KeyObject,
   { configuration, requestId }: Extract<PendingKey, { purpose: 'root' }>,
   context: CAStepContext,
-): Step<PrimaryCA> {
+): CAStepResult<PrimaryCA> {
   // Another server has created the first root in the meantime.
-  if (requestId === undefined && signsWithRoot(state)) return { state, effects: [] }
+  if (requestId === undefined && hasActiveRootKey(state)) return { state, effects: [] }
   const configured = withCAConfiguration(state, configuration, context.nowMs)
   const made = 'certPem' in root ? { state: configured, signer: root } : generateRoot(configured, root, context)
   const crossSigns = !configuration.settings.forceWithoutCrossSigning
@@ -279,8 +309,8 @@ function rotate(
   const step =
     requestId !== undefined && stagesConfiguredRoot(state, context)
       ? stageRoot(made.state, made.signer, context)
-      : installRoot(made.state, made.signer, { crossSigns, leafTtlMs }, context)
-  return requestId === undefined ? step : { ...step, effects: [...step.effects, replyOk(requestId, true)] }
+      : activateRoot(made.state, made.signer, { crossSigns, leafTtlMs }, context)
+  return requestId === undefined ? step : { ...step, effects: [...step.effects, successReplyEffect(requestId, true)] }
 }
 
 /**
@@ -291,7 +321,7 @@ function stagesConfiguredRoot(state: PrimaryCA, context: CAStepContext): boolean
   return context.trust?.IssuerBinding === 'enforced' || state.staging.nextRoot !== undefined
 }
 
-function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): Step<PrimaryCA> {
+function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): CAStepResult<PrimaryCA> {
   const { making } = waiting
   const state = withoutPendingRotation(waiting)
   // Ignore a generated key that nothing is waiting for. Such a key was requested before a restart, or was requested
@@ -305,14 +335,15 @@ function onKey(waiting: PrimaryCA, key: KeyObject, context: CAStepContext): Step
 }
 
 /** Runs the first background task that is due. The driver ticks again after every change that it stores. */
-function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
+function tick(state: PrimaryCA, context: CAStepContext): CAStepResult<PrimaryCA> {
   if (state.making) return { state, effects: [] }
-  const withKey = (purpose: 'staged root' | 'issuer'): Step<PrimaryCA> => ({
+  const withKey = (purpose: 'staged root' | 'issuer'): CAStepResult<PrimaryCA> => ({
     state: { ...state, making: { purpose } },
     effects: [{ kind: 'make-key', key: state.configuration.settings.key }],
   })
   if (needsGeneratedRoot(state, context)) return withKey('staged root')
-  const step = reconcileNextRoot(state, context) ?? reconcilePrimaryIssuer(state, context) ?? pruneRoots(state, context)
+  const step =
+    stageOrActivateNextRoot(state, context) ?? reconcilePrimaryIssuer(state, context) ?? pruneRoots(state, context)
   return step === 'needs key' ? withKey('issuer') : (step ?? { state, effects: [] })
 }
 
@@ -322,8 +353,8 @@ function tick(state: PrimaryCA, context: CAStepContext): Step<PrimaryCA> {
  * @param tickedAtMs - the time of the last tick. Staging deadlines up to this time are ignored: that tick handled them,
  *   and any remaining work is waiting for other datacenters
  */
-export function primaryWakeAtMs(state: PrimaryCA, tickedAtMs = 0): number | undefined {
+export function nextPrimaryCATickMs(state: PrimaryCA, tickedAtMs = 0): number | undefined {
   const staged = [...stagedRootDeadlinesMs(state), ...primaryIssuerDeadlinesMs(state)].filter((at) => at > tickedAtMs)
-  const times = [...pruneDeadlinesMs(state), ...staged]
+  const times = [...rootPruneDeadlinesMs(state), ...staged]
   return times.length === 0 ? undefined : Math.min(...times)
 }

@@ -6,7 +6,7 @@
  */
 
 /** The limiter's state: the tokens available at `atMs`. */
-export interface RateLimit {
+export interface TokenBucketState {
   /** How many certificates may be signed per second; 0 means no limit. */
   readonly perSecond: number
   readonly tokens: number
@@ -14,7 +14,7 @@ export interface RateLimit {
 }
 
 /** Returns a full bucket. Its capacity is one second's worth of tokens, and at least one. */
-export function rateLimit(perSecond: number, nowMs: number): RateLimit {
+export function newTokenBucket(perSecond: number, nowMs: number): TokenBucketState {
   return { perSecond, tokens: capacity(perSecond), atMs: nowMs }
 }
 
@@ -23,7 +23,10 @@ function capacity(perSecond: number): number {
 }
 
 /** Takes a token if one is available. A clock that moves backwards neither adds nor removes tokens. */
-export function takeToken(limit: RateLimit, nowMs: number): { limit: RateLimit; allowed: boolean } {
+export function takeRateLimitToken(
+  limit: TokenBucketState,
+  nowMs: number,
+): { limit: TokenBucketState; allowed: boolean } {
   if (limit.perSecond === 0) return { limit, allowed: true }
   const refilled = (Math.max(0, nowMs - limit.atMs) / 1000) * limit.perSecond
   const tokens = Math.min(capacity(limit.perSecond), limit.tokens + refilled)

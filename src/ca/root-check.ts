@@ -4,16 +4,16 @@
  */
 import { type KeyObject, X509Certificate } from 'node:crypto'
 import {
+  type CertificateSigner,
   createCertificateRequest,
   createSigner,
   findCertChainProblem,
   parseCertificateRequest,
-  type Signer,
   summarizeCertificate,
 } from '#codec'
-import { formatCertificateTime, makeIntermediate, makeLeaf } from './certificates.ts'
+import { formatCertificateTime, issueIntermediateCertificate, issueLeafCertificate } from './certificates.ts'
 import { caError } from './errors.ts'
-import { formatSpiffeId, serviceId } from './names.ts'
+import { buildServiceSpiffeId, formatSpiffeId } from './names.ts'
 
 /** Tolerance for a root that was just created on a host whose clock is ahead. */
 const CLOCK_SKEW_MS = 60_000
@@ -22,7 +22,7 @@ const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 const MIN_RSA_BITS = 2048
 
 /** The context in which a root certificate will be used. */
-export interface RootCheckContext {
+export interface RootValidationContext {
   readonly trustDomain: string
   readonly datacenter: string
   /** Whether the root has to sign the intermediates of secondary datacenters. */
@@ -34,20 +34,20 @@ export interface RootCheckContext {
  * Whether an operator-supplied key is of a type that the CA also generates. Proxies cannot verify signatures from other
  * key types.
  */
-export function isSupportedKey(key: KeyObject): boolean {
+export function isSupportedCAKey(key: KeyObject): boolean {
   const { namedCurve = '', modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
   if (key.asymmetricKeyType === 'ec') return CURVES.includes(namedCurve)
   return key.asymmetricKeyType === 'rsa' && modulusLength >= MIN_RSA_BITS
 }
 
 /** Rejects an operator-supplied root that the mesh cannot use. @throws CA_BAD_CONFIG */
-export function checkRoot(root: Signer, use: RootCheckContext): void {
-  const problem = rootProblem(root, use)
+export function validateRootCertificate(root: CertificateSigner, use: RootValidationContext): void {
+  const problem = findRootCertificateProblem(root, use)
   if (problem !== undefined) throw caError('CA_BAD_CONFIG', { reason: `RootCert ${problem}` })
 }
 
 /** Returns why a certificate cannot be the mesh's root, for example "expired at …"; undefined if it is usable. */
-export function rootProblem(root: Signer, use: RootCheckContext): string | undefined {
+export function findRootCertificateProblem(root: CertificateSigner, use: RootValidationContext): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const wanted = `spiffe://${use.trustDomain}`
@@ -70,17 +70,20 @@ export function rootProblem(root: Signer, use: RootCheckContext): string | undef
  * Issues a trial intermediate. Trial certificates reuse the root's key, because the pure CA state machine cannot
  * generate keys. Reusing the key is safe because trial certificates are discarded.
  */
-function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootCheckContext): Signer {
+function trialIntermediate(root: CertificateSigner, { trustDomain, nowMs }: RootValidationContext): CertificateSigner {
   const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })
   return createSigner(
-    makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS),
+    issueIntermediateCertificate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS),
     root.key,
     'RootCert',
   )
 }
 
-function trialLeaf(signer: Signer, { trustDomain, datacenter, nowMs }: RootCheckContext): X509Certificate {
-  const id = serviceId(trustDomain, datacenter, 'trial')
+function trialLeaf(
+  signer: CertificateSigner,
+  { trustDomain, datacenter, nowMs }: RootValidationContext,
+): X509Certificate {
+  const id = buildServiceSpiffeId(trustDomain, datacenter, 'trial')
   const request = parseCertificateRequest(createCertificateRequest({ key: signer.key, uris: [formatSpiffeId(id)] }))
-  return new X509Certificate(makeLeaf(request, id, { signer, chain: [] }, 2, nowMs, TRIAL_TTL_MS).CertPEM)
+  return new X509Certificate(issueLeafCertificate(request, id, { signer, chain: [] }, 2, nowMs, TRIAL_TTL_MS).CertPEM)
 }

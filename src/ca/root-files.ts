@@ -5,28 +5,28 @@
  * on the file does not notice.
  */
 import { readFile, stat } from 'node:fs/promises'
-import { type Clock, codeOf, HanseError, type Timer } from '#base'
-import { certificatesFromPem, createSigner, privateKeyFromPem, type Signer } from '#codec'
+import { type Clock, errorCodeOf, HanseError, type Timer } from '#base'
+import { type CertificateSigner, certificatesFromPem, createSigner, privateKeyFromPem } from '#codec'
 import { caError } from './errors.ts'
 
 const POLL_INTERVAL_MS = 1_000
 const MAX_FILE_BYTES = 1_048_576
 
-export interface RootFilePaths {
+export interface RootCAFilePaths {
   readonly certFile: string
   readonly keyFile: string
 }
 
 /** The CA certificate and key loaded from the files, or the reason why loading failed. */
-export type RootFilesContent =
-  | { readonly signer: Signer; readonly problem?: undefined }
+export type RootCAFilesResult =
+  | { readonly signer: CertificateSigner; readonly problem?: undefined }
   | { readonly signer?: undefined; readonly problem: string }
 
 /** Reads a certificate or key file. @throws CA_BAD_FILE */
 async function readText(path: string): Promise<string> {
   const unusable = (reason: string) => caError('CA_BAD_FILE', { path, reason })
   const failed = (error: unknown): never => {
-    throw unusable(codeOf(error) === 'ENOENT' ? 'it does not exist' : (codeOf(error) ?? 'it is unreadable'))
+    throw unusable(errorCodeOf(error) === 'ENOENT' ? 'it does not exist' : (errorCodeOf(error) ?? 'it is unreadable'))
   }
   const file = await stat(path).catch(failed)
   if (!file.isFile()) throw unusable('it is not a regular file')
@@ -38,7 +38,7 @@ async function readText(path: string): Promise<string> {
  * Builds a signer from the file's first certificate. The rest of the chain, such as corporate parent CAs, is ignored,
  * because those CAs must not become trust anchors of the mesh.
  */
-function signerIn(certText: string, keyText: string, { certFile, keyFile }: RootFilePaths): Signer {
+function signerIn(certText: string, keyText: string, { certFile, keyFile }: RootCAFilePaths): CertificateSigner {
   const [certificate] = certificatesFromPem(certText, certFile)
   const key = privateKeyFromPem(keyText, keyFile)
   if (!certificate?.checkPrivateKey(key)) {
@@ -50,20 +50,20 @@ function signerIn(certText: string, keyText: string, { certFile, keyFile }: Root
   return createSigner(certificate, key, certFile)
 }
 
-export class RootFiles {
-  readonly paths: RootFilePaths
+export class RootCAFiles {
+  readonly paths: RootCAFilePaths
   readonly #clock: Clock
-  #content: RootFilesContent = { problem: 'the files have not been read yet' }
+  #content: RootCAFilesResult = { problem: 'the files have not been read yet' }
   #text: string | undefined
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(paths: RootFilePaths, clock: Clock) {
+  constructor(paths: RootCAFilePaths, clock: Clock) {
     this.paths = paths
     this.#clock = clock
   }
 
-  get content(): RootFilesContent {
+  get content(): RootCAFilesResult {
     return this.#content
   }
 
@@ -84,7 +84,7 @@ export class RootFiles {
     this.#timer?.cancel()
   }
 
-  async #read(): Promise<RootFilesContent> {
+  async #read(): Promise<RootCAFilesResult> {
     const before = this.#text
     this.#text = undefined
     try {

@@ -6,14 +6,14 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { summarizeCertificate } from '#codec'
-import { primaryWakeAtMs } from './primary.ts'
+import { nextPrimaryCATickMs } from './primary.ts'
 import { Authorities, configured, subjectsOf, verifies } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
-test('stepPrimary() initializes the CA with an active, stored root that has the recorded name', () => {
+test('applyPrimaryCAInput() initializes the CA with an active, stored root that has the recorded name', () => {
   const all = new Authorities([])
   all.start()
   const [row] = all.primary.roots
@@ -85,7 +85,7 @@ test('the old root and the cross-signed certificate are pruned after twice the l
   all.start()
   all.configure('dc1', P384)
   all.deliverRoots('dc2')
-  assert.equal(primaryWakeAtMs(all.primary), all.clock.wallMs() + 6 * DAY_MS)
+  assert.equal(nextPrimaryCATickMs(all.primary), all.clock.wallMs() + 6 * DAY_MS)
   all.clock.advance(6 * DAY_MS - 1)
   all.inPrimary({ kind: 'tick' })
   assert.equal(all.primary.roots.length, 2)
@@ -97,7 +97,7 @@ test('the old root and the cross-signed certificate are pruned after twice the l
     const chain = subjectsOf(all.leaf(name, 'web').certificate.CertPEM)
     assert.deepEqual(chain, name === 'dc1' ? ['leaf'] : ['leaf', 'intermediate'])
   }
-  assert.equal(primaryWakeAtMs(all.primary), undefined)
+  assert.equal(nextPrimaryCATickMs(all.primary), undefined)
 })
 
 test('a shorter leaf TTL set with a rotation does not shorten the trust in leafs that live longer', () => {

@@ -7,13 +7,13 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { CARoot, type IndexedCARoots, ZERO_TIME } from '#codec'
-import { type CACore, type CAStepContext, MAX_ROOTS, markRotatedOut } from './authority.ts'
+import { type CAStepContext, type CommonCAState, MAX_TRUSTED_ROOTS, markRootRotatedOut } from './authority.ts'
 import {
   certificateId,
-  colonHex,
-  crossSignedCertificatesOf,
   formatCertificateTime,
+  formatColonHex,
   isIssuedBy,
+  unexpiredCrossSignedCerts,
 } from './certificates.ts'
 import { caError } from './errors.ts'
 
@@ -41,7 +41,7 @@ export function validateRoots(roots: RootsResponse): readonly CARoot[] {
   const rows = roots.Roots ?? []
   const bad = (reason: string) =>
     caError('CA_BAD_STATE', { reason: `the primary datacenter's roots are invalid (${reason})` })
-  if (rows.length > 2 * MAX_ROOTS) throw bad(`there are more than ${2 * MAX_ROOTS} roots`)
+  if (rows.length > 2 * MAX_TRUSTED_ROOTS) throw bad(`there are more than ${2 * MAX_TRUSTED_ROOTS} roots`)
   for (const { ID, RootCert, IntermediateCerts } of rows) {
     const id = idOfAuthority(RootCert)
     if (id !== ID) throw bad(`the certificate of "${ID}" is ${id}`)
@@ -59,12 +59,12 @@ export function validateRoots(roots: RootsResponse): readonly CARoot[] {
   return distinct.map((row) => CARoot.of({ ...row, Active: row.ID === roots.ActiveRootID, SigningKey: '' }))
 }
 
-export function activeRootOf(rows: readonly CARoot[]): CARoot | undefined {
+export function findActiveRoot(rows: readonly CARoot[]): CARoot | undefined {
   return rows.find(({ Active }) => Active)
 }
 
 /** Updates the published roots: the primary's, with the local intermediate added to the root that issued it. */
-export function withPublishedRoots<S extends CACore & { readonly primaryRoots: readonly CARoot[] }>(
+export function withPublishedRoots<S extends CommonCAState & { readonly primaryRoots: readonly CARoot[] }>(
   state: S,
   { nowMs, trust }: CAStepContext,
 ): S {
@@ -76,15 +76,15 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
     const own = known?.Active || known?.RotatedOutAt !== ZERO_TIME ? known : undefined
     if (!authority) return row
     if (row.ID === authority.rootId) {
-      return signingRow(row, authority.signer.keyId, crossSignedCertificatesOf(row, nowMs), authority.signer.certPem)
+      return signingRow(row, authority.signer.keyId, unexpiredCrossSignedCerts(row, nowMs), authority.signer.certPem)
     }
-    return markRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
+    return markRootRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
   const isStillNeeded = (id: string) => (state.pruneAtMs[id] ?? 0) > nowMs && !trust?.DroppedRoots?.includes(id)
   const keep = roots
     .filter(({ ID }) => !primaryRoots.some((row) => row.ID === ID))
     .filter(({ ID }) => ID === authority?.rootId || ID === state.staging.issuer?.rootId || isStillNeeded(ID))
-    .map((row) => (row.ID === authority?.rootId ? row : markRotatedOut(row, at)))
+    .map((row) => (row.ID === authority?.rootId ? row : markRootRotatedOut(row, at)))
   const rows = primaryRoots.length === 0 ? roots : [...keep, ...ours]
   const chain = authority && rows.find(({ ID }) => ID === authority.rootId)?.IntermediateCerts
   return { ...state, roots: rows, authority: authority && { ...authority, chain: chain ?? authority.chain } }
@@ -93,7 +93,7 @@ export function withPublishedRoots<S extends CACore & { readonly primaryRoots: r
 function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], intermediate: string): CARoot {
   // A former primary signs with the root itself until it gets an intermediate.
   const IntermediateCerts = intermediate === row.RootCert ? cross : [...cross, intermediate]
-  return CARoot.of({ ...row, Active: true, SigningKeyID: colonHex(keyId), IntermediateCerts })
+  return CARoot.of({ ...row, Active: true, SigningKeyID: formatColonHex(keyId), IntermediateCerts })
 }
 
 /**
@@ -102,5 +102,5 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
  */
 export function findIssuingRoot(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
   const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))
-  return activeRootOf(issuers) ?? issuers.at(-1)
+  return findActiveRoot(issuers) ?? issuers.at(-1)
 }

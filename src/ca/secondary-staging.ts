@@ -7,14 +7,14 @@
  * signing). It switches earlier only if the current intermediate becomes unusable.
  */
 import type { CARoot } from '#codec'
-import { type CACore, type CAStepContext, currentLeafSigner } from './authority.ts'
-import { findListedIssuer, subjectOf } from './issuers.ts'
-import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
+import { type CAStepContext, type CommonCAState, currentLeafSigner } from './authority.ts'
+import { certificateSubject, findIssuerInTrustRecord } from './issuers.ts'
+import { type StagedSigner, signerReplacementDeadlineMs } from './staging.ts'
 
 /** How long a secondary waits for a newly issued intermediate to appear in its replica of the trust record. */
 export const ISSUER_REPLICATION_GRACE_MS = 10_000
 
-type Secondary = CACore & { readonly listingGraceUntilMs: number; readonly primaryRoots: readonly CARoot[] }
+type Secondary = CommonCAState & { readonly listingGraceUntilMs: number; readonly primaryRoots: readonly CARoot[] }
 
 /** Whether the newest intermediate is so recent that its entry in the trust record may not have been replicated yet. */
 export function isAwaitingIssuerReplication({ listingGraceUntilMs }: Secondary, nowMs: number): boolean {
@@ -26,12 +26,12 @@ export function isAwaitingIssuerReplication({ listingGraceUntilMs }: Secondary, 
  * An intermediate is unlisted if it predates named intermediates, or if the primary was restored from an older
  * snapshot.
  */
-export function isIssuerOutdatedOrUnlisted(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
+export function issuerNeedsReplacement(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
   const certPem = currentLeafSigner(state)?.signer.certPem
   if (!trust?.IssuerBinding || certPem === undefined) return false
-  const entry = findListedIssuer(trust, state.datacenter, certPem)
+  const entry = findIssuerInTrustRecord(trust, state.datacenter, certPem)
   if (entry) return entry.Outdated
-  return subjectOf(certPem) === '' || !isAwaitingIssuerReplication(state, nowMs)
+  return certificateSubject(certPem) === '' || !isAwaitingIssuerReplication(state, nowMs)
 }
 
 /**
@@ -48,12 +48,12 @@ export function evaluateStagedIssuer(
 ): 'wait' | 'activate' | 'outdated' | 'unlisted' {
   if (next.rootId !== facts.activeRootId || next.signer.notAfterMs <= nowMs) return 'outdated'
   const current = currentLeafSigner(state)
-  const entry = findListedIssuer(trust, state.datacenter, next.signer.certPem)
+  const entry = findIssuerInTrustRecord(trust, state.datacenter, next.signer.certPem)
   if (!current || !trust?.IssuerBinding || entry?.Released) return 'activate'
   const isEnforced = trust.IssuerBinding === 'enforced'
-  const isRejected = isEnforced && !findListedIssuer(trust, state.datacenter, current.signer.certPem)
+  const isRejected = isEnforced && !findIssuerInTrustRecord(trust, state.datacenter, current.signer.certPem)
   const hasLostRoot = !state.primaryRoots.some(({ ID }) => ID === current.rootId)
-  const isExpiring = nowMs >= forcedReplacementAtMs(current, state.configuration.settings.leafTtlMs)
+  const isExpiring = nowMs >= signerReplacementDeadlineMs(current, state.configuration.settings.leafTtlMs)
   if ((isRejected && entry) || hasLostRoot || isExpiring) return 'activate'
   if (entry || isAwaitingIssuerReplication(state, nowMs)) return 'wait'
   // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that was

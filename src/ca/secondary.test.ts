@@ -6,15 +6,15 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { IndexedCARoots, parseCertificateRequest, summarizeCertificate } from '#codec'
-import { rootsResponse } from './authority.ts'
-import { type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
+import { buildCARootsResponse } from './authority.ts'
+import { applySecondaryCAInput, nextSecondaryCATickMs, type SecondaryCAInput } from './secondary.ts'
 import { Authorities, configured, makeKey, subjectsOf, verifies } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
-test('stepSecondary() gets an intermediate, publishes it with the root, and signs leafs with it', () => {
+test('applySecondaryCAInput() gets an intermediate, publishes it with the root, and signs leafs with it', () => {
   const all = new Authorities(['dc2'])
   assert.throws(() => all.leaf('dc2', 'front'), { message: 'CA has not finished initializing' })
   all.start()
@@ -42,7 +42,7 @@ test('a denied secondary retries with backoff and logs the reason once', () => {
   all.refusal = "Permission denied: token lacks permission 'operator:write'"
   all.start()
   for (let round = 0; round < 12; round++) {
-    const wakeAt = secondaryWakeAtMs(all.secondary('dc2')) ?? 0
+    const wakeAt = nextSecondaryCATickMs(all.secondary('dc2')) ?? 0
     assert.ok(wakeAt > all.clock.wallMs() && wakeAt - all.clock.wallMs() <= 60_000)
     all.clock.advance(wakeAt - all.clock.wallMs())
     all.inSecondary('dc2', { kind: 'tick' })
@@ -75,12 +75,12 @@ test('a secondary whose clock is ahead, or whose root expires soon, requests few
   const all = new Authorities(['dc2'])
   all.inPrimary({ kind: 'start', stored: undefined })
   all.configure('dc1', configured({ IntermediateCertTTL: '3h', LeafCertTTL: '1h' }))
-  const roots = rootsResponse(all.primary)
+  const roots = buildCARootsResponse(all.primary)
   const aheadMs = 95 * 60_000
   let secondary = all.secondary('dc2')
   let asked = 0
-  const send = (input: SecondaryInput): void => {
-    const step = stepSecondary(secondary, input, { ...all.moment, nowMs: all.clock.wallMs() + aheadMs })
+  const send = (input: SecondaryCAInput): void => {
+    const step = applySecondaryCAInput(secondary, input, { ...all.moment, nowMs: all.clock.wallMs() + aheadMs })
     secondary = step.state
     for (const effect of step.effects) {
       if (effect.kind === 'make-key') send({ kind: 'key', key: makeKey(effect.key) })
@@ -97,7 +97,7 @@ test('a secondary whose clock is ahead, or whose root expires soon, requests few
   all.clock.advance(41 * 60_000)
   send({ kind: 'tick' })
   assert.equal(asked, 1)
-  const wakeAtMs = secondaryWakeAtMs(secondary) ?? 0
+  const wakeAtMs = nextSecondaryCATickMs(secondary) ?? 0
   all.clock.advance(wakeAtMs - aheadMs - all.clock.wallMs())
   send({ kind: 'tick' })
   assert.equal(asked, 2)
@@ -148,7 +148,7 @@ test('a secondary drops an expired cross-signed certificate even while the prima
   all.deliverRoots('dc2')
   assert.deepEqual(subjectsOf(all.leaf('dc2', 'web').certificate.CertPEM), ['leaf', 'root', 'intermediate'])
   for (let wakes = 0; wakes < 2; wakes++) {
-    all.clock.advance((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) - all.clock.wallMs())
+    all.clock.advance((nextSecondaryCATickMs(all.secondary('dc2')) ?? 0) - all.clock.wallMs())
     all.inSecondary('dc2', { kind: 'tick' })
   }
   assert.deepEqual(subjectsOf(all.leaf('dc2', 'web').certificate.CertPEM), ['leaf', 'intermediate'])
@@ -160,7 +160,7 @@ test("a secondary accepts a real primary's recorded roots, and sends a CSR in th
   const answer = entries.find(({ name }) => name === 'after rotation: /v1/connect/ca/roots of dc1')?.response
   const roots = IndexedCARoots.fromJson(answer, '', { unknownKeys: 'refuse' })
   const all = new Authorities(['dc2'])
-  const told = stepSecondary(all.secondary('dc2'), { kind: 'roots', roots }, all.moment)
+  const told = applySecondaryCAInput(all.secondary('dc2'), { kind: 'roots', roots }, all.moment)
   assert.deepEqual(
     told.effects.map(({ kind }) => kind),
     ['store', 'make-key'],
@@ -169,7 +169,7 @@ test("a secondary accepts a real primary's recorded roots, and sends a CSR in th
     told.state.roots.map(({ ID }) => ID),
     roots.Roots?.map(({ ID }) => ID),
   )
-  const [effect] = stepSecondary(
+  const [effect] = applySecondaryCAInput(
     told.state,
     { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) },
     all.moment,
@@ -195,17 +195,17 @@ test('a secondary rejects an intermediate with the wrong key, an unknown root, o
   all.start()
   foreign.start()
   all.clock.advance(60_000)
-  const asked = stepSecondary(all.secondary('dc2'), { kind: 'tick' }, all.moment)
-  const keyed = stepSecondary(asked.state, { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) }, all.moment)
+  const asked = applySecondaryCAInput(all.secondary('dc2'), { kind: 'tick' }, all.moment)
+  const keyed = applySecondaryCAInput(asked.state, { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) }, all.moment)
   const theirs = foreign.secondary('dc3').authority?.signer.certPem ?? ''
   for (const pem of ['zz', '', theirs, all.bundle('dc1')[0] ?? '']) {
-    const { state } = stepSecondary(keyed.state, { kind: 'intermediate', pem }, all.moment)
+    const { state } = applySecondaryCAInput(keyed.state, { kind: 'intermediate', pem }, all.moment)
     assert.equal(state.authority, undefined)
     assert.notEqual(state.lastError, '')
   }
   const broken = { ActiveRootID: 'x', TrustDomain: 'y.consul', Roots: null }
   assert.deepEqual(
-    stepSecondary(all.secondary('dc2'), { kind: 'roots', roots: broken }, all.moment).state.roots,
+    applySecondaryCAInput(all.secondary('dc2'), { kind: 'roots', roots: broken }, all.moment).state.roots,
     all.secondary('dc2').roots,
   )
 })

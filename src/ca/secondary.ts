@@ -16,39 +16,39 @@
  * Source: docs/protocol/federation.md §9, §13.
  */
 import { type KeyObject, X509Certificate } from 'node:crypto'
-import { type BackoffLimits, backoffMs, HanseError, messageOf } from '#base'
+import { type BackoffLimits, backoffMs, errorMessageOf, HanseError } from '#base'
 import {
   type CAConfiguration,
   type CARoot,
   createCertificateRequest,
   createSigner,
-  maxPathLength,
+  readPathLenConstraint,
   summarizeCertificate,
 } from '#codec'
 import {
-  type CACore,
   type CADatacenter,
   type CAEffect,
   type CAStepContext,
+  type CAStepResult,
+  type CommonCAState,
   currentLeafSigner,
+  errorReplyEffect,
   hasSameKeySpec,
-  newCACore,
-  replyError,
-  replyOk,
-  restoreCACore,
-  type Step,
+  newCommonCAState,
+  persistCAStateEffect,
+  restoreCommonCAState,
   type StoredCA,
   serializeForComparison,
   signLeaf,
-  storeEffect,
+  successReplyEffect,
   withCAConfiguration,
 } from './authority.ts'
-import { crossSignedCertificatesOf, notAfterMs } from './certificates.ts'
-import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
+import { certificateNotAfterMs, unexpiredCrossSignedCerts } from './certificates.ts'
+import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
-import { trustDomainOf } from './names.ts'
+import { trustDomainForClusterId } from './names.ts'
 import {
-  activeRootOf,
+  findActiveRoot,
   findIssuingRoot,
   type RootsResponse,
   validateRoots,
@@ -58,9 +58,9 @@ import {
   evaluateStagedIssuer,
   ISSUER_REPLICATION_GRACE_MS,
   isAwaitingIssuerReplication,
-  isIssuerOutdatedOrUnlisted,
+  issuerNeedsReplacement,
 } from './secondary-staging.ts'
-import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
+import { type StagedSigner, signerReplacementDeadlineMs } from './staging.ts'
 
 /**
  * Backoff after the primary rejects a request. The cause, such as a missing replication token, is often fixed within
@@ -68,7 +68,7 @@ import { forcedReplacementAtMs, type StagedSigner } from './staging.ts'
  */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
 /** A key or signed intermediate that has not arrived within this time is requested again. */
-export const INTERMEDIATE_TIMEOUT_MS = 120_000
+export const INTERMEDIATE_REQUEST_TIMEOUT_MS = 120_000
 
 /** A request for an intermediate that is in progress. */
 interface PendingIntermediate {
@@ -79,7 +79,7 @@ interface PendingIntermediate {
 }
 
 /** The state of a secondary CA. */
-export interface SecondaryCA extends CACore {
+export interface SecondaryCA extends CommonCAState {
   readonly kind: 'secondary'
   /** The primary's root records; empty until they first arrive after startup. */
   readonly primaryRoots: readonly CARoot[]
@@ -102,7 +102,7 @@ export interface SecondaryCA extends CACore {
 }
 
 /** Inputs to a secondary CA. */
-export type SecondaryInput =
+export type SecondaryCAInput =
   | { readonly kind: 'start'; readonly stored: StoredCA | undefined }
   /** State that another server has stored. */
   | { readonly kind: 'adopt'; readonly stored: StoredCA }
@@ -119,7 +119,7 @@ export type SecondaryInput =
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
   | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
   | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
-  /** Runs scheduled work. Sent at `secondaryWakeAtMs()`, and harmless at any other time. */
+  /** Runs scheduled work. Sent at `nextSecondaryCATickMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
 
 /**
@@ -127,9 +127,13 @@ export type SecondaryInput =
  *
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */
-export function newSecondaryCA(place: CADatacenter, nowMs: number, configuration = DEFAULT_CONFIGURATION): SecondaryCA {
+export function newSecondaryCA(
+  place: CADatacenter,
+  nowMs: number,
+  configuration = DEFAULT_CA_CONFIGURATION,
+): SecondaryCA {
   return {
-    ...newCACore(place, checkConfiguration(configuration), nowMs),
+    ...newCommonCAState(place, validateCAConfiguration(configuration), nowMs),
     kind: 'secondary',
     primaryRoots: [],
     wanted: undefined,
@@ -143,11 +147,11 @@ export function newSecondaryCA(place: CADatacenter, nowMs: number, configuration
 }
 
 type On = {
-  readonly [K in SecondaryInput['kind']]: (
+  readonly [K in SecondaryCAInput['kind']]: (
     state: SecondaryCA,
-    input: Extract<SecondaryInput, { kind: K }>,
+    input: Extract<SecondaryCAInput, { kind: K }>,
     context: CAStepContext,
-  ) => Step<SecondaryCA>
+  ) => CAStepResult<SecondaryCA>
 }
 
 const on: On = {
@@ -167,13 +171,13 @@ const on: On = {
     try {
       return configure(state, configuration, requestId, context)
     } catch (error) {
-      return { state, effects: [replyError(requestId, error)] }
+      return { state, effects: [errorReplyEffect(requestId, error)] }
     }
   },
   'sign-leaf': (state, { requestId, csr }, { nowMs }) => signLeaf(state, requestId, csr, nowMs),
   'sign-intermediate': (state, { requestId }) => ({
     state,
-    effects: [replyError(requestId, caError('CA_NOT_PRIMARY', {}))],
+    effects: [errorReplyEffect(requestId, caError('CA_NOT_PRIMARY', {}))],
   }),
   tick: (state, _input, context) => tick(state, context),
 }
@@ -183,18 +187,22 @@ const on: On = {
  *
  * @throws CA_BAD_STATE for `start` with an unusable record
  */
-export function stepSecondary(state: SecondaryCA, input: SecondaryInput, context: CAStepContext): Step<SecondaryCA> {
+export function applySecondaryCAInput(
+  state: SecondaryCA,
+  input: SecondaryCAInput,
+  context: CAStepContext,
+): CAStepResult<SecondaryCA> {
   // The cast is safe: the handler is looked up by the input's own kind.
   const handle = on[input.kind] as (
     state: SecondaryCA,
-    input: SecondaryInput,
+    input: SecondaryCAInput,
     context: CAStepContext,
-  ) => Step<SecondaryCA>
+  ) => CAStepResult<SecondaryCA>
   return handle(state, input, context)
 }
 
 function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
-  const next = restoreCACore(state, stored, checkConfiguration(stored.configuration))
+  const next = restoreCommonCAState(state, stored, validateCAConfiguration(stored.configuration))
   const same = state.authority?.signer.certPem === next.authority?.signer.certPem
   return { ...next, renewNow: (same && state.renewNow) || hasKeyTypeChanged(next) }
 }
@@ -212,33 +220,33 @@ function hasKeyTypeChanged({ authority, configuration }: SecondaryCA): boolean {
 
 const CURVE_BITS: Readonly<Record<string, number>> = { secp224r1: 224, prime256v1: 256, secp384r1: 384, secp521r1: 521 }
 
-function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContext): Step<SecondaryCA> {
+function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContext): CAStepResult<SecondaryCA> {
   let rows: readonly CARoot[]
   try {
     rows = validateRoots(roots)
   } catch (error) {
-    return { state, effects: [{ kind: 'log', level: 'error', text: messageOf(error) }] }
+    return { state, effects: [{ kind: 'log', level: 'error', text: errorMessageOf(error) }] }
   }
   const clusterId = roots.TrustDomain.slice(0, -'.consul'.length)
   const effects: CAEffect[] = []
   if (state.clusterId !== '' && state.clusterId !== clusterId) {
-    const text = `the primary's trust domain is now "${roots.TrustDomain}", but was previously "${trustDomainOf(state.clusterId)}"`
+    const text = `the primary's trust domain is now "${roots.TrustDomain}", but was previously "${trustDomainForClusterId(state.clusterId)}"`
     effects.push({ kind: 'log', level: 'warn', text })
   }
-  const activeChanged = activeRootOf(state.primaryRoots)?.ID !== roots.ActiveRootID
+  const activeChanged = findActiveRoot(state.primaryRoots)?.ID !== roots.ActiveRootID
   const updated = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
   const next = withPublishedRoots(updated, context)
-  if (changed(state, next)) effects.push(storeEffect(next))
+  if (changed(state, next)) effects.push(persistCAStateEffect(next))
   return prependEffects(effects, reconcileIntermediate(next, context))
 }
 
-function changed(before: CACore, after: CACore): boolean {
+function changed(before: CommonCAState, after: CommonCAState): boolean {
   return (
     before.clusterId !== after.clusterId || serializeForComparison(before.roots) !== serializeForComparison(after.roots)
   )
 }
 
-function prependEffects<S>(effects: readonly CAEffect[], step: Step<S>): Step<S> {
+function prependEffects<S>(effects: readonly CAEffect[], step: CAStepResult<S>): CAStepResult<S> {
   return { state: step.state, effects: [...effects, ...step.effects] }
 }
 
@@ -272,15 +280,15 @@ function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number)
 }
 
 /** Requests a new intermediate if one is needed and no request is in progress. */
-function reconcileIntermediate(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
+function reconcileIntermediate(state: SecondaryCA, context: CAStepContext): CAStepResult<SecondaryCA> {
   const { nowMs } = context
-  const active = activeRootOf(state.primaryRoots)
+  const active = findActiveRoot(state.primaryRoots)
   if (!active) return { state, effects: [] }
   if (state.staging.nextIssuer) return reconcileNextIssuer(state, state.staging.nextIssuer, active, context)
-  if (hasIntermediateUnder(state, active.ID, nowMs) && !isIssuerOutdatedOrUnlisted(state, context))
+  if (hasIntermediateUnder(state, active.ID, nowMs) && !issuerNeedsReplacement(state, context))
     return { state: { ...state, ...IDLE_STATE }, effects: [] }
   const isInProgress =
-    state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < INTERMEDIATE_TIMEOUT_MS
+    state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < INTERMEDIATE_REQUEST_TIMEOUT_MS
   const waits = nowMs < state.retryAtMs && state.retryAtMs <= nowMs + RETRY.maxMs
   if (isInProgress || waits) return { state, effects: [] }
   const wanted: PendingIntermediate = { rootId: active.ID, sinceMs: nowMs, key: undefined }
@@ -293,7 +301,7 @@ function reconcileNextIssuer(
   next: StagedSigner,
   active: CARoot,
   context: CAStepContext,
-): Step<SecondaryCA> {
+): CAStepResult<SecondaryCA> {
   const isDue = !hasIntermediateUnder(state, active.ID, context.nowMs)
   const verdict = evaluateStagedIssuer(state, next, { activeRootId: active.ID, isDue }, context)
   if (verdict === 'wait') return { state, effects: [] }
@@ -301,14 +309,14 @@ function reconcileNextIssuer(
   const discarded = { ...state, staging: { ...state.staging, nextIssuer: undefined } }
   const step =
     verdict === 'outdated' ? reconcileIntermediate(discarded, context) : failed(discarded, UNLISTED_ERROR, context)
-  return prependEffects([storeEffect(discarded)], step)
+  return prependEffects([persistCAStateEffect(discarded)], step)
 }
 
-function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): Step<SecondaryCA> {
+function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): CAStepResult<SecondaryCA> {
   const { wanted } = state
   // Ignore a key that was requested before a restart, or for a root that is no longer active.
   if (!wanted || wanted.key) return { state, effects: [] }
-  const uris = [`spiffe://${trustDomainOf(state.clusterId)}`]
+  const uris = [`spiffe://${trustDomainForClusterId(state.clusterId)}`]
   const csr = createCertificateRequest({ key, uris, authority: true })
   return {
     state: { ...state, wanted: { ...wanted, key, sinceMs: nowMs } },
@@ -317,7 +325,7 @@ function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): St
 }
 
 /** Schedules a retry with exponential backoff and jitter, so that secondaries do not retry all at once. */
-function failed(state: SecondaryCA, reason: string, { nowMs, random }: CAStepContext): Step<SecondaryCA> {
+function failed(state: SecondaryCA, reason: string, { nowMs, random }: CAStepContext): CAStepResult<SecondaryCA> {
   const retryAtMs = nowMs + backoffMs(RETRY, state.failures, random)
   const next = { ...state, wanted: undefined, failures: state.failures + 1, retryAtMs, lastError: reason }
   // Do not log the same error twice in a row.
@@ -325,7 +333,7 @@ function failed(state: SecondaryCA, reason: string, { nowMs, random }: CAStepCon
   return { state: next, effects }
 }
 
-function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext): Step<SecondaryCA> {
+function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext): CAStepResult<SecondaryCA> {
   const { wanted } = state
   if (!wanted?.key) return { state, effects: [] }
   let intermediate: X509Certificate
@@ -333,13 +341,13 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
     intermediate = new X509Certificate(pem)
     const signer = createSigner(intermediate.toString(), wanted.key, 'intermediate')
     const row = findIssuingRoot(intermediate, state.primaryRoots)
-    const trustDomain = trustDomainOf(state.clusterId)
+    const trustDomain = trustDomainForClusterId(state.clusterId)
     const facts = summarizeCertificate(intermediate)
     if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', context)
     if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= context.nowMs) {
       return failed(state, `the intermediate certificate is not currently valid for "${trustDomain}"`, context)
     }
-    if (maxPathLength(new X509Certificate(row.RootCert)) === 0)
+    if (readPathLenConstraint(new X509Certificate(row.RootCert)) === 0)
       return failed(state, ROOT_FORBIDS_INTERMEDIATES_ERROR, context)
     if (!row.Active && hasIntermediateUnder(state, row.ID, context.nowMs))
       return failed(state, INACTIVE_ROOT_ERROR, context)
@@ -350,7 +358,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
     // The primary may have just activated this root, and the update has not reached this datacenter yet. Retry later.
     if (!row.Active) return failed(state, INACTIVE_ROOT_ERROR, context)
     const staged = { ...arrived, wanted: undefined, lastError: '', staging: { ...state.staging, nextIssuer: next } }
-    return prependEffects([storeEffect(staged)], reconcileIntermediate(staged, context))
+    return prependEffects([persistCAStateEffect(staged)], reconcileIntermediate(staged, context))
   } catch (error) {
     const reason = error instanceof HanseError ? error.message : 'unreadable'
     return failed(state, `cannot use the intermediate certificate that the primary signed: ${reason}`, context)
@@ -374,17 +382,17 @@ function activate(
   { signer }: StagedSigner,
   row: CARoot,
   context: CAStepContext,
-): Step<SecondaryCA> {
+): CAStepResult<SecondaryCA> {
   const { nowMs } = context
   const rootId = row.ID
   const oldRootId = currentLeafSigner(before)?.rootId
-  const chain = [...crossSignedCertificatesOf(row, nowMs), signer.certPem]
+  const chain = [...unexpiredCrossSignedCerts(row, nowMs), signer.certPem]
   // If this datacenter used to be the primary, this discards the root's private key and all staged certificates.
-  const authority = { signer, chain, rootId, trustDomain: trustDomainOf(before.clusterId) }
+  const authority = { signer, chain, rootId, trustDomain: trustDomainForClusterId(before.clusterId) }
   const state = { ...before, authority, staging: {} }
   const rotated = oldRootId !== undefined && oldRootId !== rootId
   const oldRoot = state.roots.find(({ ID }) => ID === oldRootId)
-  const expiresMs = oldRoot ? notAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
+  const expiresMs = oldRoot ? certificateNotAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
   const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
   const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
   // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another intermediate
@@ -397,9 +405,9 @@ function activate(
   const renewNow = hasKeyTypeChanged(state)
   const next = withPublishedRoots({ ...state, ...IDLE_STATE, renewNow, lateArrival, retryAtMs, pruneAtMs }, context)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
-  const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
+  const effects: CAEffect[] = [persistCAStateEffect(next), { kind: 'log', level: 'info', text }]
   if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE_INTERMEDIATE_WARNING })
-  if (rootId === activeRootOf(state.primaryRoots)?.ID)
+  if (rootId === findActiveRoot(state.primaryRoots)?.ID)
     return prependEffects(effects, reconcileIntermediate(next, context))
   // An intermediate that was signed by an inactive root is better than no intermediate, but must be replaced. The next
   // attempt backs off like any other retry.
@@ -411,37 +419,40 @@ function configure(
   requested: CAConfiguration,
   requestId: number,
   context: CAStepContext,
-): Step<SecondaryCA> {
-  const checked = checkConfiguration(requested)
+): CAStepResult<SecondaryCA> {
+  const checked = validateCAConfiguration(requested)
   if (checked.settings.given) {
     throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey can only be set in the primary datacenter' })
   }
   const renewNow = state.renewNow || !hasSameKeySpec(state.configuration.settings, checked.settings)
   const next = { ...withCAConfiguration(state, checked, context.nowMs), renewNow }
-  return prependEffects([storeEffect(next), replyOk(requestId, true)], reconcileIntermediate(next, context))
+  return prependEffects(
+    [persistCAStateEffect(next), successReplyEffect(requestId, true)],
+    reconcileIntermediate(next, context),
+  )
 }
 
-function tick(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
+function tick(state: SecondaryCA, context: CAStepContext): CAStepResult<SecondaryCA> {
   const { nowMs } = context
   const pruneAtMs = Object.fromEntries(Object.entries(state.pruneAtMs).filter(([, at]) => at > nowMs))
   const listingGraceUntilMs = isAwaitingIssuerReplication(state, nowMs) ? state.listingGraceUntilMs : 0
   const next = withPublishedRoots({ ...state, pruneAtMs, listingGraceUntilMs }, context)
-  const effects: CAEffect[] = changed(state, next) ? [storeEffect(next)] : []
+  const effects: CAEffect[] = changed(state, next) ? [persistCAStateEffect(next)] : []
   return prependEffects(effects, reconcileIntermediate(next, context))
 }
 
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
-export function secondaryWakeAtMs(state: SecondaryCA): number | undefined {
+export function nextSecondaryCATickMs(state: SecondaryCA): number | undefined {
   const { authority } = state
   // The last certificate in the chain is the local intermediate, which has its own renewal time.
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
-  const times = [...Object.values(state.pruneAtMs), ...crossed.map(notAfterMs)]
+  const times = [...Object.values(state.pruneAtMs), ...crossed.map(certificateNotAfterMs)]
   if (state.primaryRoots.length > 0) {
     const current = currentLeafSigner(state)
     if (state.listingGraceUntilMs > 0) times.push(state.listingGraceUntilMs)
     if (state.staging.nextIssuer && current)
-      times.push(forcedReplacementAtMs(current, state.configuration.settings.leafTtlMs))
-    else if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_TIMEOUT_MS)
+      times.push(signerReplacementDeadlineMs(current, state.configuration.settings.leafTtlMs))
+    else if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_REQUEST_TIMEOUT_MS)
     else if (state.lastError !== '') times.push(state.retryAtMs)
     else times.push(Math.max(lifetimeOf(state).renewAtMs, state.lateArrival?.untilMs ?? 0))
   }

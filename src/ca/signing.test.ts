@@ -91,7 +91,7 @@ test('signing rejects the recorded invalid CSRs with the recorded messages, and 
   leafs()
 })
 
-test('stepPrimary() signs an intermediate only for a CA in its own trust domain', () => {
+test('applyPrimaryCAInput() signs an intermediate only for a CA in its own trust domain', () => {
   const all = new Authorities([])
   all.start()
   const key = makeKey({ type: 'ec', bits: 256 })

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Promotion, signerFromPem, splitPem } from '#codec'
+import { PromotionProof, signerFromPem, splitPem } from '#codec'
 import { CompanyPki } from '../../test/support/company-ca.ts'
-import { MAX_ROOTS } from './authority.ts'
+import { MAX_TRUSTED_ROOTS } from './authority.ts'
 import { newPrimaryCA } from './primary.ts'
-import { ROOT_PROPAGATION_GRACE_MS, rootFilesProblem, rotationProgress } from './primary-staging.ts'
+import { findRootCAFilesProblem, ROOT_PROPAGATION_GRACE_MS, rootRotationProgress } from './primary-staging.ts'
 import { newSecondaryCA } from './secondary.ts'
 import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { Authorities, configured, verifies } from './testing/fixture.ts'
@@ -17,7 +17,7 @@ const company = new CompanyPki()
 
 const activeId = (all: Authorities) => all.primary.authority?.rootId
 const idsOf = (all: Authorities, name: string) => all.of(name).roots.map(({ ID }) => ID)
-const progress = (all: Authorities, id = 'r1') => rotationProgress(all.primary, id, all.moment).kind
+const progress = (all: Authorities, id = 'r1') => rootRotationProgress(all.primary, id, all.moment).kind
 
 function rotateFully(all: BoundAuthorities, id: string, compromised = false): void {
   all.trusting = 'all'
@@ -92,9 +92,9 @@ test('a compromised rotation uses no root that existed before, and drops only th
 
 test('repeated rotations drop unused roots, and wait if the roots may be in use', () => {
   const all = new BoundAuthorities('enforced')
-  for (let round = 0; round <= MAX_ROOTS; round++) rotateFully(all, `round ${round}`)
-  assert.equal(progress(all, `round ${MAX_ROOTS}`), 'active')
-  assert.deepEqual([idsOf(all, 'dc1').length, idsOf(all, 'dc2').length], [MAX_ROOTS, MAX_ROOTS])
+  for (let round = 0; round <= MAX_TRUSTED_ROOTS; round++) rotateFully(all, `round ${round}`)
+  assert.equal(progress(all, `round ${MAX_TRUSTED_ROOTS}`), 'active')
+  assert.deepEqual([idsOf(all, 'dc1').length, idsOf(all, 'dc2').length], [MAX_TRUSTED_ROOTS, MAX_TRUSTED_ROOTS])
   all.using = 'unknown'
   all.rotate('distribute')
   assert.equal(progress(all), 'needs room')
@@ -107,7 +107,7 @@ test('a promoted primary signs with its intermediate until its root is trusted, 
   const [ofPrimary, ofSecondary] = [all.stored.get('dc1'), all.stored.get('dc2')]
   all.changeTrust((trust) => ({
     ...trust,
-    Promotion: Promotion.of(),
+    Promotion: PromotionProof.of(),
     Members: (trust.Members ?? []).map((member, at) => ({ ...member, Datacenter: at === 0 ? 'dc2' : 'dc1' })),
   }))
   all.primary = newPrimaryCA({ datacenter: 'dc1', domain: 'consul' }, all.clock.wallMs())
@@ -160,7 +160,7 @@ test('a CA that cannot cross-sign its successor gives silent members time, and o
   all.federation = { ...all.federation, files: first }
   all.settle()
   assert.equal(all.primary.authority?.signer, second.signer)
-  assert.match(rootFilesProblem(all.primary, first.signer, all.moment) ?? '', /already been replaced/)
+  assert.match(findRootCAFilesProblem(all.primary, first.signer, all.moment) ?? '', /already been replaced/)
 })
 
 test('with files, a rotation keeps the root and replaces every intermediate once', () => {

@@ -7,16 +7,16 @@
  * with the root (in the primary) or the current intermediate (in a secondary), which matches the roots that it serves.
  */
 import { X509Certificate } from 'node:crypto'
-import { type CARoot, type Signer, signerFromPem } from '#codec'
+import { type CARoot, type CertificateSigner, signerFromPem } from '#codec'
 import type { ReadTx } from '#state'
-import { colonHex, keyIdOf, keyPem } from './certificates.ts'
+import { formatColonHex, privateKeyToPem, subjectKeyIdOf } from './certificates.ts'
 
 /** The key of the staging state in the `trustSecrets` table. */
-export const STAGING_SECRET_NAME = 'mesh-ca'
+export const STAGED_CA_SECRET_NAME = 'mesh-ca'
 
 /** A CA certificate with its key, and the root that it belongs to. */
 export interface StagedSigner {
-  readonly signer: Signer
+  readonly signer: CertificateSigner
   readonly rootId: string
 }
 
@@ -32,7 +32,7 @@ export interface RootRotation {
   readonly oldKeys: readonly string[]
 }
 
-export interface Staging {
+export interface StagedCAState {
   /** The intermediate that signs leaves instead of the root, in a datacenter that has the root's key. */
   readonly issuer?: StagedSigner | undefined
   /** The next intermediate. It starts signing once the primary marks it as released in the trust record. */
@@ -56,7 +56,7 @@ interface StoredStaging {
 }
 
 function stored<S extends StagedSigner>({ signer, ...rest }: S) {
-  return { ...rest, certPem: signer.certPem, keyPem: keyPem(signer.key) }
+  return { ...rest, certPem: signer.certPem, keyPem: privateKeyToPem(signer.key) }
 }
 
 function loaded<S extends StoredSigner>({ certPem, keyPem, ...rest }: S) {
@@ -64,7 +64,7 @@ function loaded<S extends StoredSigner>({ certPem, keyPem, ...rest }: S) {
 }
 
 /** Serializes the staging state. The result contains private keys, and is empty if there is nothing to store. */
-export function serializeStaging({ issuer, nextIssuer, nextRoot, rotation }: Staging): string {
+export function serializeStagedCAState({ issuer, nextIssuer, nextRoot, rotation }: StagedCAState): string {
   const record: StoredStaging = {
     issuer: issuer && stored(issuer),
     nextIssuer: nextIssuer && stored(nextIssuer),
@@ -75,7 +75,7 @@ export function serializeStaging({ issuer, nextIssuer, nextRoot, rotation }: Sta
 }
 
 /** Parses the stored text. Throws if it is damaged; the error may quote a private key, so it must not be shown. */
-export function parseStaging(text: string): Staging {
+export function parseStagedCAState(text: string): StagedCAState {
   const { issuer, nextIssuer, nextRoot, rotation }: StoredStaging = text === '' ? {} : JSON.parse(text)
   return {
     issuer: issuer && loaded(issuer),
@@ -95,10 +95,10 @@ export interface SigningCertificate {
 
 function storedIssuer(tx: ReadTx, roots: readonly CARoot[]): StoredSigner | undefined {
   try {
-    const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGING_SECRET_NAME) ?? '{}')
+    const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGED_CA_SECRET_NAME) ?? '{}')
     return roots.some(({ ID }) => ID === issuer?.rootId) ? issuer : undefined
   } catch {
-    // Ignore a corrupt staging record here. restoreCACore() reports it.
+    // Ignore a corrupt staging record here. restoreCommonCAState() reports it.
     return undefined
   }
 }
@@ -112,34 +112,34 @@ export function readSigningCertificate(tx: ReadTx): SigningCertificate | undefin
   const issuer = storedIssuer(tx, roots)
   if (issuer) {
     const { certPem, rootId } = issuer
-    return { certPem, keyId: keyIdOf(new X509Certificate(certPem)), rootId, isRoot: false }
+    return { certPem, keyId: subjectKeyIdOf(new X509Certificate(certPem)), rootId, isRoot: false }
   }
   const active = roots.find(({ Active }) => Active)
   if (!active) return undefined
-  const isSigning = (pem: string) => keyIdOf(new X509Certificate(pem)) === active.SigningKeyID
+  const isSigning = (pem: string) => subjectKeyIdOf(new X509Certificate(pem)) === active.SigningKeyID
   const certPem = [active.RootCert, ...(active.IntermediateCerts ?? [])].find(isSigning) ?? active.RootCert
   return { certPem, keyId: active.SigningKeyID, rootId: active.ID, isRoot: certPem === active.RootCert }
 }
 
 /** Returns the roots as clients see them: the active root's `SigningKeyID` names the CA that signs leaves here. */
-export function readServedRoots(tx: ReadTx): readonly CARoot[] {
+export function readCARootsForClients(tx: ReadTx): readonly CARoot[] {
   const roots = tx.caRoots()?.Roots ?? []
   const issuer = storedIssuer(tx, roots)
   if (!issuer) return roots
-  const SigningKeyID = keyIdOf(new X509Certificate(issuer.certPem))
+  const SigningKeyID = subjectKeyIdOf(new X509Certificate(issuer.certPem))
   return roots.map((row) => (row.Active ? { ...row, SigningKeyID } : row))
 }
 
 /** Returns a signer's key ID as colon-separated hex, the format used in trust reports. */
 export function signerKeyId({ signer }: StagedSigner): string {
-  return colonHex(signer.keyId)
+  return formatColonHex(signer.keyId)
 }
 
 /**
  * Returns the deadline, shortly before a CA certificate expires, at which its replacement starts signing even if some
  * proxies do not trust the replacement yet. This stops an unreachable datacenter from blocking renewal.
  */
-export function forcedReplacementAtMs({ signer }: StagedSigner, leafTtlMs: number): number {
+export function signerReplacementDeadlineMs({ signer }: StagedSigner, leafTtlMs: number): number {
   const lifetimeMs = signer.notAfterMs - new X509Certificate(signer.certPem).validFromDate.getTime()
   return signer.notAfterMs - Math.min(leafTtlMs, lifetimeMs / 10)
 }

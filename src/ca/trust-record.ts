@@ -11,23 +11,26 @@ const isActive = ({ Status }: FederationMember): boolean => Status === 'active'
 const isNamed = ({ Datacenter }: FederationMember, name: string): boolean => foldCase(Datacenter) === foldCase(name)
 
 /** Returns the members that have neither left nor been evicted, including the primary. */
-export function activeMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
+export function activeFederationMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
   return (trust?.Members ?? []).filter(isActive)
 }
 
 /** Returns the active member with this name, which is case-insensitive. */
-export function activeMember(trust: FederationTrust | undefined, datacenter: string): FederationMember | undefined {
-  return activeMembers(trust).find((member) => isNamed(member, datacenter))
+export function findActiveFederationMember(
+  trust: FederationTrust | undefined,
+  datacenter: string,
+): FederationMember | undefined {
+  return activeFederationMembers(trust).find((member) => isNamed(member, datacenter))
 }
 
 /** Whether a datacenter has left or was evicted, and has not joined again. False for an unknown datacenter. */
-export function isFormerMember(trust: FederationTrust | undefined, datacenter: string): boolean {
+export function isFormerFederationMember(trust: FederationTrust | undefined, datacenter: string): boolean {
   const entries = (trust?.Members ?? []).filter((member) => isNamed(member, datacenter))
   return entries.length > 0 && !entries.some(isActive)
 }
 
 /** Returns the trust record with `change` applied to a datacenter's active member entry, if it has one. */
-export function withUpdatedMember(
+export function withUpdatedFederationMember(
   trust: FederationTrust,
   datacenter: string,
   change: (member: FederationMember) => FederationMember,
@@ -45,13 +48,13 @@ export function compareTrustVersions(
 }
 
 /** Returns the issuers that proxies accept, or null if the record restricts nothing yet. */
-export function issuerPolicyOf(trust: FederationTrust | undefined): IssuerPolicy | null {
+export function issuerPolicyFromTrustRecord(trust: FederationTrust | undefined): IssuerPolicy | null {
   const former = (trust?.Members ?? []).filter((member) => !isActive(member))
   if (trust === undefined || (trust.IssuerBinding === '' && former.length === 0)) return null
-  const revoked = former.map(({ Datacenter }) => Datacenter).filter((name) => isFormerMember(trust, name))
+  const revoked = former.map(({ Datacenter }) => Datacenter).filter((name) => isFormerFederationMember(trust, name))
   return IssuerPolicy.of({
     Enforced: trust.IssuerBinding === 'enforced',
-    Issuers: activeMembers(trust).flatMap(({ Issuers }) => Issuers ?? []),
+    Issuers: activeFederationMembers(trust).flatMap(({ Issuers }) => Issuers ?? []),
     RevokedSubjects: former.flatMap(({ Issuers }) => (Issuers ?? []).map(({ Subject }) => Subject)),
     RevokedDatacenters: [...new Set(revoked)],
   })

@@ -5,19 +5,19 @@
  * periodically regenerated, so that load spreads over all instances. An entry is invalidated when its records, the DNS
  * token or that token's permissions change.
  */
-import type { Validity } from './validity.ts'
+import type { CacheValidity } from './validity.ts'
 
 /** The parts of a resolved DNS query that decide how it is cached. */
-export interface CacheableResolution {
+export interface CacheableDnsResult {
   /** The query results that the answer was built from; undefined if it must not be cached. */
-  readonly sources: readonly Validity[] | undefined
+  readonly sources: readonly CacheValidity[] | undefined
   /** `any` if the records may be returned in any order. */
   readonly choice: 'any' | 'first' | 'no'
   readonly units: readonly unknown[]
 }
 
 /** Maximum cached queries. The oldest is evicted first. */
-export const MAX_DNS_ENTRIES = 4096
+export const MAX_DNS_CACHE_ENTRIES = 4096
 /**
  * Memory limit for the cached answers and the records that they were encoded from. One name has many case variants and
  * a large service has long TCP answers, so a count limit alone would allow gigabytes.
@@ -31,7 +31,7 @@ const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
 const ENTRY_BYTES = 1024
 /** Longer queries are not cached. */
-export const MAX_DNS_KEY_BYTES = 320
+export const MAX_DNS_CACHE_KEY_BYTES = 320
 /** The number of differently shuffled encodings (variants) cached per query. */
 const VARIANTS = 8
 /**
@@ -41,7 +41,7 @@ const VARIANTS = 8
 const HITS_PER_REGENERATION = 65
 
 interface CachedAnswer {
-  readonly sources: readonly Validity[]
+  readonly sources: readonly CacheValidity[]
   readonly encode: () => Buffer
   readonly balanced: boolean
   readonly variants: Buffer[]
@@ -53,7 +53,7 @@ interface CachedAnswer {
 }
 
 /** A cache entry that worker threads may serve until it is invalidated. */
-export interface ShareableDnsEntry {
+export interface WorkerCacheableDnsEntry {
   readonly entry: object
   /** Whether the answer has several differently shuffled variants, to be served round-robin. */
   readonly isBalanced: boolean
@@ -104,7 +104,7 @@ export class DnsCache {
   }
 
   /** Returns the entry of a query that was just served from the cache, for publishing to worker threads. */
-  share(key: string): ShareableDnsEntry | undefined {
+  share(key: string): WorkerCacheableDnsEntry | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
     const onInvalidated = (callback: () => void) => {
@@ -119,7 +119,7 @@ export class DnsCache {
   }
 
   /** Stores a resolution. @param encode - encodes the answer in a new random order on each call */
-  store(key: string, found: CacheableResolution, encode: () => Buffer): void {
+  store(key: string, found: CacheableDnsResult, encode: () => Buffer): void {
     if (found.sources === undefined) return
     this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
@@ -142,7 +142,7 @@ export class DnsCache {
   }
 
   #evict(): void {
-    while (this.#entries.size > MAX_DNS_ENTRIES || this.#bytes > MAX_DNS_CACHE_BYTES) {
+    while (this.#entries.size > MAX_DNS_CACHE_ENTRIES || this.#bytes > MAX_DNS_CACHE_BYTES) {
       const oldest = this.#entries.keys().next().value
       if (oldest === undefined) return
       this.#drop(oldest)

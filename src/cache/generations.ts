@@ -9,13 +9,13 @@
 import type { Clock } from '#base'
 
 /** Maximum entries in the shared cache. */
-export const MAX_SHARED_ENTRIES = 16_384
+export const MAX_SHARED_CACHE_ENTRIES = 16_384
 
 /**
  * Maximum staleness at which a worker serves from its cache. If the data are staler than this, requests go to the main
  * thread.
  */
-export const MAX_WORKER_STALENESS_MS = 2_000
+export const MAX_WORKER_CACHE_STALENESS_MS = 2_000
 
 /**
  * Refers to a shared cache entry. The handle is valid while the slot's generation counter equals the handle's
@@ -27,18 +27,18 @@ export interface CacheHandle {
 }
 
 /** The generation counter of each slot of the shared cache. The main thread writes them, and worker threads read them. */
-export class CacheGenerations {
+export class CacheGenerationCounters {
   readonly buffer: SharedArrayBuffer
   /** The wall-clock time at which the state was last known to be current. */
   readonly #current: Float64Array
   readonly #generations: Int32Array
   readonly #uses: Int32Array
 
-  constructor(buffer = new SharedArrayBuffer(8 + 2 * 4 * MAX_SHARED_ENTRIES)) {
+  constructor(buffer = new SharedArrayBuffer(8 + 2 * 4 * MAX_SHARED_CACHE_ENTRIES)) {
     this.buffer = buffer
     this.#current = new Float64Array(buffer, 0, 1)
-    this.#generations = new Int32Array(buffer, 8, MAX_SHARED_ENTRIES)
-    this.#uses = new Int32Array(buffer, 8 + 4 * MAX_SHARED_ENTRIES, MAX_SHARED_ENTRIES)
+    this.#generations = new Int32Array(buffer, 8, MAX_SHARED_CACHE_ENTRIES)
+    this.#uses = new Int32Array(buffer, 8 + 4 * MAX_SHARED_CACHE_ENTRIES, MAX_SHARED_CACHE_ENTRIES)
   }
 
   /** Returns an upper bound on the staleness of all cached responses. */
@@ -85,11 +85,11 @@ export class CacheGenerations {
  * At least one of the two threads therefore sees the other's write. Each worker has its own pins, which disappear if
  * the worker dies.
  */
-export class CachedBodyPins {
+export class CachedBodyRefCounts {
   readonly buffer: SharedArrayBuffer
   readonly #counts: Int32Array
 
-  constructor(buffer = new SharedArrayBuffer(4 * MAX_SHARED_ENTRIES)) {
+  constructor(buffer = new SharedArrayBuffer(4 * MAX_SHARED_CACHE_ENTRIES)) {
     this.buffer = buffer
     this.#counts = new Int32Array(buffer)
   }

@@ -6,31 +6,36 @@
 export {
   DnsCache,
   MAX_DNS_CACHE_BYTES,
-  MAX_DNS_ENTRIES,
-  MAX_DNS_KEY_BYTES,
-  type ShareableDnsEntry,
+  MAX_DNS_CACHE_ENTRIES,
+  MAX_DNS_CACHE_KEY_BYTES,
+  type WorkerCacheableDnsEntry,
 } from './dns-cache.ts'
 export { cacheError } from './errors.ts'
-export { CachedBodyPins, CacheGenerations, type CacheHandle, MAX_WORKER_STALENESS_MS } from './generations.ts'
 export {
+  CachedBodyRefCounts,
+  CacheGenerationCounters,
+  type CacheHandle,
+  MAX_WORKER_CACHE_STALENESS_MS,
+} from './generations.ts'
+export {
+  type BlockingQueryCallbacks,
   type CacheableQuery,
   type CachedResult,
   QUERY_CACHE_LIMITS,
   QueryCache,
   type QueryCacheLimits,
   TokenScopedResult,
-  type WaitCallbacks,
   type WaitForChangeOptions,
   waitForChange,
 } from './query-cache.ts'
-export { ADMISSION_THRESHOLD, CacheAdmissionFilter } from './repeat-filter.ts'
+export { CACHE_ADMISSION_THRESHOLD, CacheAdmissionFilter } from './repeat-filter.ts'
 export {
-  isCacheable,
+  isCacheableRequest,
   MAX_CACHED_REQUESTS,
   MAX_REQUEST_CACHE_BYTES,
   RequestCache,
   requestCacheKey,
 } from './request-cache.ts'
 export { SharedCache } from './shared-cache.ts'
-export type { Validity } from './validity.ts'
-export { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'
+export type { CacheValidity } from './validity.ts'
+export { type BlockedRequest, BlockingQueryLimiter, blockingQueryClientKey } from './waiter-slots.ts'

@@ -9,9 +9,14 @@ import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { StateReadResult, Watch } from '#state'
 import { cacheError } from './errors.ts'
-import { estimateStringBytes, type Rendered, RenderedFormatCache } from './renderings.ts'
-import { type PermissionsValidity, TokenValidity, type Validity, WatchedValidity } from './validity.ts'
-import { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'
+import { estimateStringBytes, type RenderedBytes, RenderedFormatCache } from './renderings.ts'
+import {
+  type CacheValidity,
+  type PermissionsValidity,
+  PerTokenResultValidity,
+  QueryResultValidity,
+} from './validity.ts'
+import { type BlockedRequest, BlockingQueryLimiter, blockingQueryClientKey } from './waiter-slots.ts'
 
 /** Limits on the size of the query cache and on the number of blocking queries. */
 export interface QueryCacheLimits {
@@ -41,7 +46,7 @@ const MAX_REPLY_SHARE = 1 / 8
 const WAKE_CHUNK = 128
 
 /** The timeout of a blocking query, and the client whose slots it counts against. */
-export interface WaitOptions {
+export interface BlockingWaitOptions {
   readonly timeoutMs: number
   readonly client: string
 }
@@ -59,7 +64,7 @@ export interface WaitForChangeOptions {
  * Completion callbacks of a blocking query; exactly one is called. Callbacks are cheaper than promises when thousands
  * of requests block and wake together.
  */
-export interface WaitCallbacks<R> {
+export interface BlockingQueryCallbacks<R> {
   /** Receives the changed result, or the current result on timeout. */
   ended(result: CachedResult<R>): void
   /** Receives TOO_MANY_WAITERS or the query's error. */
@@ -72,16 +77,16 @@ export interface CachedResult<R> {
   readonly reply: R
   /** The highest index that modified the state read by the query, at least 1. */
   readonly index: number
-  readonly validity: Validity
+  readonly validity: CacheValidity
   /** Renders the reply with `make`, memoized for the most recently used formats. */
-  bytes(format: string, make: (reply: R) => Rendered): Rendered
+  bytes(format: string, make: (reply: R) => RenderedBytes): RenderedBytes
   /**
    * Blocks until the result's index exceeds `minIndex`. Call it only if the current index is at most `minIndex`.
    *
    * @param remoteAddress - the client's address, used to share blocking query slots fairly
    * @returns a function that cancels the wait without calling `end`
    */
-  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitCallbacks<R>): () => void
+  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: BlockingQueryCallbacks<R>): () => void
 }
 
 /** A query as the cache sees it: its key, and the function that computes its result. */
@@ -104,7 +109,7 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
   readonly reply: R
   readonly index: number
   readonly watch: Watch
-  readonly validity: WatchedValidity
+  readonly validity: QueryResultValidity
   readonly #query: CacheableQuery<R>
   readonly #cache: QueryCache
   readonly #renderings: RenderedFormatCache
@@ -114,18 +119,18 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
     this.index = Math.max(1, reading.index)
     this.reply = Object.freeze({ ...reading.value, Index: this.index, KnownLeader: true, LastContact: 0 })
     this.watch = reading.watch
-    this.validity = new WatchedValidity(reading.watch)
+    this.validity = new QueryResultValidity(reading.watch)
     this.#query = query
     this.#cache = answers
     this.#renderings = new RenderedFormatCache((byBytes) => answers.rendered(query.key, this, byBytes))
   }
 
-  bytes(format: string, make: (reply: R) => Rendered): Rendered {
+  bytes(format: string, make: (reply: R) => RenderedBytes): RenderedBytes {
     return this.#renderings.get(format, () => make(this.reply))
   }
 
-  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitCallbacks<R>): () => void {
-    return this.#cache.wait(this.#query, minIndex, { timeoutMs, client: clientKeyOf(remoteAddress) }, end)
+  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: BlockingQueryCallbacks<R>): () => void {
+    return this.#cache.wait(this.#query, minIndex, { timeoutMs, client: blockingQueryClientKey(remoteAddress) }, end)
   }
 }
 
@@ -133,7 +138,7 @@ class QueryResult<R extends QueryMeta> implements CachedResult<R> {
  * The token-specific part of a cached result: tracks whether the token's permissions are unchanged, and provides the
  * `wait` function for that token's blocking queries.
  */
-export interface TokenScope<R> extends PermissionsValidity {
+export interface TokenCacheScope<R> extends PermissionsValidity {
   wait: CachedResult<R>['wait']
 }
 
@@ -143,12 +148,12 @@ export interface TokenScope<R> extends PermissionsValidity {
  */
 export class TokenScopedResult<R> implements CachedResult<R> {
   readonly wait: CachedResult<R>['wait']
-  readonly validity: Validity
+  readonly validity: CacheValidity
   readonly #result: CachedResult<R>
 
-  constructor(result: CachedResult<R>, hold: TokenScope<R>) {
+  constructor(result: CachedResult<R>, hold: TokenCacheScope<R>) {
     this.#result = result
-    this.validity = new TokenValidity(result.validity, hold)
+    this.validity = new PerTokenResultValidity(result.validity, hold)
     this.wait = hold.wait
   }
 
@@ -160,7 +165,7 @@ export class TokenScopedResult<R> implements CachedResult<R> {
     return this.#result.index
   }
 
-  bytes(format: string, make: (reply: R) => Rendered): Rendered {
+  bytes(format: string, make: (reply: R) => RenderedBytes): RenderedBytes {
     return this.#result.bytes(format, make)
   }
 }
@@ -176,7 +181,7 @@ class Waiter implements BlockedRequest {
   readonly group: WaiterGroup
   readonly minIndex: number
   readonly client: string
-  readonly end: WaitCallbacks<QueryMeta>
+  readonly end: BlockingQueryCallbacks<QueryMeta>
   readonly #cache: QueryCache
   timer: Timer | undefined
 
@@ -185,7 +190,7 @@ class Waiter implements BlockedRequest {
     group: WaiterGroup,
     minIndex: number,
     client: string,
-    end: WaitCallbacks<QueryMeta>,
+    end: BlockingQueryCallbacks<QueryMeta>,
   ) {
     this.#cache = answers
     this.group = group
@@ -222,7 +227,7 @@ interface WaiterGroup {
 /** LRU cache of query results, with the requests that are blocked on them. */
 export class QueryCache {
   readonly #clock: Clock
-  readonly places: WaiterSlots
+  readonly places: BlockingQueryLimiter
   readonly #metrics: Metrics
   readonly #limits: QueryCacheLimits
   /** Cached results in LRU order, least recently used first. */
@@ -235,7 +240,7 @@ export class QueryCache {
     this.#clock = options.clock
     this.#metrics = options.metrics
     this.#limits = options.limits
-    this.places = new WaiterSlots({ metrics: options.metrics, limit: options.limits.parkedWaiters })
+    this.places = new BlockingQueryLimiter({ metrics: options.metrics, limit: options.limits.parkedWaiters })
   }
 
   /** The number of cached results, for tests and metrics. */
@@ -263,12 +268,12 @@ export class QueryCache {
   wait<R extends QueryMeta>(
     query: CacheableQuery<R>,
     minIndex: number,
-    { timeoutMs, client }: WaitOptions,
-    end: WaitCallbacks<R>,
+    { timeoutMs, client }: BlockingWaitOptions,
+    end: BlockingQueryCallbacks<R>,
   ): () => void {
     const group = this.#groupOf(query, this.#current(query))
     // The cast is safe because the group only delivers results of this query.
-    const waiter = new Waiter(this, group, minIndex, client, end as WaitCallbacks<QueryMeta>)
+    const waiter = new Waiter(this, group, minIndex, client, end as BlockingQueryCallbacks<QueryMeta>)
     waiter.timer = this.#clock.after(timeoutMs, () => waiter.finish())
     group.waiters.add(waiter)
     this.#park(1)

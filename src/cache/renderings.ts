@@ -4,18 +4,18 @@
  */
 
 /** Maximum renderings per result. The least recently used is evicted. */
-export const MAX_RENDERINGS = 8
+export const MAX_CACHED_FORMATS_PER_RESULT = 8
 
 /** Returns an upper bound on a string's memory use. */
 export const estimateStringBytes = (text: string): number => 2 * text.length
 
 /** Rendered bytes, or a promise of them while rendering is in progress. */
-export type Rendered = Buffer | Promise<Buffer>
+export type RenderedBytes = Buffer | Promise<Buffer>
 
-const lengthOf = (rendered: Rendered): number => (rendered instanceof Promise ? 0 : rendered.length)
+const lengthOf = (rendered: RenderedBytes): number => (rendered instanceof Promise ? 0 : rendered.length)
 
 export class RenderedFormatCache {
-  readonly #made = new Map<string, Rendered>()
+  readonly #made = new Map<string, RenderedBytes>()
   readonly #onGrowth: (byBytes: number) => void
 
   /** @param onGrowth - called with each change in the number of cached bytes */
@@ -24,7 +24,7 @@ export class RenderedFormatCache {
   }
 
   /** Returns the cached rendering for a format, calling `make` on a miss. */
-  get(format: string, make: () => Rendered): Rendered {
+  get(format: string, make: () => RenderedBytes): RenderedBytes {
     const known = this.#made.get(format)
     if (known !== undefined) {
       this.#made.delete(format)
@@ -34,7 +34,7 @@ export class RenderedFormatCache {
     const made = make()
     this.#made.set(format, made)
     let byBytes = estimateStringBytes(format) + lengthOf(made)
-    const [oldest] = this.#made.size > MAX_RENDERINGS ? this.#made : []
+    const [oldest] = this.#made.size > MAX_CACHED_FORMATS_PER_RESULT ? this.#made : []
     if (oldest !== undefined) {
       const [name, bytes] = oldest
       this.#made.delete(name)
@@ -51,7 +51,7 @@ export class RenderedFormatCache {
     return made
   }
 
-  #settle(format: string, awaited: Rendered, bytes: Buffer | undefined): void {
+  #settle(format: string, awaited: RenderedBytes, bytes: Buffer | undefined): void {
     if (this.#made.get(format) !== awaited) return
     if (bytes === undefined) this.#made.delete(format)
     else this.#made.set(format, bytes)

@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib'
  * A request is admitted to the cache once it has been seen this many times. A threshold of two would be too low,
  * because a single retry would reach it.
  */
-export const ADMISSION_THRESHOLD = 3
+export const CACHE_ADMISSION_THRESHOLD = 3
 const INDEX_BITS = 18
 /**
  * The table is cleared after this many requests have been counted. The number is low enough that collisions stay rare,
@@ -21,7 +21,7 @@ const INDEX_BITS = 18
 const COUNTS_PER_RESET = 32_768
 const GOLDEN_RATIO = 0x9e3779b1
 
-/** Admits a request to a cache once it has been seen `ADMISSION_THRESHOLD` times. */
+/** Admits a request to a cache once it has been seen `CACHE_ADMISSION_THRESHOLD` times. */
 export class CacheAdmissionFilter {
   readonly #counts = new Uint8Array(2 ** INDEX_BITS)
   #counted = 0
@@ -33,7 +33,7 @@ export class CacheAdmissionFilter {
     const second = Math.imul(hash, GOLDEN_RATIO) >>> (32 - INDEX_BITS)
     const counts = this.#counts
     const seen = Math.min(counts[first] ?? 0, counts[second] ?? 0) + 1
-    if (seen >= ADMISSION_THRESHOLD) return true
+    if (seen >= CACHE_ADMISSION_THRESHOLD) return true
     if (++this.#counted > COUNTS_PER_RESET) {
       this.#counted = 0
       counts.fill(0)

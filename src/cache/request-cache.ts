@@ -19,7 +19,7 @@ export const MAX_CACHED_BODY_BYTES = 64 * 1024 * 1024
 const PLAN_BYTES = 1_536
 
 /** A parsed request. The cache needs to know only how much memory its response takes. */
-export interface SizedRequest {
+export interface RequestWithResponseSize {
   readonly plan: { readonly heldBytes: number }
 }
 
@@ -44,10 +44,10 @@ interface Entry<R> {
 const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 
 /** Whether a raw HTTP request may be cached. False for a blocking query, which has `index=` in its request line. */
-export const isCacheable = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
+export const isCacheableRequest = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
 
 /** A FIFO cache of parsed requests by their raw bytes, bounded by count and by memory. */
-export class RequestCache<R extends SizedRequest> {
+export class RequestCache<R extends RequestWithResponseSize> {
   readonly #entries = new Map<string, Entry<R>>()
   #requestBytes = 0
   #heldBytes = 0
@@ -65,7 +65,7 @@ export class RequestCache<R extends SizedRequest> {
    * whenever the request's plan has produced a new response.
    */
   store(bytes: string, request: R): void {
-    if (!isCacheable(bytes)) return
+    if (!isCacheableRequest(bytes)) return
     this.#drop(bytes)
     const { heldBytes } = request.plan
     if (heldBytes > MAX_CACHED_BODY_BYTES) return

@@ -7,7 +7,7 @@
  */
 
 /** Maximum memory for bodies, across all threads. A page becomes resident only once it is written. */
-export const SHARED_BODY_BYTES = 32 * 1024 * 1024
+export const SHARED_BODY_POOL_BYTES = 32 * 1024 * 1024
 
 interface Range {
   offset: number
@@ -25,7 +25,7 @@ export class SharedBodyAllocator {
   readonly #stored = new Map<Buffer, { readonly offset: number; users: number }>()
   #touchedBytes = 0
 
-  constructor(bytes = SHARED_BODY_BYTES) {
+  constructor(bytes = SHARED_BODY_POOL_BYTES) {
     this.buffer = new SharedArrayBuffer(bytes)
     this.#free = [{ offset: 0, length: bytes }]
   }

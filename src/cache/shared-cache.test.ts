@@ -4,12 +4,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { CachedBodyPins, CacheGenerations, MAX_SHARED_ENTRIES } from './generations.ts'
+import { CachedBodyRefCounts, CacheGenerationCounters, MAX_SHARED_CACHE_ENTRIES } from './generations.ts'
 import { SharedBodyAllocator } from './shared-bodies.ts'
-import { SharedCache, type StoredEntry } from './shared-cache.ts'
+import { SharedCache, type SharedCacheEntryLocation } from './shared-cache.ts'
 
 function cacheOf(bytes: number) {
-  const [generations, pins, bodies] = [new CacheGenerations(), new CachedBodyPins(), new SharedBodyAllocator(bytes)]
+  const [generations, pins, bodies] = [
+    new CacheGenerationCounters(),
+    new CachedBodyRefCounts(),
+    new SharedBodyAllocator(bytes),
+  ]
   const cache = new SharedCache(generations, (cacheHandle) => pins.has(cacheHandle), bodies)
   const publish = (body: Buffer) => {
     let invalidate = () => {}
@@ -33,7 +37,8 @@ test('a body stays intact while its entry is valid or pinned, and all memory is 
   const { generations, pins, cache, publish } = cacheOf(20_000)
   const random = seededRandom(1)
   let live: NonNullable<ReturnType<typeof publish>>[] = []
-  const isLive = ({ cacheHandle }: StoredEntry) => generations.isValid(cacheHandle) || pins.has(cacheHandle)
+  const isLive = ({ cacheHandle }: SharedCacheEntryLocation) =>
+    generations.isValid(cacheHandle) || pins.has(cacheHandle)
   for (let step = 0; step < 3_000; step++) {
     const entry = publish(Buffer.alloc(random.int(3_000), step))
     if (entry !== undefined) live.push(entry)
@@ -56,7 +61,7 @@ test('a body stays intact while its entry is valid or pinned, and all memory is 
 test('at the limit of bytes or slots the oldest entry is evicted', () => {
   for (const [bodyBytes, fitting] of [
     [400, 2],
-    [0, MAX_SHARED_ENTRIES],
+    [0, MAX_SHARED_CACHE_ENTRIES],
   ] as const) {
     const { generations, cache, publish } = cacheOf(1_000)
     const [first, second] = Array.from({ length: fitting + 1 }, () => publish(Buffer.alloc(bodyBytes)))

@@ -2,7 +2,7 @@
  * The shared response cache: the main thread's index of the responses that worker threads may serve until they are
  * invalidated.
  */
-import { type CacheGenerations, type CacheHandle, MAX_SHARED_ENTRIES } from './generations.ts'
+import { type CacheGenerationCounters, type CacheHandle, MAX_SHARED_CACHE_ENTRIES } from './generations.ts'
 import { SharedBodyAllocator } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
@@ -24,19 +24,19 @@ export interface SharedCacheEntryInput {
 }
 
 /** An entry's handle and the offset of its body in shared memory. */
-export interface StoredEntry {
+export interface SharedCacheEntryLocation {
   readonly cacheHandle: CacheHandle
   readonly offset: number
 }
 
-interface SharedEntry extends StoredEntry, Pick<SharedCacheEntryInput, 'used'> {
+interface SharedEntry extends SharedCacheEntryLocation, Pick<SharedCacheEntryInput, 'used'> {
   readonly body: Buffer
   readonly unwatch: () => void
 }
 
 /** Publishes responses to worker threads, and withdraws them when they are invalidated or evicted. */
 export class SharedCache {
-  readonly #generations: CacheGenerations
+  readonly #generations: CacheGenerationCounters
   readonly #isPinned: (handle: CacheHandle) => boolean
   readonly bodies: SharedBodyAllocator
   readonly #free: number[] = []
@@ -50,7 +50,7 @@ export class SharedCache {
 
   /** @param isPinned - returns whether any worker is sending the entry's body */
   constructor(
-    generations: CacheGenerations,
+    generations: CacheGenerationCounters,
     isPinned: (handle: CacheHandle) => boolean,
     bodies = new SharedBodyAllocator(),
   ) {
@@ -75,7 +75,12 @@ export class SharedCache {
    * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
    * thread then serves the response itself
    */
-  publish({ answer, body = NO_BODY, onInvalidated, used }: SharedCacheEntryInput): StoredEntry | undefined {
+  publish({
+    answer,
+    body = NO_BODY,
+    onInvalidated,
+    used,
+  }: SharedCacheEntryInput): SharedCacheEntryLocation | undefined {
     const known = this.#entries.get(answer)
     if (known !== undefined) return known
     if (this.#isFull) this.#evictOldest()
@@ -102,7 +107,7 @@ export class SharedCache {
   }
 
   get #isFull(): boolean {
-    return this.#free.length === 0 && this.#next === MAX_SHARED_ENTRIES
+    return this.#free.length === 0 && this.#next === MAX_SHARED_CACHE_ENTRIES
   }
 
   #store(body: Buffer): number | undefined {

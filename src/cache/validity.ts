@@ -1,15 +1,15 @@
 /**
  * Validity of a cached query result, for the caches that hold responses derived from it. Token validity
- * (`TokenValidity`) also tracks the permissions of the token that the result was filtered for.
+ * (`PerTokenResultValidity`) also tracks the permissions of the token that the result was filtered for.
  *
- * The response caches count only their own bytes against their memory limits. A `Validity` therefore does not retain
+ * The response caches count only their own bytes against their memory limits. A `CacheValidity` therefore does not retain
  * the reply. After the result is evicted, it does not retain the watch either, because the watch references everything
  * that was read (possibly every node).
  */
 import type { Watch } from '#state'
 
 /** Tracks whether data derived from a query result may still be served. */
-export interface Validity {
+export interface CacheValidity {
   /** True once the state that the query read has changed, or the result was evicted. */
   readonly invalidated: boolean
   /**
@@ -36,7 +36,7 @@ interface Listener {
 }
 
 /** Validity of a cached result, shared by all tokens that use it. */
-export class WatchedValidity implements Validity {
+export class QueryResultValidity implements CacheValidity {
   #watch: Pick<Watch, 'fired' | 'onFire'>
   #listeners: Set<Listener> | undefined
 
@@ -79,11 +79,11 @@ export interface PermissionsValidity {
 }
 
 /** Validity of a cached result for one token: also invalidated when the token's permissions change. */
-export class TokenValidity implements Validity {
-  readonly #shared: Validity
+export class PerTokenResultValidity implements CacheValidity {
+  readonly #shared: CacheValidity
   readonly #permissions: PermissionsValidity
 
-  constructor(shared: Validity, permissions: PermissionsValidity) {
+  constructor(shared: CacheValidity, permissions: PermissionsValidity) {
     this.#shared = shared
     this.#permissions = permissions
   }

@@ -2,7 +2,7 @@
  * Limits the number of blocking queries on a server. When all slots are taken, the oldest query of the client with the
  * most queries is evicted, so no client can starve the others.
  */
-import { clientNetworkKey, FairSlots, type Metrics } from '#base'
+import { clientNetworkKey, FairEvictionSet, type Metrics } from '#base'
 import { cacheError } from './errors.ts'
 
 /** A blocked request. */
@@ -14,13 +14,13 @@ export interface BlockedRequest {
 }
 
 /** The slots for blocked requests, shared fairly among clients. */
-export class WaiterSlots {
+export class BlockingQueryLimiter {
   readonly #metrics: Metrics
-  readonly #slots: FairSlots<BlockedRequest>
+  readonly #slots: FairEvictionSet<BlockedRequest>
 
   constructor({ metrics, limit }: { readonly metrics: Metrics; readonly limit: number }) {
     this.#metrics = metrics
-    this.#slots = new FairSlots(limit)
+    this.#slots = new FairEvictionSet(limit)
   }
 
   get taken(): number {
@@ -76,6 +76,6 @@ export class WaiterSlots {
  * address nor the token identifies a client by itself. A whole fleet may share a token, and the clients behind a
  * gateway or on one host share an address.
  */
-export function clientKeyOf(remoteAddress = '', accessor = ''): string {
+export function blockingQueryClientKey(remoteAddress = '', accessor = ''): string {
   return `${clientNetworkKey(remoteAddress)} ${accessor}`
 }

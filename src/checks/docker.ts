@@ -7,11 +7,11 @@
  * Source: the reference of the Docker Engine API, "Exec", and its format of streams.
  */
 import http from 'node:http'
-import { codeOf, messageOf, parseHostPort, TruncatingOutputBuffer } from '#base'
+import { errorCodeOf, errorMessageOf, parseHostPort, TruncatingOutputBuffer } from '#base'
 import { withContentLength } from '#client'
 import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
-import { checkCommandArgs, checkStatusFromExitCode } from './programs.ts'
-import { checkOutputLimitBytes, criticalResult, MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
+import { exitCodeToCheckStatus, scriptCheckCommandLine } from './programs.ts'
+import { criticalResult, effectiveCheckOutputMaxBytes, MAX_CHECK_OUTPUT_BYTES, truncateOutput } from './results.ts'
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock'
 /** API version to use if Docker does not report a version. This version supports every request that the check makes. */
@@ -23,7 +23,7 @@ const HEADER_BYTES = 8
 
 /** Runs the check's command in its container. The exit status is interpreted as for a script check. */
 export const probeDocker: Probe = async (type, dependencies) => {
-  const args = checkCommandArgs(type)
+  const args = scriptCheckCommandLine(type)
   const words = type.Shell === '' ? args : [type.Shell, '-c', args.join(' ')]
   const timeoutMs = probeTimeoutMs(type, SCRIPT_TIMEOUT_MS)
   return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
@@ -32,13 +32,13 @@ export const probeDocker: Probe = async (type, dependencies) => {
       const { code, printed } = await docker.run(type.DockerContainerID, words)
       const output = truncateOutput(
         printed.text,
-        checkOutputLimitBytes(type, dependencies.maxOutputBytes),
+        effectiveCheckOutputMaxBytes(type, dependencies.maxOutputBytes),
         printed.total,
       )
-      return { status: checkStatusFromExitCode(code), output }
+      return { status: exitCodeToCheckStatus(code), output }
     } catch (error) {
       if (signal.aborted) return criticalResult(`Timed out (${timeoutMs} ms) running check`)
-      return criticalResult(`Docker, container "${type.DockerContainerID}": ${messageOf(error)}`)
+      return criticalResult(`Docker, container "${type.DockerContainerID}": ${errorMessageOf(error)}`)
     }
   })
 }
@@ -65,7 +65,7 @@ class Docker {
     const { Id } = await this.#json('POST', `/containers/${encodeURIComponent(container)}/exec`, command)
     if (typeof Id !== 'string') throw new DockerProblem('the response has no Id')
     const path = `/exec/${encodeURIComponent(Id)}`
-    const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES + 1)
+    const printed = new TruncatingOutputBuffer(MAX_CHECK_OUTPUT_BYTES + 1)
     const pieces = new DockerStreamDecoder((piece) => printed.write(piece))
     await this.#request('POST', `${path}/start`, { Detach: false, Tty: false }, (chunk) => pieces.take(chunk))
     const { ExitCode } = await this.#json('GET', `${path}/json`)
@@ -117,7 +117,9 @@ class Docker {
         agent: false,
       })
       const fail = (error: unknown) => {
-        reject(codeOf(error) === 'ENOENT' ? new DockerProblem('the Docker socket does not exist on this host') : error)
+        reject(
+          errorCodeOf(error) === 'ENOENT' ? new DockerProblem('the Docker socket does not exist on this host') : error,
+        )
         request.destroy()
       }
       request.on('error', fail)

@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import type { AgentCheckType } from '#codec'
 import { probeHttp } from './http.ts'
 import { probeTimeoutMs } from './probe.ts'
-import { MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
+import { MAX_CHECK_OUTPUT_BYTES, truncateOutput } from './results.ts'
 import { probeTcp } from './tcp.ts'
 import { check, dependencies, identity, listening, runProbe, SECOND } from './testing/probe-fixture.ts'
 
@@ -122,7 +122,7 @@ test('probeHttp() keeps only a bounded part of an endless response', async (cont
   }
   assert.equal(await kept(100, 0), 100)
   assert.equal(await kept(100, 1_000), 100)
-  assert.equal(await kept(1e9, 1e9), MAX_OUTPUT_BYTES)
+  assert.equal(await kept(1e9, 1e9), MAX_CHECK_OUTPUT_BYTES)
 })
 
 test('probeHttp() is critical for an invalid URL, header or method, and never reveals a password', async (context) => {

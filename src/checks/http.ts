@@ -12,10 +12,10 @@ import {
   type Probe,
   type ProbeDependencies,
   probeTimeoutMs,
-  tlsOptions,
+  probeTlsOptions,
   withProbeTimeout,
 } from './probe.ts'
-import { checkOutputLimitBytes, criticalResult, type ProbeResult } from './results.ts'
+import { criticalResult, effectiveCheckOutputMaxBytes, type ProbeResult } from './results.ts'
 
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
@@ -53,7 +53,7 @@ async function requestWithRedirects(
   limit: AbortSignal,
 ): Promise<ProbeResult> {
   const method = type.Method.toUpperCase() || 'GET'
-  const maxBytes = checkOutputLimitBytes(type, dependencies.maxOutputBytes)
+  const maxBytes = effectiveCheckOutputMaxBytes(type, dependencies.maxOutputBytes)
   const verb = method.charAt(0) + method.slice(1).toLowerCase()
   const failed = (url: string, reason: string) => criticalResult(`${verb} ${JSON.stringify(url)}: ${reason}`)
   if (!URL.canParse(type.HTTP)) return criticalResult(`parse ${JSON.stringify(type.HTTP)}: invalid URL`)
@@ -131,7 +131,7 @@ function request(
       headers: withContentLength(headers, body),
       signal,
       agent: false,
-      ...(secure ? tlsOptions(type, url.hostname.replace(/^\[|\]$/g, ''), identity) : {}),
+      ...(secure ? probeTlsOptions(type, url.hostname.replace(/^\[|\]$/g, ''), identity) : {}),
     })
     outgoing.on('socket', (socket) => socket.unref())
     outgoing.on('error', reject)

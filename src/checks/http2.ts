@@ -6,14 +6,20 @@
 import { type ClientHttp2Session, connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2'
 import { connect } from 'node:net'
 import tls from 'node:tls'
-import { type HostPort, messageOf, parseHostPort } from '#base'
-import { type AgentCheckType, GRPC_HEALTH_CHECK, GRPC_SERVING, GrpcHealthReply, GrpcHealthRequest } from '#codec'
+import { errorMessageOf, type HostPort, parseHostPort } from '#base'
+import {
+  type AgentCheckType,
+  GRPC_HEALTH_CHECK_PATH,
+  GRPC_HEALTH_SERVING,
+  GrpcHealthReply,
+  GrpcHealthRequest,
+} from '#codec'
 import {
   formatDialError,
   type Probe,
   type ProbeDependencies,
   probeTimeoutMs,
-  tlsOptions,
+  probeTlsOptions,
   withProbeTimeout,
 } from './probe.ts'
 import { criticalResult, type ProbeResult } from './results.ts'
@@ -83,14 +89,16 @@ async function overHttp2(
         if (socket instanceof tls.TLSSocket && socket.alpnProtocol !== 'h2') {
           resolve(criticalResult(`dial tcp ${address}: the server does not support HTTP/2`))
         } else
-          ask(session).then(resolve, (error: unknown) => resolve(criticalResult(`${address}: ${messageOf(error)}`)))
+          ask(session).then(resolve, (error: unknown) =>
+            resolve(criticalResult(`${address}: ${errorMessageOf(error)}`)),
+          )
       })
     }).finally(() => session.destroy())
   })
 }
 
 function secureSocket(type: AgentCheckType, target: HostPort, { identity }: ProbeDependencies): tls.TLSSocket {
-  return tls.connect({ ...target, ...tlsOptions(type, target.host, identity), ALPNProtocols: ['h2'] })
+  return tls.connect({ ...target, ...probeTlsOptions(type, target.host, identity), ALPNProtocols: ['h2'] })
 }
 
 /**
@@ -100,7 +108,7 @@ function secureSocket(type: AgentCheckType, target: HostPort, { identity }: Prob
 function queryHealth(session: ClientHttp2Session, service: string): Promise<string | undefined> {
   const stream = session.request({
     ':method': 'POST',
-    ':path': GRPC_HEALTH_CHECK,
+    ':path': GRPC_HEALTH_CHECK_PATH,
     'content-type': 'application/grpc',
     te: 'trailers',
     'user-agent': 'Consul Health Check',
@@ -141,9 +149,9 @@ export function grpcHealthFailureReason(headers: IncomingHttpHeaders, body: Buff
     return 'malformed gRPC response'
   }
   try {
-    const serving = GrpcHealthReply.decode(body.subarray(PREFIX_BYTES)).status === GRPC_SERVING
+    const serving = GrpcHealthReply.decode(body.subarray(PREFIX_BYTES)).status === GRPC_HEALTH_SERVING
     return serving ? undefined : 'the service is not serving'
   } catch (error) {
-    return messageOf(error)
+    return errorMessageOf(error)
   }
 }

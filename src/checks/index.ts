@@ -2,13 +2,19 @@
  * checks/: the health check probes. A probe tests a service, script or container once, and uses Consul's wording in its
  * output.
  */
-export { type CheckKind, checkKindOf, isProbedCheckKind, PROBES, type ProbedKind } from './kinds.ts'
+export {
+  type CheckKind,
+  inferCheckKind,
+  isProbedCheckKind,
+  PROBES_BY_CHECK_KIND,
+  type ProbedCheckKind,
+} from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'
 export {
-  checkOutputLimitBytes,
-  DEFAULT_OUTPUT_BYTES,
+  DEFAULT_MAX_CHECK_OUTPUT_BYTES,
+  effectiveCheckOutputMaxBytes,
   isCheckStatus,
-  MAX_TIMER_MS,
+  MAX_TIMER_DELAY_MS,
   NS_PER_MS,
   type ProbeResult,
   truncateOutput,

@@ -6,12 +6,12 @@ import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'
 import type { Probe } from './probe.ts'
-import { checkCommandArgs, probeOsService, probeScript } from './programs.ts'
+import { probeOsService, probeScript, scriptCheckCommandLine } from './programs.ts'
 import { probeTcp } from './tcp.ts'
 import { probeUdp } from './udp.ts'
 
 /** The types that the agent probes periodically, by their names in the catalog. */
-export const PROBES = {
+export const PROBES_BY_CHECK_KIND = {
   http: probeHttp,
   tcp: probeTcp,
   udp: probeUdp,
@@ -23,12 +23,12 @@ export const PROBES = {
 } as const satisfies Readonly<Record<string, Probe>>
 
 /** A check type that the agent probes periodically. */
-export type ProbedKind = keyof typeof PROBES
+export type ProbedCheckKind = keyof typeof PROBES_BY_CHECK_KIND
 /** Any check type. A TTL check is updated by the application, and an alias check mirrors other checks. */
-export type CheckKind = ProbedKind | 'ttl' | 'alias'
+export type CheckKind = ProbedCheckKind | 'ttl' | 'alias'
 
 /** Whether the agent probes checks of this type. Probed checks need an interval. */
-export function isProbedCheckKind(kind: CheckKind): kind is ProbedKind {
+export function isProbedCheckKind(kind: CheckKind): kind is ProbedCheckKind {
   return kind !== 'ttl' && kind !== 'alias'
 }
 
@@ -36,7 +36,7 @@ export function isProbedCheckKind(kind: CheckKind): kind is ProbedKind {
  * Returns a definition's check type. If the definition sets the fields of several types, the first type that this
  * function tests wins.
  */
-export function checkKindOf(type: AgentCheckType): CheckKind {
+export function inferCheckKind(type: AgentCheckType): CheckKind {
   if (type.HTTP !== '') return 'http'
   if (type.TCP !== '') return 'tcp'
   if (type.UDP !== '') return 'udp'
@@ -44,6 +44,6 @@ export function checkKindOf(type: AgentCheckType): CheckKind {
   if (type.H2PING !== '') return 'h2ping'
   if (type.OSService !== '') return 'os_service'
   if (type.DockerContainerID !== '') return 'docker'
-  if (checkCommandArgs(type).length > 0) return 'script'
+  if (scriptCheckCommandLine(type).length > 0) return 'script'
   return type.AliasNode !== '' || type.AliasService !== '' ? 'alias' : 'ttl'
 }

@@ -5,18 +5,18 @@
  */
 import { isIP } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import { type Clock, codeOf, type LogFields, messageOf } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, type LogFields } from '#base'
 import type { AgentCheckType } from '#codec'
 import { type TlsIdentity, toSecureContextOptions } from '#net'
 import { NS_PER_MS, type ProbeResult } from './results.ts'
 
 /** Default timeout of network probes. */
-export const DEFAULT_TIMEOUT_MS = 10_000
+export const DEFAULT_PROBE_TIMEOUT_MS = 10_000
 /** Default timeout of probes that run a command. */
 export const SCRIPT_TIMEOUT_MS = 30_000
 
 /** Maximum timeout that a check can set, because a hanging probe occupies a concurrency slot. */
-export const MAX_TIMEOUT_MS = 600_000
+export const MAX_PROBE_TIMEOUT_MS = 600_000
 
 /** A probe's dependencies: the clock, its abort signal, limits, and the agent's TLS identity. */
 export interface ProbeDependencies {
@@ -25,7 +25,7 @@ export interface ProbeDependencies {
   readonly warn: (message: string, fields: LogFields) => void
   /** Aborted when the check is removed. */
   readonly signal: AbortSignal
-  /** Maximum size of the check's output. See checkOutputLimitBytes(). */
+  /** Maximum size of the check's output. See effectiveCheckOutputMaxBytes(). */
   readonly maxOutputBytes: number
   /** The agent's client certificate and CA, if `enable_agent_tls_for_checks` is set. */
   readonly identity?: TlsIdentity | undefined
@@ -40,8 +40,8 @@ export type Probe = (type: AgentCheckType, dependencies: ProbeDependencies) => P
  * Returns the timeout in a check's definition. If the definition has no timeout, returns `defaultMs`, capped at the
  * check's interval.
  */
-export function probeTimeoutMs(type: AgentCheckType, defaultMs = DEFAULT_TIMEOUT_MS): number {
-  if (type.Timeout > 0) return Math.min(MAX_TIMEOUT_MS, Math.ceil(type.Timeout / NS_PER_MS))
+export function probeTimeoutMs(type: AgentCheckType, defaultMs = DEFAULT_PROBE_TIMEOUT_MS): number {
+  if (type.Timeout > 0) return Math.min(MAX_PROBE_TIMEOUT_MS, Math.ceil(type.Timeout / NS_PER_MS))
   return Math.min(defaultMs, Math.max(type.Interval / NS_PER_MS, 1_000))
 }
 
@@ -66,17 +66,21 @@ export async function withProbeTimeout<T>(
 
 /** Formats a connection error in Go's wording. */
 export function formatDialError(address: string, error: unknown): string {
-  if (codeOf(error) === 'ECONNREFUSED') return `dial tcp ${address}: connect: connection refused`
-  return `dial tcp ${address}: ${messageOf(error) || codeOf(error)}`
+  if (errorCodeOf(error) === 'ECONNREFUSED') return `dial tcp ${address}: connect: connection refused`
+  return `dial tcp ${address}: ${errorMessageOf(error) || errorCodeOf(error)}`
 }
 
 /** TLS options of a check's connection, for `tls.connect()` and `https.request()`. */
-export interface CheckTls extends SecureContextOptions {
+export interface ProbeTlsOptions extends SecureContextOptions {
   readonly rejectUnauthorized: boolean
   readonly servername?: string
 }
 
-export function tlsOptions(type: AgentCheckType, host: string, identity: TlsIdentity | undefined): CheckTls {
+export function probeTlsOptions(
+  type: AgentCheckType,
+  host: string,
+  identity: TlsIdentity | undefined,
+): ProbeTlsOptions {
   const name = type.TLSServerName || (isIP(host) === 0 ? host : '')
   const own = identity ? toSecureContextOptions(identity) : {}
   return { ...own, rejectUnauthorized: !type.TLSSkipVerify, ...(name === '' ? {} : { servername: name }) }

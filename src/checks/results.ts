@@ -18,19 +18,19 @@ export const criticalResult = (output: string): ProbeResult => ({ status: 'criti
 
 export const NS_PER_MS = 1e6
 /** The longest delay that Node's timers support. A longer delay overflows. */
-export const MAX_TIMER_MS = 2 ** 31 - 1
+export const MAX_TIMER_DELAY_MS = 2 ** 31 - 1
 /** Default limit on the stored output of a check. */
-export const DEFAULT_OUTPUT_BYTES = 4_096
+export const DEFAULT_MAX_CHECK_OUTPUT_BYTES = 4_096
 /** Upper bound for the configured output limit, because a check's whole output is stored in the catalog. */
-export const MAX_OUTPUT_BYTES = 32_768
+export const MAX_CHECK_OUTPUT_BYTES = 32_768
 
 /**
  * Returns a check's output limit: the limit in the check's definition, capped by the agent's limit.
  *
  * @param agentBytes - `check_output_max_size`
  */
-export function checkOutputLimitBytes(type: AgentCheckType, agentBytes: number): number {
-  const most = Math.min(agentBytes, MAX_OUTPUT_BYTES)
+export function effectiveCheckOutputMaxBytes(type: AgentCheckType, agentBytes: number): number {
+  const most = Math.min(agentBytes, MAX_CHECK_OUTPUT_BYTES)
   return type.OutputMaxSize > 0 ? Math.min(type.OutputMaxSize, most) : most
 }
 

@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 import tls from 'node:tls'
 import { parseHostPort } from '#base'
-import { formatDialError, type Probe, probeTimeoutMs, tlsOptions, withProbeTimeout } from './probe.ts'
+import { formatDialError, type Probe, probeTimeoutMs, probeTlsOptions, withProbeTimeout } from './probe.ts'
 import { criticalResult, type ProbeResult } from './results.ts'
 
 /** Connects to the check's port and immediately closes the connection. */
@@ -21,7 +21,7 @@ export const probeTcp: Probe = (type, dependencies) => {
       const onLimit = () => finish(criticalResult(`dial tcp ${type.TCP}: i/o timeout`))
       limit.addEventListener('abort', onLimit, { once: true })
       const socket = type.TCPUseTLS
-        ? tls.connect({ ...target, ...tlsOptions(type, target.host, dependencies.identity) })
+        ? tls.connect({ ...target, ...probeTlsOptions(type, target.host, dependencies.identity) })
         : connect(target)
       socket.unref()
       const event = type.TCPUseTLS ? 'secureConnect' : 'connect'

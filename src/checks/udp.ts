@@ -3,7 +3,7 @@
  * because few services respond to invalid input. An ICMP "port unreachable" error makes the check critical.
  */
 import { lookup } from 'node:dns/promises'
-import { codeOf, messageOf, parseHostPort } from '#base'
+import { errorCodeOf, errorMessageOf, parseHostPort } from '#base'
 import { udpRequest } from '#net'
 import { type Probe, probeTimeoutMs, withProbeTimeout } from './probe.ts'
 import { criticalResult, type ProbeResult } from './results.ts'
@@ -20,7 +20,7 @@ export const probeUdp: Probe = async (type, dependencies) => {
       const how = heard ? 'Success' : `no response within ${timeoutMs} ms, but no ICMP port unreachable error either`
       return { status: 'passing', output: `UDP connect ${type.UDP}: ${how}` } satisfies ProbeResult
     } catch (error) {
-      const reason = codeOf(error) === 'ECONNREFUSED' ? 'connection refused' : messageOf(error)
+      const reason = errorCodeOf(error) === 'ECONNREFUSED' ? 'connection refused' : errorMessageOf(error)
       return criticalResult(`read udp ${type.UDP}: ${reason}`)
     }
   })

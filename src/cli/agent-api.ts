@@ -5,9 +5,9 @@
  * The prefix ("Error listing services") matches Consul's CLI, because users and scripts rely on that wording. The rest
  * of the message comes from the HTTP client.
  */
-import { HanseError, messageOf } from '#base'
-import type { ApiResource, ClientResponse, HttpClient, Query, RequestOptions } from '#client'
-import { apiClient } from './api-flags.ts'
+import { errorMessageOf, HanseError } from '#base'
+import type { ApiResource, ClientResponse, HttpClient, QueryParams, RequestOptions } from '#client'
+import { createApiClient } from './api-flags.ts'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -26,7 +26,7 @@ export class AgentApi {
    * @param errorPrefix - error prefix, such as "Error retrieving members"
    * @throws REQUEST_FAILED
    */
-  get<T>(errorPrefix: string, resource: ApiResource<T>, query: Query = {}): Promise<T> {
+  get<T>(errorPrefix: string, resource: ApiResource<T>, query: QueryParams = {}): Promise<T> {
     return this.#withErrorPrefix(errorPrefix, () => this.#client.get(resource, { query, signal: this.#signal }))
   }
 
@@ -43,7 +43,7 @@ export class AgentApi {
   }
 
   /** Like `get()`, but returns undefined if the object does not exist. @throws REQUEST_FAILED */
-  find<T>(errorPrefix: string, resource: ApiResource<T>, query: Query = {}): Promise<T | undefined> {
+  find<T>(errorPrefix: string, resource: ApiResource<T>, query: QueryParams = {}): Promise<T | undefined> {
     return this.#withErrorPrefix(errorPrefix, () => this.#client.find(resource, { query, signal: this.#signal }))
   }
 
@@ -53,7 +53,7 @@ export class AgentApi {
     method: string,
     resource: ApiResource<T>,
     body: unknown,
-    query: Query = {},
+    query: QueryParams = {},
   ): Promise<T> {
     return this.#withErrorPrefix(errorPrefix, () =>
       this.#client.send(method, resource, { query, body, signal: this.#signal }),
@@ -68,7 +68,7 @@ export class AgentApi {
   }
 
   /** Sends a GET request and returns the raw response for status 200 or 404. @throws REQUEST_FAILED */
-  getRaw(errorPrefix: string, path: string, query: Query): Promise<ClientResponse> {
+  getRaw(errorPrefix: string, path: string, query: QueryParams): Promise<ClientResponse> {
     return this.#withErrorPrefix(errorPrefix, () =>
       this.#client.getAllowingNotFound(path, { query, signal: this.#signal }),
     )
@@ -86,7 +86,7 @@ export class AgentApi {
   }
 
   /** Yields the chunks of an unbounded streaming response. @throws REQUEST_FAILED */
-  async *stream(errorPrefix: string, path: string, query: Query): AsyncGenerator<Buffer> {
+  async *stream(errorPrefix: string, path: string, query: QueryParams): AsyncGenerator<Buffer> {
     try {
       yield* this.#client.stream('GET', path, { query, signal: this.#signal })
     } catch (error) {
@@ -104,7 +104,7 @@ export class AgentApi {
 
   #failure(errorPrefix: string, error: unknown): HanseError {
     const hint = error instanceof HanseError ? (error.hint ?? '') : ''
-    return cliError('REQUEST_FAILED', { doing: errorPrefix, reason: messageOf(error), hint }, error)
+    return cliError('REQUEST_FAILED', { doing: errorPrefix, reason: errorMessageOf(error), hint }, error)
   }
 }
 
@@ -112,8 +112,11 @@ export class AgentApi {
  * Calls `run` with a client for the agent that the flags and environment select. @throws FILE_UNREADABLE,
  * ADDRESS_INVALID
  */
-export async function withAgent(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
-  const client = apiClient(context)
+export async function withAgentApi(
+  context: CommandContext,
+  run: (agent: AgentApi) => Promise<number>,
+): Promise<number> {
+  const client = createApiClient(context)
   try {
     return await run(new AgentApi(client, context.signal))
   } finally {

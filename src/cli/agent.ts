@@ -5,9 +5,9 @@ import { flushCompileCache } from 'node:module'
 import type { Agent, AuditLogConfig, LoadedConfig } from '#agent'
 import {
   CONSUL_VERSION,
+  errorMessageOf,
   HANSE_VERSION,
   LogSink,
-  messageOf,
   surviveUncaughtErrors,
   systemClock,
   systemRandom,
@@ -19,14 +19,14 @@ import { cliError } from './errors.ts'
 import { LogFile } from './log-file.ts'
 import { createLogWriter } from './log-output.ts'
 import { writePidFile } from './pid-file.ts'
-import { isInterruption } from './signals.ts'
+import { isCausedByAbort } from './signals.ts'
 
 /** Runs an operation on a file named in the configuration. @throws FILE_UNWRITABLE if the operation fails */
 function withFile<T>(path: string, work: () => T): T {
   try {
     return work()
   } catch (error) {
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -39,7 +39,7 @@ async function serve(
   const { watchFiles: followFiles, loadConfig, startAgent } = await import('#agent')
   const log = logSink.logger('agent')
   const failures = rateLimitedLogger(log)
-  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: true })
+  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: errorMessageOf(thrown) }), { holdsData: true })
   let running: Agent | undefined
   let isReloadDue = false
   const reload = () => {
@@ -48,7 +48,7 @@ async function serve(
     running
       ?.reload()
       .catch((error: unknown) =>
-        log.error('reload failed, keeping the previous configuration', { error: messageOf(error) }),
+        log.error('reload failed, keeping the previous configuration', { error: errorMessageOf(error) }),
       )
   }
   // Install the SIGHUP handler before starting the server. Startup can be slow, and the configuration files may change
@@ -76,7 +76,7 @@ async function serve(
   // An interrupt while waiting for the datacenter's other servers is not a failure.
   const agent = await started.catch((error: unknown) => {
     endReloads()
-    if (isInterruption(error, signal)) return undefined
+    if (isCausedByAbort(error, signal)) return undefined
     throw error
   })
   if (agent === undefined) return 0
@@ -95,7 +95,7 @@ async function serve(
   await Promise.race([agent.stopped, waitForAbort(signal)])
   endReloads()
   process.off('SIGUSR1', dumpMetrics)
-  if (signal.aborted) log.info(`${messageOf(signal.reason)}: ${config.leaveOnTerminate ? 'leaving' : 'stopping'}`)
+  if (signal.aborted) log.info(`${errorMessageOf(signal.reason)}: ${config.leaveOnTerminate ? 'leaving' : 'stopping'}`)
   if (signal.aborted && config.leaveOnTerminate) await agent.leave()
   else await agent.shutdown()
   const failure = await agent.stopped

@@ -4,15 +4,15 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { HanseError, messageOf } from '#base'
-import { HttpClient, type HttpClientOptions, LoginClient } from '#client'
+import { errorMessageOf, HanseError } from '#base'
+import { AutoLoginHttpClient, HttpClient, type HttpClientOptions } from '#client'
 import { decodePemFileText, privateKeyFromPem } from '#codec'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { cliError } from './errors.ts'
 
 export const DEFAULT_HTTP_ADDRESS = '127.0.0.1:8500'
 
-export const CLIENT_FLAGS: FlagSpecs = {
+export const HTTP_CLIENT_FLAGS: FlagSpecs = {
   'http-addr': {
     kind: 'string',
     value: 'address',
@@ -39,12 +39,12 @@ export const CLIENT_FLAGS: FlagSpecs = {
   },
 }
 
-export const SERVER_FLAGS: FlagSpecs = {
+export const DATACENTER_AND_STALE_FLAGS: FlagSpecs = {
   datacenter: { kind: 'string', value: 'name', help: 'Datacenter to query (default: the agent’s datacenter)' },
   stale: { kind: 'bool', help: 'Allow stale reads from any server' },
 }
 
-export const API_FLAGS: FlagSpecs = { ...CLIENT_FLAGS, ...SERVER_FLAGS }
+export const API_FLAGS: FlagSpecs = { ...HTTP_CLIENT_FLAGS, ...DATACENTER_AND_STALE_FLAGS }
 
 /** Reads a text file named by a flag or an environment variable. @throws FILE_UNREADABLE, TEXT_ENCODING */
 export function readTextFile(path: string): string {
@@ -52,14 +52,14 @@ export function readTextFile(path: string): string {
     return decodePemFileText(readFileSync(path), path)
   } catch (error) {
     if (error instanceof HanseError) throw error
-    throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
 /**
  * Rejects an empty CA file. TLS would treat it as "no CA configured" and trust every public CA. @throws FILE_UNREADABLE
  */
-export function rejectEmptyCa(pem: string | undefined, path = ''): void {
+export function rejectEmptyCaFile(pem: string | undefined, path = ''): void {
   if (pem?.trim() === '')
     throw cliError('FILE_UNREADABLE', { path, reason: 'the file is empty, but must contain a CA certificate' })
 }
@@ -72,7 +72,7 @@ export function readCaDirectory(path: string): string {
       .filter((entry) => entry.isFile() || entry.isSymbolicLink())
       .map((entry) => entry.name)
   } catch (error) {
-    throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
   }
   return names
     .sort()
@@ -86,22 +86,27 @@ type ClientContext = Pick<CommandContext, 'flags' | 'env'> & Partial<Pick<Comman
  * Creates an HTTP client for the agent that the flags and environment select. @throws FILE_UNREADABLE, ADDRESS_INVALID,
  * X509_*
  */
-export function apiClient(where: ClientContext): HttpClient {
-  return new HttpClient(clientOptions(where))
+export function createApiClient(where: ClientContext): HttpClient {
+  return new HttpClient(httpClientOptionsFromFlags(where))
 }
 
 /**
  * Creates the HTTP client for long-running commands. If the environment names an auth method, the client logs in using
  * the CONSUL_LOGIN_* variables, and logs in again when necessary.
  */
-export function longRunningClient(where: ClientContext): HttpClient {
+export function createLongRunningApiClient(where: ClientContext): HttpClient {
   const { env } = where
   const { CONSUL_LOGIN_AUTH_METHOD: method = '', CONSUL_LOGIN_BEARER_TOKEN_FILE: bearerTokenFile = '' } = env
-  if (method === '') return apiClient(where)
+  if (method === '') return createApiClient(where)
   const datacenter = env.CONSUL_LOGIN_DATACENTER
   const pairs = (env.CONSUL_LOGIN_META ?? '').split(',').filter((pair) => pair.includes('='))
   const meta = Object.fromEntries(pairs.map((pair) => [pair.split('=')[0], pair.slice(pair.indexOf('=') + 1)]))
-  return new LoginClient(clientOptions(where), { method, bearerTokenFile, meta, ...(datacenter ? { datacenter } : {}) })
+  return new AutoLoginHttpClient(httpClientOptionsFromFlags(where), {
+    method,
+    bearerTokenFile,
+    meta,
+    ...(datacenter ? { datacenter } : {}),
+  })
 }
 
 /** Consul's conventional HTTPS port. An address with this port and no scheme uses HTTPS if a CA is configured. */
@@ -114,7 +119,7 @@ const isNonDefault = (name: string | undefined): name is string =>
 /**
  * Builds the HTTP client options (address, token, TLS) from the flags and environment. @throws FILE_UNREADABLE, X509_*
  */
-export function clientOptions({ flags, env, warn }: ClientContext): HttpClientOptions {
+export function httpClientOptionsFromFlags({ flags, env, warn }: ClientContext): HttpClientOptions {
   const pick = (flag: string, variable: string) => flags.string(flag) ?? (env[variable] || undefined)
   const file = (flag: string, variable: string) => {
     const path = pick(flag, variable)
@@ -128,7 +133,7 @@ export function clientOptions({ flags, env, warn }: ClientContext): HttpClientOp
     !address.includes('://') &&
     (env.CONSUL_HTTP_SSL ? /^(1|t|true)$/i.test(env.CONSUL_HTTP_SSL) : caPem !== undefined && HTTPS_PORT.test(address))
   if (secure || URL.parse(address)?.protocol === 'https:')
-    rejectEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
+    rejectEmptyCaFile(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
   const certPem = file('client-cert', 'CONSUL_CLIENT_CERT')
   const keyPem = file('client-key', 'CONSUL_CLIENT_KEY')
   if (keyPem !== undefined) privateKeyFromPem(keyPem, 'client-key')

@@ -3,7 +3,7 @@
  *
  * To regenerate it, run `node src/cli/cli-reference.ts > docs/cli.md` with the pinned Node version.
  */
-import { API_FLAGS, CLIENT_FLAGS, SERVER_FLAGS } from './api-flags.ts'
+import { API_FLAGS, DATACENTER_AND_STALE_FLAGS, HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command, FlagSpecs } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { commandDescription } from './help.ts'
@@ -43,8 +43,8 @@ function flagTable(flags: FlagSpecs): string {
 function section(command: Command): string {
   const shared: FlagSpecs = API_FLAGS
   const own = Object.fromEntries(Object.entries(command.flags).filter(([name, spec]) => shared[name] !== spec))
-  const asks = Object.keys(CLIENT_FLAGS).every((name) => Object.hasOwn(command.flags, name))
-  const elsewhere = Object.keys(SERVER_FLAGS).every((name) => Object.hasOwn(command.flags, name))
+  const asks = Object.keys(HTTP_CLIENT_FLAGS).every((name) => Object.hasOwn(command.flags, name))
+  const elsewhere = Object.keys(DATACENTER_AND_STALE_FLAGS).every((name) => Object.hasOwn(command.flags, name))
   const options = Object.keys(command.flags).length > 0 ? ' [flags]' : ''
   const exits = Object.entries(command.exits ?? {}).map(([status, says]) => `Exit status ${status}: ${says}.`)
   return [

@@ -10,11 +10,11 @@ import { basename, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { codeOf, formatDuration, messageOf, sleep, systemClock } from '#base'
-import { AGENT_SELF, FEDERATION_STATUS, MEMBERS, type Query } from '#client'
+import { errorCodeOf, errorMessageOf, formatDuration, sleep, systemClock } from '#base'
+import { AGENT_MEMBERS_RESOURCE, AGENT_SELF_RESOURCE, FEDERATION_STATUS_RESOURCE, type QueryParams } from '#client'
 import { streamTarArchive } from '#snapshot'
-import { type AgentApi, withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { type AgentApi, withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command, CommandContext, Flags } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -34,18 +34,18 @@ const OWNER_ONLY = { file: 0o600, directory: 0o700 }
 interface DebugFile {
   readonly file: string
   readonly path: string
-  readonly query?: Query
+  readonly query?: QueryParams
 }
 
 /** The API requests and output files of each -capture target that is fetched only once. */
 const STATIC_TARGETS: Readonly<Record<string, readonly DebugFile[]>> = {
-  agent: [{ file: 'agent.json', path: AGENT_SELF.path }],
+  agent: [{ file: 'agent.json', path: AGENT_SELF_RESOURCE.path }],
   host: [{ file: 'host.json', path: '/v1/agent/host' }],
   members: [
-    { file: 'members.json', path: MEMBERS.path },
-    { file: 'members-wan.json', path: MEMBERS.path, query: { wan: '1' } },
+    { file: 'members.json', path: AGENT_MEMBERS_RESOURCE.path },
+    { file: 'members-wan.json', path: AGENT_MEMBERS_RESOURCE.path, query: { wan: '1' } },
   ],
-  federation: [{ file: 'federation.json', path: FEDERATION_STATUS.path }],
+  federation: [{ file: 'federation.json', path: FEDERATION_STATUS_RESOURCE.path }],
 }
 const TARGETS = [...Object.keys(STATIC_TARGETS), 'metrics', 'logs']
 
@@ -81,7 +81,7 @@ export const command: Command = {
 After -duration, or on Ctrl-C, writes everything to an archive that only its owner can read.
 The archive contains no tokens or keys, but names, addresses and log lines are not redacted. Review it before you share it.`,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     duration: { kind: 'string', value: 'duration', help: 'How long to record metrics and logs (default: 5m)' },
     interval: { kind: 'string', value: 'duration', help: 'Interval between metrics samples (default: 30s)' },
     capture: { kind: 'list', value: 'targets', help: `Data to capture (default: all): ${TARGETS.join(', ')}` },
@@ -93,8 +93,8 @@ The archive contains no tokens or keys, but names, addresses and log lines are n
     const wallMs = systemClock.wallMs()
     const plan = planOf(flags, wallMs)
     const capture = new Capture(context, plan)
-    await withAgent(context, async (agent) => {
-      const { Config } = await agent.get('Error querying target agent', AGENT_SELF)
+    await withAgentApi(context, async (agent) => {
+      const { Config } = await agent.get('Error querying target agent', AGENT_SELF_RESOURCE)
       makeDirectory(plan.directory)
       print('==> Starting debugger and capturing static information...')
       for (const [name, value] of summaryFields(plan, Config.Version)) print(`${name.padStart(18)}: '${value}'`)
@@ -105,7 +105,7 @@ The archive contains no tokens or keys, but names, addresses and log lines are n
     const timer = systemClock.after(plan.durationMs, () => time.abort())
     const ending = { ...context, signal: AbortSignal.any([signal, time.signal]) }
     try {
-      await withAgent(ending, async (agent) => {
+      await withAgentApi(ending, async (agent) => {
         await Promise.all([capture.metrics(ending.signal), capture.log(agent)])
         return 0
       })
@@ -137,8 +137,8 @@ function makeDirectory(path: string): void {
   try {
     mkdirSync(path, { mode: OWNER_ONLY.directory })
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') throw cliError('FILE_EXISTS', { path }, error)
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    if (errorCodeOf(error) === 'EEXIST') throw cliError('FILE_EXISTS', { path }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -170,7 +170,7 @@ class Capture {
   /** Writes one JSON line per metrics sample. The first sample is taken immediately. */
   metrics(signal: AbortSignal): Promise<void> {
     return this.#captureToFile('metrics', 'metrics.json', async (write) => {
-      await withAgent(this.#context, async (agent) => {
+      await withAgentApi(this.#context, async (agent) => {
         do {
           const { body } = await agent.send('Error capturing metrics', 'GET', '/v1/agent/metrics')
           await write(Buffer.from(`${body.toString().trim()}\n`))
@@ -218,8 +218,8 @@ class Capture {
       await run((bytes) => file.writeFile(bytes))
     } catch (error) {
       if (this.#context.signal.aborted) return
-      this.#context.warn(messageOf(error))
-      this.#problems[name] = messageOf(error)
+      this.#context.warn(errorMessageOf(error))
+      this.#problems[name] = errorMessageOf(error)
     } finally {
       await file.close()
     }
@@ -240,7 +240,7 @@ async function archive({ directory }: Plan, path: string, names: readonly string
     const target = createWriteStream(path, { flags: 'wx', mode: OWNER_ONLY.file })
     await pipeline(Readable.from(streamTarArchive(files, Math.floor(wallMs / MS_PER_S))), createGzip(), target)
   } catch (error) {
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
   rmSync(directory, { recursive: true })
 }

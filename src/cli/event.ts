@@ -3,7 +3,7 @@
  */
 import { encodePathSegment } from '#client'
 import { string, struct } from '#codec'
-import { withAgent } from './agent-api.ts'
+import { withAgentApi } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
@@ -29,7 +29,7 @@ export const command: Command = {
     const { flags, args, print } = context
     const name = flags.string('name') ?? ''
     if (name === '') throw cliError('ARGUMENTS', { message: 'Event name must be specified' })
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const query = { node: flags.string('node'), service: flags.string('service'), tag: flags.string('tag') }
       const path = `/v1/event/fire/${encodePathSegment(name)}`
       const { ID } = await agent.write('Error firing event', 'PUT', { path, kind: Fired }, args[0] ?? '', query)

@@ -49,9 +49,9 @@ test('`hanse members` loads no server code', () => {
     import { registerHooks } from 'node:module'
     const files = []
     registerHooks({ load(url, context, next) { files.push(url); return next(url, context) } })
-    const { run } = await import(${JSON.stringify(join(folder, 'program.ts'))})
+    const { runCommandLine } = await import(${JSON.stringify(join(folder, 'program.ts'))})
     const { stdin, stdout, stderr } = process
-    const status = await run(['members', '-http-addr=127.0.0.1:1'], {
+    const status = await runCommandLine(['members', '-http-addr=127.0.0.1:1'], {
       env: {}, stdin, stdout, stderr, signal: new AbortController().signal,
     })
     const folders = files.flatMap((url) => /\\/src\\/(\\w+)\\//.exec(url)?.[1] ?? [])

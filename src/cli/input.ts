@@ -3,7 +3,7 @@
  */
 import { readFileSync, statSync } from 'node:fs'
 import { addAbortSignal } from 'node:stream'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { decodeFileText } from '#codec'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
@@ -35,18 +35,24 @@ function readFile(path: string): Buffer {
     }
     return readFileSync(path)
   } catch (error) {
-    throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
 /** Reads an argument's value as text. @throws FILE_UNREADABLE, INPUT_TOO_LARGE, TEXT_ENCODING */
-export async function readText(word: string, context: Pick<CommandContext, 'stdin' | 'signal'>): Promise<string> {
+export async function readArgumentText(
+  word: string,
+  context: Pick<CommandContext, 'stdin' | 'signal'>,
+): Promise<string> {
   const name = word === '-' ? 'standard input' : word.startsWith('@') ? word.slice(1) : 'the argument'
-  return decodeFileText(await readInput(word, context), name)
+  return decodeFileText(await readArgumentBytes(word, context), name)
 }
 
 /** Reads an argument's value as bytes. @throws FILE_UNREADABLE, INPUT_TOO_LARGE */
-export async function readInput(word: string, context: Pick<CommandContext, 'stdin' | 'signal'>): Promise<Buffer> {
+export async function readArgumentBytes(
+  word: string,
+  context: Pick<CommandContext, 'stdin' | 'signal'>,
+): Promise<Buffer> {
   if (word === '-') return readStdin(context)
   return word.startsWith('@') ? readFile(word.slice(1)) : Buffer.from(word)
 }

@@ -1,10 +1,10 @@
 /**
  * `hanse join`: makes the agent join the gossip pool of other agents.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { encodePathSegment } from '#client'
-import { withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 
 export const command: Command = {
@@ -12,10 +12,10 @@ export const command: Command = {
   usage: 'ADDRESS...',
   help: 'Makes the agent join the gossip pool of the agents at the given addresses. Succeeds if at least one of them responds.',
   args: [1, Number.POSITIVE_INFINITY],
-  flags: { ...CLIENT_FLAGS, wan: { kind: 'bool', help: 'Join the WAN pool' } },
+  flags: { ...HTTP_CLIENT_FLAGS, wan: { kind: 'bool', help: 'Join the WAN pool' } },
   run(context) {
     const { flags, args, print, warn, signal } = context
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       let joined = 0
       for (const address of args) {
         const options = { query: { wan: flags.bool('wan') ? '1' : undefined } }
@@ -29,7 +29,7 @@ export const command: Command = {
           joined++
         } catch (error) {
           signal.throwIfAborted()
-          warn(messageOf(error))
+          warn(errorMessageOf(error))
         }
       }
       if (joined > 0) print(`Successfully joined cluster by contacting ${joined} nodes.`)

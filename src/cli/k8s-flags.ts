@@ -10,14 +10,14 @@ import { humanDuration } from './human-duration.ts'
 /** Path of the bundled Helm chart, in either a source checkout or an installed Hanse package. */
 export const BUNDLED_CHART_PATH = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
 
-export const CLUSTER_FLAGS: FlagSpecs = {
+export const KUBERNETES_CLUSTER_FLAGS: FlagSpecs = {
   context: { kind: 'string', value: 'name', help: 'kubeconfig context (default: the current context)' },
   namespace: { kind: 'string', value: 'name', help: 'Namespace of the Helm release (default: consul)' },
   release: { kind: 'string', value: 'name', help: 'Name of the Helm release (default: consul)' },
 }
 
 /** Creates the kubectl and Helm wrappers for the cluster that the flags select. */
-export async function clusterTools(
+export async function createKubectlAndHelm(
   { flags, signal }: CommandContext,
   context: string | undefined = flags.string('context'),
 ): Promise<ClusterTools> {

@@ -1,10 +1,10 @@
 /**
  * `hanse keyring`: manages the gossip keys of the WAN pool and of every datacenter's LAN pool.
  */
-import { KEYRING } from '#client'
+import { KEYRING_RESOURCE } from '#client'
 import type { KeyringResponse } from '#codec'
-import { type AgentApi, withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { type AgentApi, withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command, CommandContext, Flags } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -49,7 +49,7 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
   const { flags, print, warn } = context
   print(`==> Gathering installed ${primary ? 'primary ' : ''}encryption keys...`)
   const query = { 'relay-factor': relayFactor(flags), 'local-only': flags.bool('local-only') ? 'true' : undefined }
-  const pools = await agent.get('Error listing keys', KEYRING, query)
+  const pools = await agent.get('Error listing keys', KEYRING_RESOURCE, query)
   for (const pool of pools) {
     const keys = Object.entries((primary ? pool.PrimaryKeys : pool.Keys) ?? {})
     // Skip a failed gossip pool only if it reported no keys. If some of the pool's members responded, the pool's result
@@ -72,7 +72,7 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
 async function change(agent: AgentApi, context: CommandContext, name: keyof typeof CHANGES): Promise<number> {
   const { method, say, doing } = CHANGES[name]
   context.print(`==> ${say}`)
-  await agent.send(doing, method, KEYRING.path, {
+  await agent.send(doing, method, KEYRING_RESOURCE.path, {
     query: { 'relay-factor': relayFactor(context.flags) },
     body: { Key: context.flags.string(name) ?? '' },
   })
@@ -85,7 +85,7 @@ export const command: Command = {
 A listing shows the keys of the reachable datacenters. If a datacenter is unreachable, the command reports the reason and exits with status 1.
 To rotate a key, -install the new key, -use it, and then -remove the old key.`,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     list: { kind: 'bool', help: 'List all keys, and how many members have each key' },
     'list-primary': { kind: 'bool', help: 'List the primary keys, which members use for encryption' },
     install: { kind: 'string', value: 'key', help: 'Install a new key on all members' },
@@ -106,7 +106,7 @@ To rotate a key, -install the new key, -use it, and then -remove the old key.`,
         message: `-local-only can be used only with -list or -list-primary, not with -${action}`,
       })
     }
-    return withAgent(context, (agent) => {
+    return withAgentApi(context, (agent) => {
       if (action === 'list' || action === 'list-primary') return show(agent, context, action === 'list-primary')
       return change(agent, context, action)
     })

@@ -7,8 +7,8 @@
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join, parse } from 'node:path'
 import type { LogRotation } from '#agent'
-import { type Clock, codeOf } from '#base'
-import { LossyLineWriter, writeWhole } from './log-output.ts'
+import { type Clock, errorCodeOf } from '#base'
+import { LossyLineWriter, writeAllSync } from './log-output.ts'
 
 const OWNER_ONLY = 0o600
 
@@ -21,7 +21,7 @@ export class LogFile {
   /** The size of the log file or, if a rotation has failed, the number of bytes written since that failure. */
   #bytes: number
   #sinceMs: number
-  readonly #lines = new LossyLineWriter((text) => writeWhole(this.#file, text))
+  readonly #lines = new LossyLineWriter((text) => writeAllSync(this.#file, text))
 
   /** @throws the file system error if the file cannot be opened */
   constructor(path: string, rotation: LogRotation, clock: Clock) {
@@ -93,7 +93,7 @@ function renameUnlessGone(from: string, to: string): void {
   try {
     renameSync(from, to)
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error
+    if (errorCodeOf(error) !== 'ENOENT') throw error
   }
 }
 

@@ -6,7 +6,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { LossyLineWriter, writeWhole } from './log-output.ts'
+import { LossyLineWriter, writeAllSync } from './log-output.ts'
 
 test('LossyLineWriter drops lines while the disk is full, and reports their count once it can write again', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-log-'))
@@ -17,7 +17,7 @@ test('LossyLineWriter drops lines while the disk is full, and reports their coun
     rmSync(folder, { recursive: true })
   })
   let file = disk
-  const lines = new LossyLineWriter((text) => writeWhole(file, text))
+  const lines = new LossyLineWriter((text) => writeAllSync(file, text))
   assert.equal(lines.write('one'), true)
   file = full
   assert.deepEqual([lines.write('two'), lines.write('three')], [false, false])

@@ -5,10 +5,10 @@
 import { fstatSync, writeSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { isatty } from 'node:tty'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 
 /** Writes the entire text to a file descriptor. @throws the file system error */
-export function writeWhole(file: number, text: string): void {
+export function writeAllSync(file: number, text: string): void {
   const bytes = Buffer.from(text)
   // A nearly full disk may accept only part of the bytes.
   for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at)
@@ -37,7 +37,7 @@ export class LossyLineWriter {
       return true
     } catch (error) {
       this.#lost++
-      this.#reason = codeOf(error) ?? messageOf(error)
+      this.#reason = errorCodeOf(error) ?? errorMessageOf(error)
       return false
     }
   }
@@ -48,7 +48,7 @@ export function createLogWriter(stdout: Writable): (line: string) => void {
   const file = fileOf(stdout)
   // Bypass Node's file stream, which closes permanently on the first error.
   if (file !== undefined) {
-    const lines = new LossyLineWriter((text) => writeWhole(file, text))
+    const lines = new LossyLineWriter((text) => writeAllSync(file, text))
     return (line) => void lines.write(line)
   }
   return (line) => {

@@ -3,13 +3,13 @@
  * file.
  */
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
-import { messageOf } from '#base'
-import { LOGIN } from '#client'
-import { withAgent } from './agent-api.ts'
+import { errorMessageOf } from '#base'
+import { ACL_LOGIN_RESOURCE } from '#client'
+import { withAgentApi } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command, Flags } from './command.ts'
 import { cliError } from './errors.ts'
-import { readText } from './input.ts'
+import { readArgumentText } from './input.ts'
 
 const SECRET_FILE_MODE = 0o600
 
@@ -27,7 +27,7 @@ function writeSecret(path: string, secret: string): void {
     writeFileSync(`${path}.new`, secret, { mode: SECRET_FILE_MODE, flag: 'wx' })
     renameSync(`${path}.new`, path)
   } catch (error) {
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -56,11 +56,11 @@ export const command: Command = {
     const { flags } = context
     const AuthMethod = required(flags, 'method')
     const sink = required(flags, 'token-sink-file')
-    const bearer = await readText(`@${required(flags, 'bearer-token-file')}`, context)
+    const bearer = await readArgumentText(`@${required(flags, 'bearer-token-file')}`, context)
     const Meta = Object.fromEntries(flags.pairs('meta'))
     const body = { AuthMethod, BearerToken: bearer.trim(), Meta }
-    return withAgent(context, async (agent) => {
-      const { SecretID } = await agent.write('Error logging in', 'POST', LOGIN, body)
+    return withAgentApi(context, async (agent) => {
+      const { SecretID } = await agent.write('Error logging in', 'POST', ACL_LOGIN_RESOURCE, body)
       writeSecret(sink, SecretID)
       return 0
     })

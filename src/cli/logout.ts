@@ -1,7 +1,7 @@
 /**
  * `hanse logout`: deletes the token that the command authenticates with.
  */
-import { withAgent } from './agent-api.ts'
+import { withAgentApi } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 
@@ -10,7 +10,7 @@ export const command: Command = {
   help: 'Deletes a token that was created by `hanse login`. The token comes from -token, -token-file or the environment.',
   flags: API_FLAGS,
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       await agent.send('Error destroying token', 'POST', '/v1/acl/logout')
       return 0
     }),

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { COMMANDS } from './commands.ts'
-import { endlessInput, runCommand } from './test-run.ts'
+import { neverClosingStdin, runCommand } from './test-run.ts'
 
 const names = Object.keys(COMMANDS)
 
@@ -202,7 +202,7 @@ test('a response that is not JSON, or does not match the schema, is rejected', a
 
 test('Ctrl-C while waiting for standard input exits silently with status 130', async () => {
   const abort = new AbortController()
-  const running = runCommand(['kv', 'put', 'a', '-'], { answers: {}, stdin: endlessInput(), signal: abort.signal })
+  const running = runCommand(['kv', 'put', 'a', '-'], { answers: {}, stdin: neverClosingStdin(), signal: abort.signal })
   setImmediate(() => abort.abort(new Error('stopped by SIGINT')))
   const { status, both, asked } = await running
   assert.deepEqual({ status, both, asked }, { status: 130, both: '', asked: [] })

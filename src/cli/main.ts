@@ -10,8 +10,8 @@ async function main(): Promise<void> {
     isHungUp = true
   })
   enableCompileCache()
-  const { runProcess } = await import('./program.ts')
-  await runProcess({ isHungUp })
+  const { runCliAndExit } = await import('./program.ts')
+  await runCliAndExit({ isHungUp })
 }
 
 if (import.meta.main) void main()

@@ -4,8 +4,8 @@
 
 import { encodePathSegment, nonNullMap } from '#client'
 import { HealthCheck } from '#codec'
-import { type AgentApi, withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { type AgentApi, withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import { formatColumns } from './columns.ts'
 import type { Command, CommandContext, Flags } from './command.ts'
 import { cliError } from './errors.ts'
@@ -54,7 +54,7 @@ export const command: Command = {
   name: 'maint',
   help: `Sets maintenance mode, which excludes a node or service from DNS and health query results. Without flags, shows whether the node or any of its services is in maintenance mode.`,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     enable: { kind: 'bool', help: 'Enable maintenance mode' },
     disable: { kind: 'bool', help: 'Disable maintenance mode' },
     reason: { kind: 'string', value: 'text', help: 'With -enable: a human-readable reason' },
@@ -63,7 +63,7 @@ export const command: Command = {
   run(context) {
     const { flags } = context
     checkFlags(flags)
-    return withAgent(context, (agent) => {
+    return withAgentApi(context, (agent) => {
       return flags.bool('enable') || flags.bool('disable') ? change(agent, context) : show(agent, context)
     })
   },

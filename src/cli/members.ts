@@ -2,9 +2,9 @@
  * `hanse members`: prints a table of the members of the LAN or WAN gossip pool.
  */
 import { formatHostPort } from '#base'
-import { MEMBERS, type Member } from '#client'
-import { withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { AGENT_MEMBERS_RESOURCE, type Member } from '#client'
+import { withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import { formatColumns } from './columns.ts'
 import type { Command, Flags } from './command.ts'
 import { cliError } from './errors.ts'
@@ -90,7 +90,7 @@ export const command: Command = {
   help: `Lists the members of the LAN gossip pool or, with -wan, the servers of all datacenters. Servers are listed before other members, and each group is sorted by name.`,
   exits: { [NO_MATCH_EXIT_STATUS]: 'no member matches' },
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     wan: { kind: 'bool', help: 'List the WAN pool, which contains the servers of all datacenters' },
     detailed: { kind: 'bool', help: 'Show all tags' },
     status: {
@@ -104,8 +104,8 @@ export const command: Command = {
   run(context) {
     const { flags, print } = context
     const wanted = statusPattern(flags)
-    return withAgent(context, async (agent) => {
-      const members = await agent.get('Error retrieving members', MEMBERS, {
+    return withAgentApi(context, async (agent) => {
+      const members = await agent.get('Error retrieving members', AGENT_MEMBERS_RESOURCE, {
         segment: flags.string('segment') ?? ALL_SEGMENTS,
         wan: flags.bool('wan') ? '1' : undefined,
         filter: flags.string('filter'),

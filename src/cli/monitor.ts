@@ -2,8 +2,8 @@
  * `hanse monitor`: streams the log of a running agent until Ctrl-C.
  */
 import { LOG_LEVELS, parseLogLevel } from '#base'
-import { withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
 import { writeChunk } from './output.ts'
@@ -12,7 +12,7 @@ export const command: Command = {
   name: 'monitor',
   help: 'Streams the agent’s log until you press Ctrl-C. You can request a more verbose log level than the agent is configured with.',
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     'log-level': { kind: 'string', value: 'level', help: `${LOG_LEVELS.join(', ')} (default: info)` },
     'log-json': { kind: 'bool', help: 'Print one JSON object per line' },
   },
@@ -21,7 +21,7 @@ export const command: Command = {
     const text = flags.string('log-level') ?? 'info'
     const loglevel = parseLogLevel(text)
     if (!loglevel) throw cliError('FLAG_VALUE', { flag: 'log-level', value: text, wanted: LOG_LEVELS.join(', ') })
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const query = { loglevel, logjson: flags.bool('log-json') }
       for await (const chunk of agent.stream('Error starting monitor', '/v1/agent/monitor', query)) {
         // Apply backpressure from a slow terminal, so that lines do not accumulate in memory.

@@ -11,7 +11,7 @@ import {
   qualifiedName,
   splitQualifiedName,
 } from '#base'
-import { INTENTIONS, SERVICES } from '#client'
+import { CATALOG_SERVICES_RESOURCE, INTENTIONS_RESOURCE } from '#client'
 import type { AgentApi } from './agent-api.ts'
 import type { FlagSpecs, Flags } from './command.ts'
 import { cliError } from './errors.ts'
@@ -75,8 +75,8 @@ export async function resolveServiceArguments(
 ): Promise<readonly string[]> {
   if (args.every((each) => toQualifiedName(each) === each)) return args
   const [services, intentions] = await Promise.all([
-    agent.get(errorPrefix, SERVICES),
-    agent.get(errorPrefix, INTENTIONS),
+    agent.get(errorPrefix, CATALOG_SERVICES_RESOURCE),
+    agent.get(errorPrefix, INTENTIONS_RESOURCE),
   ])
   const ends = intentions.flatMap(({ SourceName, DestinationName }) => [SourceName, DestinationName])
   const known = new Set([...Object.keys(services), ...ends].map(foldCase))

@@ -2,8 +2,8 @@
  * Writes certificate and key files. Existing files are never overwritten, and keys are readable only by their owner.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { codeOf, messageOf } from '#base'
-import type { PemPair } from '#codec'
+import { errorCodeOf, errorMessageOf } from '#base'
+import type { PemCertAndKey } from '#codec'
 import { cliError } from './errors.ts'
 
 export interface PemPaths {
@@ -19,8 +19,8 @@ function writeNew(path: string, text: string, mode: number): void {
   try {
     writeFileSync(path, text, { mode, flag: 'wx' })
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') throw cliError('FILE_EXISTS', { path }, error)
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    if (errorCodeOf(error) === 'EEXIST') throw cliError('FILE_EXISTS', { path }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -30,7 +30,7 @@ export function rejectExistingFiles({ cert, key }: PemPaths): void {
 }
 
 /** Writes a certificate file and its key file, either both or neither. @throws FILE_EXISTS, FILE_UNWRITABLE */
-export function writeCertificateAndKey(paths: PemPaths, pair: PemPair): void {
+export function writeCertificateAndKey(paths: PemPaths, pair: PemCertAndKey): void {
   writeNew(paths.cert, pair.certPem, CERTIFICATE_MODE)
   try {
     writeNew(paths.key, pair.keyPem, KEY_MODE)

@@ -4,13 +4,13 @@
  * Commands are imported lazily, so that `hanse members` does not load the server code.
  */
 import type { Writable } from 'node:stream'
-import { closestMatch, codeOf, escapeControlCharacters, HanseError, messageOf } from '#base'
+import { closestMatch, errorCodeOf, errorMessageOf, escapeControlCharacters, HanseError } from '#base'
 import { type Command, type CommandIo, checkArgumentCount, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
 import { commandHelp, formatCommandList } from './help.ts'
-import { OutputClosed } from './output.ts'
-import { installSignalHandlers, isInterruption } from './signals.ts'
+import { OutputClosedError } from './output.ts'
+import { installSignalHandlers, isCausedByAbort } from './signals.ts'
 
 /** Exit statuses for an unknown command and for an interrupt, following shell conventions. */
 const STATUS_UNKNOWN = 127
@@ -107,17 +107,17 @@ async function load(name: string): Promise<Command> {
 }
 
 /** Runs one command line. @returns the exit status */
-export async function run(words: readonly string[], io: CommandIo): Promise<number> {
+export async function runCommandLine(words: readonly string[], io: CommandIo): Promise<number> {
   try {
     return await dispatch(words, io)
   } catch (error) {
     // A reader that closes the pipe early (`hanse monitor | head -1`) is not a failure.
-    if (error instanceof OutputClosed) return 0
+    if (error instanceof OutputClosedError) return 0
     // A long-running daemon still reports real errors that occur during shutdown. Other commands treat any error after
     // an interrupt as a result of the interrupt.
-    if (io.signal.aborted && (!isService(words) || isInterruption(error, io.signal))) return STATUS_INTERRUPTED
+    if (io.signal.aborted && (!isService(words) || isCausedByAbort(error, io.signal))) return STATUS_INTERRUPTED
     const warn = linesTo(io.stderr)
-    warn(messageOf(error))
+    warn(errorMessageOf(error))
     if (!(error instanceof HanseError)) return 1
     if (error.hint !== undefined && error.hint !== '') warn(`hint: ${error.hint}`)
     return cliError.is(error, 'COMMAND_UNKNOWN') ? STATUS_UNKNOWN : 1
@@ -129,7 +129,7 @@ export async function run(words: readonly string[], io: CommandIo): Promise<numb
  *
  * @param options.isHungUp - whether SIGHUP arrived before the signal handlers were installed
  */
-export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): Promise<void> {
+export async function runCliAndExit({ isHungUp }: { readonly isHungUp: boolean }): Promise<void> {
   const { env, stdin, stdout, stderr } = process
   const words = process.argv.slice(2)
   const signal = installSignalHandlers({ isService: isService(words), isHungUp })
@@ -139,7 +139,7 @@ export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): 
    */
   let lost = ''
   stdout.on('error', (error) => {
-    if (codeOf(error) !== 'EPIPE') lost ||= messageOf(error)
+    if (errorCodeOf(error) !== 'EPIPE') lost ||= errorMessageOf(error)
   })
   stderr.on('error', () => {
     // Ignore the error: standard error itself has failed, so there is nowhere to report it.
@@ -147,7 +147,7 @@ export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): 
   // The clock's timers are unref'd, so they do not keep the process alive. Without this timer, a command that only
   // waits (for example for an agent) would exit early.
   const running = setInterval(() => {}, LONGEST_TIMER_MS)
-  const status = await run(words, { env, stdin, stdout, stderr, signal })
+  const status = await runCommandLine(words, { env, stdin, stdout, stderr, signal })
   clearInterval(running)
   // Flush the output before exiting explicitly. Keep-alive sockets and signal handlers would prevent a normal exit.
   await new Promise((resolve) => stdout.write('', resolve))

@@ -3,7 +3,7 @@
  * lagging replica instead could make the update restore something that another client has just removed.
  */
 import { HanseError } from '#base'
-import { AGENT_SELF, clientError, type Query } from '#client'
+import { AGENT_SELF_RESOURCE, clientError, type QueryParams } from '#client'
 import { ACLReplicationStatus } from '#codec'
 import type { AgentApi } from './agent-api.ts'
 
@@ -16,25 +16,25 @@ const REPLICATION = { path: '/v1/acl/replication', kind: ACLReplicationStatus } 
  * Query parameters for a non-stale read. They override the command's `-stale` flag, which is meant only for reads whose
  * result is printed.
  */
-export const FRESH_READ: Query = { stale: false }
+export const NON_STALE_READ_PARAMS: QueryParams = { stale: false }
 
 /**
  * Returns the query for a non-stale read from the primary, where all policies, roles, global tokens and intentions are
  * written.
  */
-export async function primaryReadQuery(agent: AgentApi): Promise<Query> {
+export async function primaryDatacenterReadParams(agent: AgentApi): Promise<QueryParams> {
   const doing = 'Error finding the primary datacenter'
   // Try two endpoints to find the primary datacenter. /v1/agent/self needs agent:read. /v1/acl/replication needs no ACL
   // permission, and works in secondaries with ACLs enabled.
   const ways = [
-    async () => (await agent.get(doing, AGENT_SELF, FRESH_READ)).Config.PrimaryDatacenter,
-    async () => (await agent.get(doing, REPLICATION, FRESH_READ)).SourceDatacenter,
+    async () => (await agent.get(doing, AGENT_SELF_RESOURCE, NON_STALE_READ_PARAMS)).Config.PrimaryDatacenter,
+    async () => (await agent.get(doing, REPLICATION, NON_STALE_READ_PARAMS)).SourceDatacenter,
   ]
   for (const way of ways) {
     const dc = await way().catch(() => '')
-    if (dc !== '') return { ...FRESH_READ, dc }
+    if (dc !== '') return { ...NON_STALE_READ_PARAMS, dc }
   }
-  return FRESH_READ
+  return NON_STALE_READ_PARAMS
 }
 
 /**

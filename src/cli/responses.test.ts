@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
-import { AGENT_SELF, type ApiResource, FEDERATION_STATUS, MEMBERS } from '#client'
+import { AGENT_MEMBERS_RESOURCE, AGENT_SELF_RESOURCE, type ApiResource, FEDERATION_STATUS_RESOURCE } from '#client'
 import { runCommand } from './test-run.ts'
 
 const ROUNDS = 4_000
@@ -37,7 +37,11 @@ function anything(random: Random, depth: number): unknown {
 
 test('response schemas only throw JSON_TYPE, for any JSON', () => {
   const random = seededRandom(11)
-  const questions: readonly ApiResource<unknown>[] = [MEMBERS, AGENT_SELF, FEDERATION_STATUS]
+  const questions: readonly ApiResource<unknown>[] = [
+    AGENT_MEMBERS_RESOURCE,
+    AGENT_SELF_RESOURCE,
+    FEDERATION_STATUS_RESOURCE,
+  ]
   for (let round = 0; round < ROUNDS; round++) {
     const json = anything(random, 0)
     for (const { kind } of questions) {

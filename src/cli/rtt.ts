@@ -1,10 +1,10 @@
 /**
  * `hanse rtt`: the round-trip time between two nodes, estimated from their network coordinates.
  */
-import { AGENT_SELF, nonNullList } from '#client'
+import { AGENT_SELF_RESOURCE, nonNullList } from '#client'
 import { type Coordinate, DatacenterMap, NodeCoordinate } from '#codec'
-import { type AgentApi, withAgent } from './agent-api.ts'
-import { CLIENT_FLAGS } from './api-flags.ts'
+import { type AgentApi, withAgentApi } from './agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
 
@@ -37,7 +37,7 @@ async function coordinates(agent: AgentApi, wan: boolean): Promise<readonly Name
 }
 
 async function ownName(agent: AgentApi, wan: boolean): Promise<string> {
-  const { Config } = await agent.get('Error looking up agent info', AGENT_SELF)
+  const { Config } = await agent.get('Error looking up agent info', AGENT_SELF_RESOURCE)
   return wan ? `${Config.NodeName}.${Config.Datacenter}` : Config.NodeName
 }
 
@@ -60,12 +60,15 @@ export const command: Command = {
   usage: 'NODE [NODE]',
   help: 'Estimates the round-trip time between two nodes, or between a node and the agent, from their network coordinates.',
   args: [1, 2],
-  flags: { ...CLIENT_FLAGS, wan: { kind: 'bool', help: 'Use WAN coordinates; specify servers as node.datacenter' } },
+  flags: {
+    ...HTTP_CLIENT_FLAGS,
+    wan: { kind: 'bool', help: 'Use WAN coordinates; specify servers as node.datacenter' },
+  },
   run(context) {
     const { flags, args, print } = context
     const wan = flags.bool('wan')
     if (wan) for (const name of args) checkWanName(name)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const [first = '', second = await ownName(agent, wan)] = args
       const all = await coordinates(agent, wan)
       const [a, b] = [coordinateOf(all, first, wan), coordinateOf(all, second, wan)]

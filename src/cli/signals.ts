@@ -60,7 +60,7 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
  * Whether an error is only the result of an interrupt: the signal's abort reason is the error itself or is in the
  * error's cause chain.
  */
-export function isInterruption(error: unknown, signal: AbortSignal): boolean {
+export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
   if (!signal.aborted) return false
   for (let cause = error; cause !== undefined; cause = cause instanceof Error ? cause.cause : undefined) {
     if (cause === signal.reason) return true

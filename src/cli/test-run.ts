@@ -3,7 +3,7 @@
  */
 import http from 'node:http'
 import { PassThrough, Readable, Writable } from 'node:stream'
-import { run } from './program.ts'
+import { runCommandLine } from './program.ts'
 
 /** A canned response of the fake agent. */
 export interface CannedResponse {
@@ -35,7 +35,7 @@ export interface CliRunResult {
   readonly asked: readonly RecordedCliRequest[]
 }
 
-export interface RunOptions {
+export interface CliRunOptions {
   readonly answers?: CannedResponses
   readonly stdin?: Readable
   readonly env?: Readonly<Record<string, string | undefined>>
@@ -80,14 +80,14 @@ function recordingStream(own: Buffer[], both: Buffer[], isTTY: boolean): Writabl
 }
 
 /** Runs a command in this process, against a fake agent that returns the canned responses. */
-export async function runCommand(words: readonly string[], options: RunOptions = {}): Promise<CliRunResult> {
+export async function runCommand(words: readonly string[], options: CliRunOptions = {}): Promise<CliRunResult> {
   const asked: RecordedCliRequest[] = []
   const server = options.answers ? await startServer(options.answers, asked) : undefined
   const [stdout, stderr, both]: [Buffer[], Buffer[], Buffer[]] = [[], [], []]
   const address = server?.address()
   const port = typeof address === 'object' && address ? address.port : 1
   try {
-    const status = await run(words, {
+    const status = await runCommandLine(words, {
       env: { CONSUL_HTTP_ADDR: `127.0.0.1:${port}`, ...options.env },
       stdin: options.stdin ?? Readable.from([]),
       stdout: recordingStream(stdout, both, options.isTerminal ?? false),
@@ -103,4 +103,4 @@ export async function runCommand(words: readonly string[], options: RunOptions =
 }
 
 /** A standard input stream that never closes. */
-export const endlessInput = (): Readable => new PassThrough()
+export const neverClosingStdin = (): Readable => new PassThrough()

@@ -43,12 +43,12 @@ gateways route by SNI.`,
     check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },
   async run({ flags, env, print, signal }) {
-    const { up } = await import('#local')
+    const { runLocalFederation } = await import('#local')
     const datacenters = flags.string('datacenters')
     const dataDir = flags.string('data-dir')
     const basePort = flags.number('base-port')
     const servers = flags.number('servers')
-    return up({
+    return runLocalFederation({
       ...(datacenters === undefined ? {} : { datacenters }),
       ...(dataDir === undefined ? {} : { dataDir }),
       ...(basePort === undefined ? {} : { basePort }),

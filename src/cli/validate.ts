@@ -2,7 +2,7 @@
  * `hanse validate`: loads the configuration as `hanse agent` would, and reports its errors.
  */
 import { existsSync } from 'node:fs'
-import { HanseError, messageOf, systemClock } from '#base'
+import { errorMessageOf, HanseError, systemClock } from '#base'
 import { type Command, checkArgumentCount, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
 import { ignoredGossipKeyWarning } from './gossip-key.ts'
@@ -32,14 +32,14 @@ configured ports are free and the configured directories are writable.`,
     const {
       rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
-      containsOnlyDefinitions: holdDefinitionsOnly,
+      hasOnlyServicesAndChecks: holdDefinitionsOnly,
       loadConfig,
       readConfiguredFiles: readNamedFiles,
-      separateFlags,
+      splitFlagsAndPositionals,
     } = await import('#agent')
     const isOwn = (word: string) => /^--?quiet(=|$)/.test(word)
     const own = parseFlags(words.filter(isOwn), command.flags)
-    const { flags, rest: paths } = separateFlags(
+    const { flags, rest: paths } = splitFlagsAndPositionals(
       words.filter((word) => !isOwn(word)),
       existsSync,
     )
@@ -55,7 +55,11 @@ configured ports are free and the configured directories are writable.`,
     } catch (error) {
       const isPart = flags.length === 0 && isReadable(() => holdDefinitionsOnly(paths))
       const hint = isPart ? SERVICES_ONLY_HINT : error instanceof HanseError ? (error.hint ?? '') : ''
-      throw cliError('REQUEST_FAILED', { doing: 'Config validation failed', reason: messageOf(error), hint }, error)
+      throw cliError(
+        'REQUEST_FAILED',
+        { doing: 'Config validation failed', reason: errorMessageOf(error), hint },
+        error,
+      )
     }
     if (!own.flags.bool('quiet')) print('Configuration is valid!')
     return 0

@@ -4,8 +4,8 @@
 import { systemClock, systemRandom, waitForAbort } from '#base'
 import type { SendQuery } from '#client'
 import { encodeGoJson } from '#codec'
-import { queryOnce, runScriptWatchHandler, runWatch, WATCH_TYPES, watchError, watchQueryOf } from '#watch'
-import { withAgent } from './agent-api.ts'
+import { buildWatchQuery, runScriptWatchHandler, runWatch, runWatchQueryOnce, WATCH_TYPES, watchError } from '#watch'
+import { withAgentApi } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 
@@ -44,7 +44,7 @@ export const command: Command = {
   run(context) {
     const { args, flags, print, warn, signal } = context
     const text = (name: string) => flags.string(name)
-    const question = watchQueryOf({
+    const question = buildWatchQuery({
       type: text('type'),
       key: text('key'),
       prefix: text('prefix'),
@@ -55,10 +55,10 @@ export const command: Command = {
       state: text('state'),
       filter: text('filter'),
     })
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const ask: SendQuery = (path, query) => agent.getRaw(ERROR_PREFIX, path, query)
       if (args.length === 0) {
-        print(encodeGoJson(await queryOnce(ask, question), { indent: '    ' }))
+        print(encodeGoJson(await runWatchQueryOnce(ask, question), { indent: '    ' }))
         return 0
       }
       const handler = { words: args, shell: !flags.has('shell') || flags.bool('shell') }

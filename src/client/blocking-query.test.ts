@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf, systemClock } from '#base'
-import { type BlockingQuery, blockingResponses, type SendQuery } from './index.ts'
+import { errorCodeOf, systemClock } from '#base'
+import { type BlockingQuery, type SendQuery, watchBlockingQuery } from './index.ts'
 import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: string) => ({ 'X-Consul-Index': value })
@@ -12,14 +12,14 @@ const index = (value: string) => ({ 'X-Consul-Index': value })
 /** Returns a function that yields the next response as text. */
 function answersOf(server: BlockingServer, question: BlockingQuery, signal = new AbortController().signal) {
   const ask: SendQuery = (path, query) => server.client.getAllowingNotFound(path, { query, signal })
-  const answers = blockingResponses(question, { ask, clock: systemClock, signal })
+  const answers = watchBlockingQuery(question, { ask, clock: systemClock, signal })
   return async () => {
     const { response: answer, version } = (await answers.next()).value
     return `${version} ${answer.body}`
   }
 }
 
-test('blockingResponses() yields the current response, then each response with a different index, even a lower one', async () => {
+test('watchBlockingQuery() yields the current response, then each response with a different index, even a lower one', async () => {
   const server = await BlockingServer.start()
   server.set('one', index('7'))
   const next = answersOf(server, { path: '/v1/x', query: { passing: true }, wait: '10s' })
@@ -45,7 +45,7 @@ test('blockingResponses() yields the current response, then each response with a
   await server.close()
 })
 
-test('blockingResponses() keeps all digits of an index, and blocks on index 1 when the server reports 0', async () => {
+test('watchBlockingQuery() keeps all digits of an index, and blocks on index 1 when the server reports 0', async () => {
   const server = await BlockingServer.start()
   server.set('none', index('0'))
   const next = answersOf(server, { path: '/v1/event/list' })
@@ -61,7 +61,7 @@ test('blockingResponses() keeps all digits of an index, and blocks on index 1 wh
   await server.close()
 })
 
-test('blockingResponses() distinguishes responses by content hash when configured to', async () => {
+test('watchBlockingQuery() distinguishes responses by content hash when configured to', async () => {
   const server = await BlockingServer.start()
   server.set('one', { 'X-Consul-ContentHash': 'a1' })
   const next = answersOf(server, { path: '/v1/agent/service/web', by: 'hash' })
@@ -74,10 +74,10 @@ test('blockingResponses() distinguishes responses by content hash when configure
   await server.close()
 })
 
-test('blockingResponses() rejects a response without an index, and stops when its signal aborts', async () => {
+test('watchBlockingQuery() rejects a response without an index, and stops when its signal aborts', async () => {
   const server = await BlockingServer.start()
   server.set('<html>', {})
-  await assert.rejects(answersOf(server, { path: '/v1/x' })(), (error) => codeOf(error) === 'API_NO_INDEX')
+  await assert.rejects(answersOf(server, { path: '/v1/x' })(), (error) => errorCodeOf(error) === 'API_NO_INDEX')
   server.set('one', index('7'))
   const stop = new AbortController()
   const next = answersOf(server, { path: '/v1/x' }, stop.signal)

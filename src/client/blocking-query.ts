@@ -7,7 +7,7 @@
  */
 import { type Clock, sleep } from '#base'
 import { clientError } from './errors.ts'
-import type { ClientResponse, HttpClient, Query } from './http-client.ts'
+import type { ClientResponse, HttpClient, QueryParams } from './http-client.ts'
 import type { ApiResource } from './resources.ts'
 
 const DEFAULT_WAIT = '300s'
@@ -15,12 +15,12 @@ const DEFAULT_WAIT = '300s'
 const MIN_POLL_INTERVAL_MS = 1_000
 
 /** Sends one request. Rejects if the response is unusable or the query is cancelled. */
-export type SendQuery = (path: string, query: Query) => Promise<ClientResponse>
+export type SendQuery = (path: string, query: QueryParams) => Promise<ClientResponse>
 
 /** A blocking query: an API path, and how changes to its response are detected. */
 export interface BlockingQuery {
   readonly path: string
-  readonly query?: Query
+  readonly query?: QueryParams
   /** Whether the server blocks on the index (the default) or on a content hash. */
   readonly by?: 'index' | 'hash'
   /** The wait time of each request. */
@@ -28,14 +28,14 @@ export interface BlockingQuery {
 }
 
 /** A changed response, with the version that the next request blocks on. */
-export interface BlockingResponse {
+export interface BlockingQueryResponse {
   readonly response: ClientResponse
   /** The index or hash. It is a string because event indexes use all 64 bits. */
   readonly version: string
 }
 
 /** The dependencies of a blocking query: the request function, a clock and an abort signal. */
-export interface BlockingDependencies {
+export interface BlockingQueryDependencies {
   readonly ask: SendQuery
   readonly clock: Clock
   /** Cancels the query. The request function (`ask`) must also honor this signal. */
@@ -45,10 +45,10 @@ export interface BlockingDependencies {
 /**
  * Yields the current response and each changed response. @throws API_NO_INDEX; the signal's reason; errors from `ask`
  */
-export async function* blockingResponses(
+export async function* watchBlockingQuery(
   { path, query, by = 'index', wait = DEFAULT_WAIT }: BlockingQuery,
-  { ask, clock, signal }: BlockingDependencies,
-): AsyncGenerator<BlockingResponse, never> {
+  { ask, clock, signal }: BlockingQueryDependencies,
+): AsyncGenerator<BlockingQueryResponse, never> {
   let known = ''
   for (;;) {
     const startedMs = clock.nowMs()
@@ -63,17 +63,17 @@ export async function* blockingResponses(
 }
 
 /**
- * Yields the decoded current value of a resource and each changed value. @throws like blockingResponses() and
+ * Yields the decoded current value of a resource and each changed value. @throws like watchBlockingQuery() and
  * HttpClient.get()
  */
-export async function* watchValues<T>(
+export async function* watchApiResource<T>(
   client: HttpClient,
   resource: ApiResource<T>,
   how: Omit<BlockingQuery, 'path'>,
-  { clock, signal }: Omit<BlockingDependencies, 'ask'>,
+  { clock, signal }: Omit<BlockingQueryDependencies, 'ask'>,
 ): AsyncGenerator<T> {
   const ask: SendQuery = (path, query) => client.expect('GET', path, { query, signal })
-  const responses = blockingResponses({ ...how, path: resource.path }, { ask, clock, signal })
+  const responses = watchBlockingQuery({ ...how, path: resource.path }, { ask, clock, signal })
   for await (const { response } of responses) yield client.decode(resource, response)
 }
 

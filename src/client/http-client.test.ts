@@ -7,9 +7,16 @@ import { once } from 'node:events'
 import http from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { test } from 'node:test'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { DirEntry, list, string } from '#codec'
-import { AGENT_SELF, HttpClient, KEYRING, MEMBERS, nonNullList, SERVICES } from './index.ts'
+import {
+  AGENT_MEMBERS_RESOURCE,
+  AGENT_SELF_RESOURCE,
+  CATALOG_SERVICES_RESOURCE,
+  HttpClient,
+  KEYRING_RESOURCE,
+  nonNullList,
+} from './index.ts'
 
 type Handler = (request: http.IncomingMessage, response: http.ServerResponse) => void
 
@@ -87,11 +94,11 @@ test('expect() reports an unexpected status with the response body', async () =>
 
 test('request() reports an unreachable address and a response that is not JSON', async () => {
   const closed = new HttpClient({ address: 'http://127.0.0.1:9' })
-  await assert.rejects(closed.request('GET', '/v1/x'), (error) => codeOf(error) === 'API_UNREACHABLE')
+  await assert.rejects(closed.request('GET', '/v1/x'), (error) => errorCodeOf(error) === 'API_UNREACHABLE')
   closed.close()
   await withServer(
     (_request, response) => response.end('<html>'),
-    (client) => assert.rejects(client.json('GET', '/v1/x'), (error) => codeOf(error) === 'API_NOT_JSON'),
+    (client) => assert.rejects(client.json('GET', '/v1/x'), (error) => errorCodeOf(error) === 'API_NOT_JSON'),
   )
   assert.throws(() => new HttpClient({ address: 'ftp://x' }), { message: /HTTP address "ftp:\/\/x"/ })
 })
@@ -107,15 +114,15 @@ test('get() tolerates responses from other versions, and names a field that it c
   await withServer(
     (request, response) => response.end(answers[(request.url ?? '').split('?')[0] ?? '']),
     async (client) => {
-      const { Config, Stats } = await client.get(AGENT_SELF)
+      const { Config, Stats } = await client.get(AGENT_SELF_RESOURCE)
       assert.deepEqual([Config.Datacenter, Config.NodeName, Stats], ['dc1', '', {}])
-      assert.deepEqual(await client.get(MEMBERS), [])
+      assert.deepEqual(await client.get(AGENT_MEMBERS_RESOURCE), [])
       const [entry] = await client.get({ path: '/v1/kv/a', kind: nonNullList(DirEntry) })
       assert.equal(entry?.Flags, 2n ** 64n - 1n)
       const refused = (text: string) => (error: unknown) =>
-        codeOf(error) === 'API_ANSWER_SHAPE' && messageOf(error).endsWith(`: unexpected response: ${text}`)
-      await assert.rejects(client.get(SERVICES), refused('the body is array, not object'))
-      await assert.rejects(client.get(KEYRING), refused('[0].WAN is string, not bool'))
+        errorCodeOf(error) === 'API_ANSWER_SHAPE' && errorMessageOf(error).endsWith(`: unexpected response: ${text}`)
+      await assert.rejects(client.get(CATALOG_SERVICES_RESOURCE), refused('the body is array, not object'))
+      await assert.rejects(client.get(KEYRING_RESOURCE), refused('[0].WAN is string, not bool'))
     },
   )
 })
@@ -142,7 +149,7 @@ test('request() aborts on its signal and on its timeout', async () => {
       await assert.rejects(client.request('GET', '/v1/x', { signal: abort.signal }), { message: 'no longer wanted' })
       await assert.rejects(
         client.request('GET', '/v1/x', { timeoutMs: 20 }),
-        (error) => codeOf(error) === 'API_TIMEOUT',
+        (error) => errorCodeOf(error) === 'API_TIMEOUT',
       )
     },
   )

@@ -6,7 +6,7 @@
  */
 import http from 'node:http'
 import { pipeline, Readable } from 'node:stream'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import type { ApiResource } from './resources.ts'
@@ -66,11 +66,11 @@ export interface HttpClientOptions {
  * URL query parameters. `true` is sent as the bare name, `false` and undefined are omitted, and a list repeats the
  * name.
  */
-export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
+export type QueryParams = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
 /** Per-request options. Without `timeoutMs`, a blocking query's wait time is added to the default timeout. */
 export interface RequestOptions {
-  readonly query?: Query
+  readonly query?: QueryParams
   /** A Buffer, string or stream is sent as is; anything else is sent as JSON. */
   readonly body?: unknown
   readonly signal?: AbortSignal
@@ -120,7 +120,7 @@ function parseAddress(address: string): ServerAddress {
   }
 }
 
-function encodeQuery(query: Query): string {
+function encodeQuery(query: QueryParams): string {
   const pairs: string[] = []
   for (const [key, value] of Object.entries(query)) {
     if (value === undefined || value === false) continue
@@ -399,7 +399,7 @@ function encodeBody(body: unknown): string | Buffer | undefined {
   return JSON.stringify(body)
 }
 
-function waitMs(wait: Query[string]): number {
+function waitMs(wait: QueryParams[string]): number {
   const match = typeof wait === 'string' ? /^(\d+)(ms|s|m)$/.exec(wait) : null
   const units: Record<string, number> = { ms: 1, s: 1_000, m: 60_000 }
   return match ? Number(match[1]) * (units[match[2] ?? ''] ?? 0) * 1.07 : 320_000
@@ -410,12 +410,12 @@ function waitMs(wait: Query[string]): number {
  * ("Request decode failed").
  */
 function schemaProblem(error: unknown): string {
-  if (!codecError.is(error, 'JSON_TYPE')) return messageOf(error)
+  if (!codecError.is(error, 'JSON_TYPE')) return errorMessageOf(error)
   const { path, got, wanted } = error.facts
   return `${path === '' ? 'the body' : path} is ${got}, not ${wanted}`
 }
 
 function reasonOf(error: unknown): string {
-  if (codeOf(error) === 'ECONNREFUSED') return 'connection refused'
-  return messageOf(error) || (codeOf(error) ?? 'connection failed')
+  if (errorCodeOf(error) === 'ECONNREFUSED') return 'connection refused'
+  return errorMessageOf(error) || (errorCodeOf(error) ?? 'connection failed')
 }

@@ -2,7 +2,7 @@
  * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
  */
 
-export { type BlockingQuery, blockingResponses, type SendQuery, watchValues } from './blocking-query.ts'
+export { type BlockingQuery, type SendQuery, watchApiResource, watchBlockingQuery } from './blocking-query.ts'
 export { type RequestHeaders, withContentLength } from './body-length.ts'
 export { clientError } from './errors.ts'
 export {
@@ -11,11 +11,11 @@ export {
   HttpClient,
   type HttpClientOptions,
   MAX_RESPONSE_BYTES,
-  type Query,
+  type QueryParams,
   type RequestOptions,
 } from './http-client.ts'
-export { LoginClient, type LoginOptions } from './login-client.ts'
+export { AutoLoginHttpClient, type LoginOptions } from './login-client.ts'
 export * from './resources.ts'
 export * from './response-schemas.ts'
-export { deriveRotationId, ROTATION_STATUS } from './rotation.ts'
+export { deriveRotationId, ROTATION_STATUS_RESOURCE } from './rotation.ts'
 export { watchWithRetry } from './watch-with-retry.ts'

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { decodeFileText } from '#codec'
 import { clientError } from './errors.ts'
 import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
-import { LOGIN } from './resources.ts'
+import { ACL_LOGIN_RESOURCE } from './resources.ts'
 
 /** The auth method to log in with, and the location of its credential. */
 export interface LoginOptions {
@@ -23,7 +23,7 @@ export interface LoginOptions {
 const UNKNOWN_TOKEN = /ACL not found/
 
 /** An HttpClient that sends the token from its login, unless a request specifies its own token. */
-export class LoginClient extends HttpClient {
+export class AutoLoginHttpClient extends HttpClient {
   readonly #login: LoginOptions
   #token: Promise<string> | undefined
 
@@ -76,10 +76,10 @@ export class LoginClient extends HttpClient {
       Meta: meta,
     }
     const query = datacenter === undefined ? {} : { dc: datacenter }
-    const response = await super.request('POST', LOGIN.path, { body, query, token: '' })
+    const response = await super.request('POST', ACL_LOGIN_RESOURCE.path, { body, query, token: '' })
     const failed = (reason: string) => clientError('LOGIN_FAILED', { method, reason })
     if (response.status !== 200) throw failed(response.body.toString('utf8').trim())
-    const { SecretID } = this.decode(LOGIN, response, 'POST')
+    const { SecretID } = this.decode(ACL_LOGIN_RESOURCE, response, 'POST')
     if (SecretID === '') throw failed('the response contains no token')
     return SecretID
   }

@@ -1,7 +1,7 @@
 /**
  * Typed API resources that several clients use. Each is a path with the schema of its response.
  *
- * `HttpClient.get()` fetches a resource and `watchValues()` watches it. A resource with only one user is declared next
+ * `HttpClient.get()` fetches a resource and `watchApiResource()` watches it. A resource with only one user is declared next
  * to that user.
  */
 import {
@@ -23,7 +23,7 @@ import {
 import {
   AgentSelf,
   CallDiagnosis,
-  ExplainedChain,
+  ChainExplanation,
   FederationStatus,
   Member,
   nonNullList,
@@ -42,13 +42,16 @@ export function encodePathSegment(text: string): string {
 }
 
 /** The agent's own configuration and statistics. */
-export const AGENT_SELF: ApiResource<AgentSelf> = { path: '/v1/agent/self', kind: AgentSelf }
+export const AGENT_SELF_RESOURCE: ApiResource<AgentSelf> = { path: '/v1/agent/self', kind: AgentSelf }
 
 /** The members of the LAN pool. With `?wan`, the servers of all datacenters. */
-export const MEMBERS: ApiResource<readonly Member[]> = { path: '/v1/agent/members', kind: nonNullList(Member) }
+export const AGENT_MEMBERS_RESOURCE: ApiResource<readonly Member[]> = {
+  path: '/v1/agent/members',
+  kind: nonNullList(Member),
+}
 
 /** A datacenter's service names, each with the tags of its instances. */
-export const SERVICES = { path: '/v1/catalog/services', kind: nonNullMap(list(string)) } as const
+export const CATALOG_SERVICES_RESOURCE = { path: '/v1/catalog/services', kind: nonNullMap(list(string)) } as const
 
 /** The instances of a service, regardless of health. */
 export const serviceInstancesResource = (service: string): ApiResource<readonly ServiceNode[]> => ({
@@ -63,46 +66,52 @@ export const serviceHealthResource = (service: string): ApiResource<readonly Che
 })
 
 /** All intentions of the mesh. */
-export const INTENTIONS: ApiResource<readonly Intention[]> = {
+export const INTENTIONS_RESOURCE: ApiResource<readonly Intention[]> = {
   path: '/v1/connect/intentions',
   kind: nonNullList(Intention),
 }
 
 /** The federation status. Only Hanse servers support it. */
-export const FEDERATION_STATUS: ApiResource<FederationStatus> = {
+export const FEDERATION_STATUS_RESOURCE: ApiResource<FederationStatus> = {
   path: '/v1/internal/federation-status',
   kind: FederationStatus,
 }
 
 /** The diagnosis of a call from `source` to `destination`. Only Hanse servers support it. */
-export const CALL_DIAGNOSIS: ApiResource<CallDiagnosis> = {
+export const CALL_DIAGNOSIS_RESOURCE: ApiResource<CallDiagnosis> = {
   path: '/v1/internal/troubleshoot/call',
   kind: CallDiagnosis,
 }
 
 /** An explanation of a service's discovery chain, optionally for one `source`. Only Hanse servers support it. */
-export const chainExplanationResource = (service: string): ApiResource<ExplainedChain> => ({
+export const explainDiscoveryChainResource = (service: string): ApiResource<ChainExplanation> => ({
   path: `/v1/internal/troubleshoot/chain/${encodePathSegment(service)}`,
-  kind: ExplainedChain,
+  kind: ChainExplanation,
 })
 
 /** The proxies connected to a datacenter's servers. Only Hanse servers support it. */
-export const PROXIES: ApiResource<ProxiesReply> = { path: '/v1/internal/proxies', kind: ProxiesReply }
+export const CONNECTED_PROXIES_RESOURCE: ApiResource<ProxiesReply> = {
+  path: '/v1/internal/proxies',
+  kind: ProxiesReply,
+}
 
 /** The observed traffic of all datacenters. Only Hanse servers support it. */
-export const TRAFFIC: ApiResource<TrafficSummary> = { path: '/v1/internal/traffic', kind: TrafficSummary }
+export const TRAFFIC_SUMMARY_RESOURCE: ApiResource<TrafficSummary> = {
+  path: '/v1/internal/traffic',
+  kind: TrafficSummary,
+}
 
 /** The gossip keys of every pool. */
-export const KEYRING: ApiResource<readonly KeyringResponse[]> = {
+export const KEYRING_RESOURCE: ApiResource<readonly KeyringResponse[]> = {
   path: '/v1/operator/keyring',
   kind: nonNullList(KeyringResponse),
 }
 
 /** The login endpoint. Send it with POST; the response is the new token. */
-export const LOGIN: ApiResource<ACLToken> = { path: '/v1/acl/login', kind: ACLToken }
+export const ACL_LOGIN_RESOURCE: ApiResource<ACLToken> = { path: '/v1/acl/login', kind: ACLToken }
 
 /** The ACL token that the request is made with. */
-export const ACL_TOKEN_SELF: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
+export const ACL_TOKEN_SELF_RESOURCE: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
 
 /** An ACL policy by name. */
 export const aclPolicyResource = (name: string): ApiResource<ACLPolicy> => ({
@@ -123,7 +132,7 @@ export const authMethodResource = (name: string): ApiResource<ACLAuthMethod> => 
 })
 
 /** The ACL binding rules. `?authmethod=` limits them to one auth method. */
-export const BINDING_RULES: ApiResource<readonly ACLBindingRule[]> = {
+export const BINDING_RULES_RESOURCE: ApiResource<readonly ACLBindingRule[]> = {
   path: '/v1/acl/binding-rules',
   kind: nonNullList(ACLBindingRule),
 }

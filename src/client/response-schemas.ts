@@ -142,10 +142,10 @@ export const CallDiagnosis = struct('CallDiagnosis', {
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 
-/** An explanation of a service's discovery chain: the wire form of `ExplainedChain` in troubleshoot/. */
-export const ExplainedChain = struct('ExplainedChain', {
+/** An explanation of a service's discovery chain: the wire form of `ChainExplanation` in troubleshoot/. */
+export const ChainExplanation = struct('ExplainedChain', {
   Service: string,
   Datacenter: string,
   Lines: nonNullList(struct('Line', { Depth: int, Text: string, Source: string })),
 })
-export type ExplainedChain = ReturnType<typeof ExplainedChain.of>
+export type ChainExplanation = ReturnType<typeof ChainExplanation.of>

@@ -9,7 +9,10 @@ import type { ApiResource } from './resources.ts'
  * The status of the current or most recent rotation. With `?target=`, the response also includes the plan for rotating
  * that kind of trust material.
  */
-export const ROTATION_STATUS: ApiResource<RotationStatus> = { path: '/v1/federation/rotation', kind: RotationStatus }
+export const ROTATION_STATUS_RESOURCE: ApiResource<RotationStatus> = {
+  path: '/v1/federation/rotation',
+  kind: RotationStatus,
+}
 
 /**
  * Derives a rotation's ID from the secret of the management token that the rotation creates. The primary datacenter

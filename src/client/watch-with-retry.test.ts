@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { messageOf, seededRandom, systemClock } from '#base'
-import { blockingResponses, type SendQuery, watchWithRetry } from './index.ts'
+import { errorMessageOf, seededRandom, systemClock } from '#base'
+import { type SendQuery, watchBlockingQuery, watchWithRetry } from './index.ts'
 import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: number) => ({ 'X-Consul-Index': String(value) })
@@ -21,7 +21,7 @@ async function following(take: (text: string) => unknown = () => undefined) {
     onTold()
   }
   const ask: SendQuery = (path, query) => server.client.expect('GET', path, { query, signal })
-  const open = () => blockingResponses({ path: '/v1/x' }, { ask, clock: systemClock, signal })
+  const open = () => watchBlockingQuery({ path: '/v1/x' }, { ask, clock: systemClock, signal })
   const ended = watchWithRetry(open, {
     clock: systemClock,
     random: seededRandom(1),
@@ -31,7 +31,7 @@ async function following(take: (text: string) => unknown = () => undefined) {
       await take(answer.body.toString())
       tell(answer.body.toString())
     },
-    onFailure: (error) => tell(`failed: ${messageOf(error)}`),
+    onFailure: (error) => tell(`failed: ${errorMessageOf(error)}`),
     onRecovery: () => tell('recovered'),
   })
   const says = async (line: RegExp) => {

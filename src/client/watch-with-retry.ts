@@ -4,7 +4,7 @@
  * When the source or `onValue` fails, the source is reopened after a backoff, and its first value covers anything that
  * was missed. A repeated failure is reported only once, as is the recovery.
  */
-import { Backoff, type BackoffLimits, type Clock, messageOf, type Random, sleep } from '#base'
+import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Random, sleep } from '#base'
 
 /** The callbacks and the retry backoff of a watch. */
 export interface WatchWithRetryOptions<T> {
@@ -49,8 +49,8 @@ export async function watchWithRetry<T>(
     } catch (error) {
       if (signal.aborted) return
       const pauseMs = backoff.nextMs()
-      if (messageOf(error) !== reported) onFailure(error, pauseMs)
-      reported = messageOf(error)
+      if (errorMessageOf(error) !== reported) onFailure(error, pauseMs)
+      reported = errorMessageOf(error)
       await sleep(clock, pauseMs, signal).catch(() => undefined)
     }
   }

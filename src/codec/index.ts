@@ -2,8 +2,8 @@
  * Pure encoders and decoders: the wire protocol's msgpack dialect, protobuf, schemas, LZW, certificates, HCL and
  * filters.
  */
-export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr/bexpr.ts'
-export { FilterBudget } from './bexpr/bexpr-budget.ts'
+export { checkFilterSyntax, compileFilter, type FilterFields, type FilterPredicate } from './bexpr/bexpr.ts'
+export { FilterEvaluationBudget } from './bexpr/bexpr-budget.ts'
 export { compileRegex } from './bexpr/bexpr-regex.ts'
 export { codecError } from './errors.ts'
 export { decodeFileText, decodePemFileText } from './file-text.ts'
@@ -12,15 +12,15 @@ export { encodeGoJson, goJsonError, parseGoJson, parseJson } from './json/go-jso
 export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
 export { compressLzw, decompressLzw } from './lzw.ts'
 export {
-  MAX_DEPTH,
+  MAX_DECODE_DEPTH,
   MSGPACK_REQUEST_LIMITS,
   type MsgpackLimits,
   MsgpackReader,
-  type OnUndecodableRecord,
+  type UndecodableRecordHandler,
 } from './msgpack/msgpack-reader.ts'
-export { type MsgpackValue, writeValue } from './msgpack/msgpack-value.ts'
+export { type MsgpackValue, writeMsgpackValue } from './msgpack/msgpack-value.ts'
 export { MsgpackWriter } from './msgpack/msgpack-writer.ts'
-export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
+export type { InferProtobufMessage, ProtobufMessage } from './protobuf/protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileCapturingRegex } from './regex/regex-groups.ts'
@@ -73,7 +73,7 @@ export type { DecodeProblems } from './shapes/config-entry-fields.ts'
 export * from './shapes/connect.ts'
 export * from './shapes/coordinate.ts'
 export * from './shapes/dataplane.ts'
-export { DescriptorNames, DescriptorSet } from './shapes/descriptors.ts'
+export { FileDescriptorNames, FileDescriptorSet } from './shapes/descriptors.ts'
 export * from './shapes/envoy-extensions.ts'
 export * from './shapes/etcd.ts'
 export * from './shapes/federation.ts'
@@ -104,37 +104,37 @@ export * from './shapes/usage.ts'
 export * from './shapes/user-event.ts'
 export * from './shapes/virtual-ip.ts'
 export {
-  CA_DAYS_DEFAULT,
-  CERTIFICATE_DAYS_DEFAULT,
   type CertificateOptions,
   createCertificate,
   createCertificateAuthority,
-  type PemPair,
+  DEFAULT_CA_VALIDITY_DAYS,
+  DEFAULT_CERT_VALIDITY_DAYS,
+  type PemCertAndKey,
 } from './x509/x509.ts'
 export { asTrustAnchor } from './x509/x509-anchor.ts'
-export { distinguishedName, EMPTY_NAME } from './x509/x509-build.ts'
+export { EMPTY_DISTINGUISHED_NAME, encodeDistinguishedName } from './x509/x509-build.ts'
 export { checkTlsIdentity } from './x509/x509-check.ts'
-export { findCertChainProblem, maxPathLength } from './x509/x509-constraints.ts'
+export { findCertChainProblem, readPathLenConstraint } from './x509/x509-constraints.ts'
 export {
+  type CertificateSigner,
+  computeMeshKeyIdentifier,
   createSigner,
   encodeMeshSubject,
   issueMeshCertificate,
-  issueSelfSigned,
-  meshKeyIdentifier,
-  type Signer,
-  serialBytes,
+  issueSelfSignedCertificate,
+  serialNumberToBytes,
   signerFromPem,
 } from './x509/x509-issue.ts'
 export {
   certificatesFromPem,
+  parseRawSubjectAndKeyIds,
   privateKeyFromPem,
-  rawSubjectAndKeyIds,
   splitPem,
   summarizeCertificate,
 } from './x509/x509-read.ts'
 export {
   type CertificateRequest,
+  type CertificateRequestOptions,
   createCertificateRequest,
   parseCertificateRequest,
-  type RequestOptions,
 } from './x509/x509-request.ts'

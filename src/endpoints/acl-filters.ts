@@ -4,11 +4,16 @@
  * An instance is visible if both its node and its service are readable. A check is visible if its node and, for a
  * service check, its service are readable. Hidden records are omitted without an error.
  */
-import { isUuid, type ReadCoverage } from '#acl'
+import { isUuid, type ReadPermissionScope } from '#acl'
 import type { CheckServiceNode, HealthCheck, NodeInfo, ServiceSpecificRequest } from '#codec'
-import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from './permissions.ts'
+import {
+  type AclFilteredReply,
+  type AclPermissions,
+  filterVisibleItems,
+  type TokenAgnosticPermissions,
+} from './permissions.ts'
 
-export function canReadInstance({ allows }: SharedPermissions, node: string, service: string): boolean {
+export function canReadInstance({ allows }: TokenAgnosticPermissions, node: string, service: string): boolean {
   return allows.nodeRead(node) && allows.serviceRead(service)
 }
 
@@ -17,12 +22,15 @@ export function requireServiceRead({ ServiceName }: ServiceSpecificRequest, perm
   permissions.need(permissions.allows.serviceRead(ServiceName), 'service:read', ServiceName)
 }
 
-export function canReadCheck({ allows }: SharedPermissions, check: HealthCheck): boolean {
+export function canReadCheck({ allows }: TokenAgnosticPermissions, check: HealthCheck): boolean {
   return allows.nodeRead(check.Node) && (check.ServiceName === '' || allows.serviceRead(check.ServiceName))
 }
 
 /** Returns whether the token may see a `CheckServiceNode`. */
-export function canReadCheckServiceNode(permissions: SharedPermissions, { Node, Service }: CheckServiceNode): boolean {
+export function canReadCheckServiceNode(
+  permissions: TokenAgnosticPermissions,
+  { Node, Service }: CheckServiceNode,
+): boolean {
   return canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
 }
 
@@ -32,51 +40,53 @@ export function canReadCheckServiceNode(permissions: SharedPermissions, { Node, 
  */
 export function aclReadCoverageForNode(
   { Node }: { readonly Node: string },
-  { allows }: SharedPermissions,
-): ReadCoverage {
+  { allows }: TokenAgnosticPermissions,
+): ReadPermissionScope {
   return isUuid(Node) ? 'all' : allows.readCoverage('node', Node)
 }
 
 /** Returns whether the token may see the whole catalog (`all`) or only part of it (`some`). */
-export function aclReadCoverageForCatalog({ allows }: SharedPermissions): ReadCoverage {
+export function aclReadCoverageForCatalog({ allows }: TokenAgnosticPermissions): ReadPermissionScope {
   return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
 }
 
 /** Returns whether the token may see all, some or none of a service's instances. */
 export function aclReadCoverageForService(
   { ServiceName }: { readonly ServiceName: string },
-  { allows }: SharedPermissions,
-): ReadCoverage {
+  { allows }: TokenAgnosticPermissions,
+): ReadPermissionScope {
   return allows.readCoverage('service', ServiceName)
 }
 
-export function visibleChecks<R extends { readonly HealthChecks: readonly HealthCheck[] | null }>(
+export function filterChecksByAcl<R extends { readonly HealthChecks: readonly HealthCheck[] | null }>(
   reply: R,
-  permissions: SharedPermissions,
-): FilteredReply<R> {
-  const { items, filtered } = filterVisible(reply.HealthChecks, (check) => canReadCheck(permissions, check))
+  permissions: TokenAgnosticPermissions,
+): AclFilteredReply<R> {
+  const { items, filtered } = filterVisibleItems(reply.HealthChecks, (check) => canReadCheck(permissions, check))
   return { reply: filtered ? { ...reply, HealthChecks: items } : reply, filtered }
 }
 
-export function visibleInstances<R extends { readonly Nodes: readonly CheckServiceNode[] | null }>(
+export function filterInstancesByAcl<R extends { readonly Nodes: readonly CheckServiceNode[] | null }>(
   reply: R,
-  permissions: SharedPermissions,
-): FilteredReply<R> {
-  const { items, filtered } = filterVisible(reply.Nodes, (instance) => canReadCheckServiceNode(permissions, instance))
+  permissions: TokenAgnosticPermissions,
+): AclFilteredReply<R> {
+  const { items, filtered } = filterVisibleItems(reply.Nodes, (instance) =>
+    canReadCheckServiceNode(permissions, instance),
+  )
   return { reply: filtered ? { ...reply, Nodes: items } : reply, filtered }
 }
 
 /** Removes the nodes, services and checks that the token may not see. */
-export function visibleNodeInfos<R extends { readonly Dump: readonly NodeInfo[] | null }>(
+export function filterNodeInfosByAcl<R extends { readonly Dump: readonly NodeInfo[] | null }>(
   reply: R,
-  permissions: SharedPermissions,
-): FilteredReply<R> {
-  const nodes = filterVisible(reply.Dump, ({ Node }) => permissions.allows.nodeRead(Node))
+  permissions: TokenAgnosticPermissions,
+): AclFilteredReply<R> {
+  const nodes = filterVisibleItems(reply.Dump, ({ Node }) => permissions.allows.nodeRead(Node))
   let filtered = nodes.filtered
   const Dump =
     nodes.items?.map((info) => {
-      const services = filterVisible(info.Services, ({ Service }) => permissions.allows.serviceRead(Service))
-      const checks = filterVisible(info.Checks, (check) => canReadCheck(permissions, check))
+      const services = filterVisibleItems(info.Services, ({ Service }) => permissions.allows.serviceRead(Service))
+      const checks = filterVisibleItems(info.Checks, (check) => canReadCheck(permissions, check))
       filtered ||= services.filtered || checks.filtered
       return services.filtered || checks.filtered ? { ...info, Services: services.items, Checks: checks.items } : info
     }) ?? null

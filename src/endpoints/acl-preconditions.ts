@@ -6,7 +6,7 @@
  * through a server that has not seen the change yet.
  */
 import type { State, Watch } from '#state'
-import { podRegistrationsOf } from './acl/pod-permissions.ts'
+import { readTokenPodRegistrations } from './acl/pod-permissions.ts'
 
 /**
  * Maximum number of a token's roles that become write preconditions; the same limit applies to the token's policies. A
@@ -17,16 +17,16 @@ const MAX_LINKS = 32
 const MAX_POD_REGISTRATIONS = 8
 
 /** The subset of `State` that an operation may use. */
-export type CallState = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
+export type StateAccess = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
 
 /** Returns a watch on the token, its roles, the policies linked to either, and its pod's registrations. */
-export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string): Watch {
+export function watchAclPreconditions(state: Pick<State, 'read'>, accessor: string): Watch {
   return state.read((tx) => {
     const token = tx.aclTokens.get(accessor)
     const roles = (token?.Roles ?? []).slice(0, MAX_LINKS).map(({ ID }) => tx.aclRoles.get(ID))
     const policies = [token, ...roles].flatMap((holder) => holder?.Policies ?? [])
     for (const { ID } of policies.slice(0, MAX_LINKS)) tx.aclPolicies.get(ID)
-    const registrations = token === undefined ? [] : podRegistrationsOf(tx, token)
+    const registrations = token === undefined ? [] : readTokenPodRegistrations(tx, token)
     for (const { node, service } of registrations.slice(0, MAX_POD_REGISTRATIONS))
       tx.services.get(node.Node, service.ID)
   }).watch
@@ -37,7 +37,7 @@ export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string)
  * throws STATE_GROUNDS_CHANGED and the call must be authorized again. After the first write succeeds, the call
  * continues even if the token's permissions change.
  */
-export function withAclPreconditions(state: State, preconditions: Watch): CallState {
+export function withAclPreconditions(state: State, preconditions: Watch): StateAccess {
   let begun = false
   return {
     read: (query) => state.read(query),

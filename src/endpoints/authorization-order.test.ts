@@ -24,7 +24,7 @@ import { seedAcls } from './acl/bootstrap.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as health from './catalog/health.ts'
 import * as kvs from './kv/kvs.ts'
-import { allOperations } from './operations.ts'
+import { allRpcOperations } from './operations.ts'
 import { type Federation, federation } from './testing/fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
@@ -65,7 +65,7 @@ type Wishes = Readonly<Record<string, unknown>>
 
 /** Returns the reply as text, including its index. */
 async function ask(name: string, wishes: Wishes, Token: string): Promise<string> {
-  const operation = allOperations.find((each) => each.name === name)
+  const operation = allRpcOperations.find((each) => each.name === name)
   assert.ok(operation !== undefined)
   const body = encode(operation.args, { ...Object(operation.args).of(), ...wishes, Token })
   const bytes = await dc.of('dc1').endpoints.handle(name, body, { remote: 'test' })

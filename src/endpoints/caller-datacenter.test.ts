@@ -3,15 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { decode, EmptyReadRequest, encode, string } from '#codec'
 import { netError } from '#net'
-import { ANY_DATACENTER, callOperation } from './operation.ts'
-import type { ServersPort } from './ports.ts'
+import { ANY_DATACENTER, defineCallOperation } from './operation.ts'
+import type { ServerCluster } from './operation-dependencies.ts'
 import { createLeaderForwarder } from './routing.ts'
 import { federation } from './testing/fixture.ts'
 
-const whoCalls = callOperation({
+const whoCalls = defineCallOperation({
   name: 'Test.WhoCalls',
   args: EmptyReadRequest,
   reply: string,
@@ -36,8 +36,8 @@ async function datacenters(context: TestContext) {
 }
 
 /** Simulates a follower in dc1 that forwards a call from dc3 to its leader. */
-async function throughFollower(callLeader: ServersPort['callLeader']): Promise<string> {
-  const servers = { leading: false, callLeader } as ServersPort
+async function throughFollower(callLeader: ServerCluster['callLeader']): Promise<string> {
+  const servers = { leading: false, callLeader } as ServerCluster
   const forward = createLeaderForwarder(whoCalls, servers, serverOf('dc3'), 'dc1') ?? assert.fail()
   return decode(string, await forward(BODY))
 }
@@ -58,7 +58,7 @@ test('a leader of an earlier release gets the plain call', async () => {
 test('a datacenter can neither name another caller nor have another datacenter call for it', async (context) => {
   const all = await datacenters(context)
   const call = (at: string, method: string) =>
-    all.of(at).endpoints.handle(method, BODY, serverOf('dc3')).then(String, messageOf)
+    all.of(at).endpoints.handle(method, BODY, serverOf('dc3')).then(String, errorMessageOf)
   assert.match(await call('dc1', `${whoCalls.name}@dc2`), /only servers of datacenter "dc1"/)
   assert.match(await call('dc2', whoCalls.name), /only servers of datacenter "dc2"/)
   assert.deepEqual(all.of('dc2').sent, [])

@@ -16,7 +16,7 @@ export function appendCallerDatacenter(method: string, datacenter: string): stri
 }
 
 /** Returns the operation's name, without the caller's datacenter. */
-export function operationNameOf(method: string): string {
+export function stripCallerDatacenter(method: string): string {
   const at = method.indexOf(SEPARATOR)
   return at < 0 ? method : method.slice(0, at)
 }
@@ -25,8 +25,8 @@ export function operationNameOf(method: string): string {
  * Returns the context of the original caller.
  * @throws SERVERS_ONLY if anyone but a server of this datacenter claims to forward a call
  */
-export function originalCaller(method: string, context: RpcCallerContext, datacenter: string): RpcCallerContext {
-  const operation = operationNameOf(method)
+export function resolveOriginalCaller(method: string, context: RpcCallerContext, datacenter: string): RpcCallerContext {
+  const operation = stripCallerDatacenter(method)
   if (operation === method) return context
   if (!context.isServerOf?.(datacenter)) {
     throw endpointError('SERVERS_ONLY', { operation, datacenter, remote: context.remote })

@@ -3,15 +3,15 @@
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { QueryCacheLimits } from '#cache'
-import type { OnUndecodableRecord } from '#codec'
+import type { UndecodableRecordHandler } from '#codec'
 import type { State } from '#state'
-import type { AclPort } from './acl-port.ts'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AuditLog } from './audit/audit-log.ts'
 import type { AnyOperation } from './operation.ts'
-import type { Ports, Router } from './ports.ts'
+import type { OperationDependencies, RpcRouter } from './operation-dependencies.ts'
 import type { QueryTimeouts } from './timeouts.ts'
 
-export interface EndpointsOptions {
+export interface RpcEndpointsOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled; true by default. */
@@ -22,8 +22,8 @@ export interface EndpointsOptions {
    */
   readonly bootstrapDefaults?: Readonly<Record<string, boolean>>
   readonly state: State
-  readonly router: Router
-  readonly ports: Ports
+  readonly router: RpcRouter
+  readonly ports: OperationDependencies
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -36,7 +36,7 @@ export interface EndpointsOptions {
   /** Query timeouts, from `default_query_time`, `max_query_time` and `limits.rpc_client_timeout`. */
   readonly waits?: QueryTimeouts
   /** ACL settings. If unset, everything is allowed. */
-  readonly acl?: AclPort
+  readonly acl?: AclSettingsAndTokens
   /** Unset if the audit log is off. */
   readonly audit?: AuditLog | undefined
   /** Additional operations that other modules provide. */
@@ -58,7 +58,7 @@ export interface CallOptions {
    * Called for each undecodable record in another datacenter's response. If this callback is unset, an undecodable
    * record fails the call.
    */
-  readonly onUnreadable?: OnUndecodableRecord
+  readonly onUnreadable?: UndecodableRecordHandler
   /** The client's address, used to share blocking query slots fairly. Empty for the server's internal calls. */
   readonly remoteAddress?: string
   /** The datacenter in the client's server certificate; unset if the client has presented none. */

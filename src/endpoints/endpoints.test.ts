@@ -15,12 +15,12 @@ import {
   Node,
   NodeService,
   QuerySource,
-  writeValue,
+  writeMsgpackValue,
 } from '#codec'
 import { UnknownMethodError } from '#net'
 import * as families from './index.ts'
-import { allOperations, catalog, federationState, health, kvs, status } from './index.ts'
-import { readOperation } from './operation.ts'
+import { allRpcOperations, catalog, federationState, health, kvs, status } from './index.ts'
+import { defineReadOperation } from './operation.ts'
 import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
 
 let both: Federation
@@ -57,9 +57,9 @@ function put(where: Datacenter, key: string, value: string, Datacenter = ''): Pr
   return where.endpoints.call(kvs.apply, kvs.apply.args.of({ Op: 'set', Datacenter, DirEnt }))
 }
 
-test('allOperations lists every exported operation exactly once, by its wire name', () => {
-  const names = allOperations.map(({ name }) => name)
-  const listed: ReadonlySet<unknown> = new Set(allOperations)
+test('allRpcOperations lists every exported operation exactly once, by its wire name', () => {
+  const names = allRpcOperations.map(({ name }) => name)
+  const listed: ReadonlySet<unknown> = new Set(allRpcOperations)
   const missing = Object.entries(families)
     .flatMap(([name, family]) =>
       typeof family === 'object' ? Object.entries(family).map((each) => [name, ...each]) : [],
@@ -75,7 +75,7 @@ test('allOperations lists every exported operation exactly once, by its wire nam
 test('handle() accepts the 64-bit durations and indexes that Consul sends with every DNS lookup', async () => {
   await register(dc1, 'old')
   const asked = new MsgpackWriter()
-  writeValue(asked, {
+  writeMsgpackValue(asked, {
     ServiceName: 'old',
     AllowStale: true,
     MaxStaleDuration: 315_360_000_000_000_000n,
@@ -344,7 +344,7 @@ test('handle() forwards a call for a third datacenter', async () => {
 
 test('a query runs once for any number of filters, and a change wakes the waiters of every filter', async () => {
   let lookups = 0
-  const counted = readOperation({
+  const counted = defineReadOperation({
     name: 'Test.Nodes',
     args: DCSpecificRequest,
     reply: IndexedNodes,

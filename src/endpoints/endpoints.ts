@@ -6,78 +6,84 @@
  *
  * Source: docs/protocol/rpc.md §6 to §9.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { CachedResult } from '#cache'
-import { clientKeyOf, type WaiterSlots } from '#cache'
+import { type BlockingQueryLimiter, blockingQueryClientKey } from '#cache'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { RateLimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
-import { createCompromiseCutoffGuard } from './acl/exposure.ts'
+import { createCompromiseCutoffGuard } from './acl/compromise-cutoff.ts'
 import { tokenRead } from './acl/tokens.ts'
-import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { withAclPreconditions } from './acl-preconditions.ts'
-import { datacenterOf, isLookupBySecret, rpcServiceName, tokenOf, withToken } from './addressing.ts'
-import { AuditedCalls } from './audit/audited-calls.ts'
-import { operationNameOf, originalCaller } from './caller-datacenter.ts'
-import { distancesFrom } from './catalog/distances.ts'
-import type { CallOptions, EndpointsOptions, RpcCallerContext } from './endpoints-options.ts'
+import { ACLS_DISABLED_SETTINGS, type AclSettingsAndTokens, isDefaultIntentionAllow } from './acl-settings.ts'
+import {
+  datacenterFromArgs,
+  isTokenLookupBySecret,
+  rpcServiceName,
+  tokenFromArgs,
+  withFallbackToken,
+} from './addressing.ts'
+import { RpcAuditor } from './audit/audited-calls.ts'
+import { resolveOriginalCaller, stripCallerDatacenter } from './caller-datacenter.ts'
+import { createNodeRttEstimator } from './catalog/distances.ts'
+import type { CallOptions, RpcCallerContext, RpcEndpointsOptions } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
-import { type ForwardableOperation, Forwarder } from './forwarder.ts'
-import { ALWAYS_FRESH, catchUpWithStore, type LeaderContact, withLeaderContact } from './freshness.ts'
-import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
+import { type ForwardableOperation, RpcForwarder } from './forwarder.ts'
+import { catchUpWithStore, type LeaderContact, UP_TO_DATE_LEADER_CONTACT, withLeaderContact } from './freshness.ts'
+import { DEFAULT_MAX_KV_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_SESSION_TTL_MS } from './kv/session.ts'
 import { withPrimaryDatacenterGetter } from './live-primary.ts'
-import { LocalReads } from './local-reads.ts'
+import { LocalReadExecutor } from './local-reads.ts'
 import { filterDelegatedReply, memberCredentialForForwarding } from './members/delegation.ts'
 import { MemberAccessControl } from './members/member-access.ts'
-import { isDelegatedWrite } from './members/member-rights.ts'
+import { isMemberCredentialWrite } from './members/member-allowlist.ts'
 import { withMemberWriteLimits } from './members/member-writes.ts'
 import { RequestPermissionResolver } from './members/request-permissions.ts'
 import type {
   AnyOperation,
   CallContext,
   CallOperation,
-  ReadArgs,
+  OperationArgs,
   ReadContext,
   ReadOperation,
-  RoutedArgs,
+  ReadOperationArgs,
 } from './operation.ts'
-import { recordLatency } from './operation-times.ts'
-import { allOperations } from './operations.ts'
+import { recordLatency } from './operation-latency.ts'
+import { allRpcOperations } from './operations.ts'
 import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import { PrimaryVerifier } from './primary-verifier.ts'
-import { sourceNodeOf } from './query-key.ts'
+import { sourceNodeForDistanceSort } from './query-key.ts'
 import {
   authorizeServerOnlyCall,
   createLeaderForwarder,
-  forwardingTarget,
+  datacenterToForwardTo,
   type RoutingContext,
   rejectMisdirectedPrimaryCall,
   rejectRelayedServerCall,
 } from './routing.ts'
-import { Snapshots } from './snapshot/snapshots.ts'
+import { SnapshotManager } from './snapshot/snapshots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 import { TokenResolver } from './token-resolver.ts'
 import { withWriteFence } from './write-fence.ts'
 
 /** Runs RPC operations, both for components inside this server and for incoming RPC calls. */
-export class Endpoints {
+export class RpcEndpoints {
   readonly datacenter: string
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
-  readonly bootstrapDefaults: EndpointsOptions['bootstrapDefaults']
-  readonly #options: EndpointsOptions
-  readonly acl: AclPort
-  readonly snapshots: Snapshots
+  readonly bootstrapDefaults: RpcEndpointsOptions['bootstrapDefaults']
+  readonly #options: RpcEndpointsOptions
+  readonly acl: AclSettingsAndTokens
+  readonly snapshots: SnapshotManager
   readonly #primaryVerifier: PrimaryVerifier
   readonly #tokens: TokenResolver
   readonly #members: MemberAccessControl
   readonly #permissions: RequestPermissionResolver
-  readonly #forwarder: Forwarder
+  readonly #forwarder: RpcForwarder
   readonly #facts: AuthorizationContext
   readonly #site: RoutingContext
-  readonly #reads: LocalReads
-  readonly #audited: AuditedCalls
+  readonly #reads: LocalReadExecutor
+  readonly #audited: RpcAuditor
   /** The part of the call context that all calls share. */
   readonly #shared: Omit<
     CallContext,
@@ -87,16 +93,16 @@ export class Endpoints {
   readonly #operations: ReadonlyMap<string, AnyOperation>
   readonly #services: ReadonlySet<string>
 
-  constructor(options: EndpointsOptions) {
+  constructor(options: RpcEndpointsOptions) {
     this.datacenter = options.datacenter
-    this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_VALUE_BYTES
+    this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_KV_VALUE_BYTES
     this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
-    this.acl = options.acl ?? NO_ACLS
+    this.acl = options.acl ?? ACLS_DISABLED_SETTINGS
     this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
     this.#site = withPrimaryDatacenterGetter(options, { datacenter: this.datacenter, facts: this.#facts })
     const waits = options.waits ?? DEFAULT_QUERY_TIMEOUTS
-    this.#forwarder = new Forwarder(options.router, waits, options.metrics)
+    this.#forwarder = new RpcForwarder(options.router, waits, options.metrics)
     this.#primaryVerifier = new PrimaryVerifier(
       withPrimaryDatacenterGetter(options, {
         ...options,
@@ -115,7 +121,7 @@ export class Endpoints {
     )
     this.#members = new MemberAccessControl({ state: options.state, clock: options.clock, site: this.#site })
     this.#permissions = new RequestPermissionResolver(this.#tokens, this.#members, this.datacenter)
-    this.snapshots = new Snapshots({
+    this.snapshots = new SnapshotManager({
       ...options,
       log: options.log.named('snapshot'),
       directory: options.ports.spoolDirectory,
@@ -123,13 +129,13 @@ export class Endpoints {
       forwarded: (token, datacenter) => this.#forwardedToken(token, datacenter),
       admit: (caller) => this.#members.admit('Snapshot', {}, caller, undefined),
     })
-    this.#audited = new AuditedCalls({
+    this.#audited = new RpcAuditor({
       ...options,
       permissionsOf: (operation, args, caller) => this.#permissions.resolve(operation, args, caller),
       // The cast is safe, because `args` always has the argument type that `operation` declares.
-      forwardingTarget: (operation, args) => forwardingTarget(operation, args as ReadArgs, this.#site),
+      forwardingTarget: (operation, args) => datacenterToForwardTo(operation, args as ReadOperationArgs, this.#site),
     })
-    const served = [...allOperations, ...(options.operations ?? [])]
+    const served = [...allRpcOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
     this.#services = new Set(served.map(({ name }) => rpcServiceName(name)))
     const { datacenter, state, router, ports, clock, random, log } = options
@@ -140,9 +146,9 @@ export class Endpoints {
       },
       isFederated: options.isFederated ?? true,
       bootstrapDefaults: options.bootstrapDefaults,
-      allowsWithoutIntention: allowsWithoutIntention(this.acl),
+      allowsWithoutIntention: isDefaultIntentionAllow(this.acl),
       wallMs: () => clock.wallMs(),
-      distancesFrom: (source) => distancesFrom(state, datacenter, source),
+      distancesFrom: (source) => createNodeRttEstimator(state, datacenter, source),
     }
     const { acl, maxValueBytes } = this
     const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_SESSION_TTL_MS
@@ -161,7 +167,7 @@ export class Endpoints {
       acl,
       permissionsOf,
     }
-    this.#reads = new LocalReads({
+    this.#reads = new LocalReadExecutor({
       ...options,
       waits,
       permissions: this.#permissions,
@@ -177,18 +183,18 @@ export class Endpoints {
    * @throws HanseError from the operation; REMOTE_ERROR with the other datacenter's text; NO_PATH_TO_DATACENTER,
    *   REMOTE_DC_UNREACHABLE, TOO_MANY_WAITERS, REQUEST_CANCELLED
    */
-  call<A extends ReadArgs, R extends QueryMeta>(
+  call<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     options?: CallOptions,
   ): Promise<R>
-  call<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options?: CallOptions): Promise<R>
-  call(operation: AnyOperation, args: RoutedArgs, options: CallOptions = {}): Promise<unknown> {
+  call<A extends OperationArgs, R>(operation: CallOperation<A, R>, args: A, options?: CallOptions): Promise<R>
+  call(operation: AnyOperation, args: OperationArgs, options: CallOptions = {}): Promise<unknown> {
     // The overloads guarantee that a read operation has read arguments.
-    const request = withToken(args, options.token)
+    const request = withFallbackToken(args, options.token)
     return this.#audited.run(operation, request, options, () =>
       operation.access === 'read'
-        ? this.#callRead(operation, request as ReadArgs, options)
+        ? this.#callRead(operation, request as ReadOperationArgs, options)
         : this.#callOther(operation, request, options),
     )
   }
@@ -205,15 +211,15 @@ export class Endpoints {
    * - has a token that the primary must resolve
    * @throws HanseError from the operation
    */
-  cachedRead<A extends ReadArgs, R extends QueryMeta>(
+  cachedRead<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
   ): CachedResult<R> | undefined {
     if (
       this.#audited.covers(operation) ||
       !this.isFreshEnough(args) ||
-      sourceNodeOf(args) !== '' ||
-      forwardingTarget(operation, args, this.#site) !== undefined
+      sourceNodeForDistanceSort(args) !== '' ||
+      datacenterToForwardTo(operation, args, this.#site) !== undefined
     )
       return undefined
     return this.#reads.cached(operation, args)
@@ -234,16 +240,16 @@ export class Endpoints {
 
   /** Returns whether the operation with this RPC method name is a write. */
   isWrite(method: string): boolean {
-    return this.#operations.get(operationNameOf(method))?.access === 'write'
+    return this.#operations.get(stripCallerDatacenter(method))?.access === 'write'
   }
 
   /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
-  isFreshEnough(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
+  isFreshEnough(args: Pick<ReadOperationArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
     return this.#reads.isFreshEnough(args)
   }
 
   /** The blocking query slots, for components that do their own blocking. */
-  get waiterSlots(): WaiterSlots {
+  get waiterSlots(): BlockingQueryLimiter {
     return this.#reads.waiterSlots
   }
 
@@ -291,13 +297,13 @@ export class Endpoints {
    *   error, whose message is sent unchanged
    */
   async handle(method: string, body: Buffer, context: RpcCallerContext): Promise<Buffer> {
-    const operation = this.#operations.get(operationNameOf(method))
+    const operation = this.#operations.get(stripCallerDatacenter(method))
     if (operation === undefined) {
       throw new UnknownMethodError(method, this.#services.has(rpcServiceName(method)) ? 'method' : 'service')
     }
     this.#options.metrics.count('consul.rpc.request')
     const options = {
-      ...originalCaller(method, context, this.datacenter),
+      ...resolveOriginalCaller(method, context, this.datacenter),
       remoteAddress: context.client ?? context.remote,
     }
     try {
@@ -308,17 +314,17 @@ export class Endpoints {
       const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
       return await this.#audited.run(operation, args, options, () => this.#handleOther(operation, args, options))
     } catch (error) {
-      this.#options.log.debug('RPC call failed', { method, from: context.remote, error: messageOf(error) })
+      this.#options.log.debug('RPC call failed', { method, from: context.remote, error: errorMessageOf(error) })
       throw error
     }
   }
 
-  async #callRead<A extends ReadArgs, R extends QueryMeta>(
+  async #callRead<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     options: CallOptions,
   ): Promise<R> {
-    const target = forwardingTarget(operation, args, this.#site)
+    const target = datacenterToForwardTo(operation, args, this.#site)
     if (target !== undefined) {
       const bytes = await this.#forwardRead(operation, args, target, options)
       return decode(operation.reply, bytes, undefined, options.onUnreadable)
@@ -326,9 +332,13 @@ export class Endpoints {
     return withLeaderContact((await this.#reads.result(operation, args, options)).reply, this.contact())
   }
 
-  async #callOther<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
+  async #callOther<A extends OperationArgs, R>(
+    operation: CallOperation<A, R>,
+    args: A,
+    options: CallOptions,
+  ): Promise<R> {
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
-    const target = forwardingTarget(operation, args, this.#site)
+    const target = datacenterToForwardTo(operation, args, this.#site)
     if (target !== undefined) {
       return decode(
         operation.reply,
@@ -342,29 +352,29 @@ export class Endpoints {
     return await this.#run(operation, args, options)
   }
 
-  async #handleRead<A extends ReadArgs, R extends QueryMeta>(
+  async #handleRead<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     options: CallOptions & RpcCallerContext,
   ): Promise<Buffer> {
     authorizeServerOnlyCall(operation, args, options, this)
-    const target = forwardingTarget(operation, args, this.#site)
+    const target = datacenterToForwardTo(operation, args, this.#site)
     this.#members.admit(operation.name, args, options.callerDatacenter, target)
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const result = await this.#reads.result(operation, args, options)
     const contact = this.contact()
-    if (contact !== ALWAYS_FRESH) return encode(operation.reply, withLeaderContact(result.reply, contact))
+    if (contact !== UP_TO_DATE_LEADER_CONTACT) return encode(operation.reply, withLeaderContact(result.reply, contact))
     return result.bytes('msgpack', (reply) => encode(operation.reply, reply))
   }
 
-  async #handleOther<A extends RoutedArgs, R>(
+  async #handleOther<A extends OperationArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
     options: CallOptions & RpcCallerContext,
   ): Promise<Buffer> {
     authorizeServerOnlyCall(operation, args, options, this)
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
-    const target = forwardingTarget(operation, args, this.#site)
+    const target = datacenterToForwardTo(operation, args, this.#site)
     if (target !== undefined) rejectMisdirectedPrimaryCall(operation, args, this)
     this.#members.admit(operation.name, args, options.callerDatacenter, target)
     if (target !== undefined) {
@@ -376,7 +386,7 @@ export class Endpoints {
     return encode(operation.reply, await this.#run(operation, args, options))
   }
 
-  async #run<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
+  async #run<A extends OperationArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
     const currentPermissions = () => this.#permissions.resolve(operation, args, options)
     for (let isRetry = false; ; isRetry = true) {
       const isAclWrite = operation.access === 'write' && operation.name.startsWith('ACL.')
@@ -391,7 +401,7 @@ export class Endpoints {
       const startedMs = this.#options.clock.nowMs()
       try {
         const context = this.#callContext(options, permissions, currentPermissions, isRetry)
-        const member = isDelegatedWrite(operation.name) ? permissions.member : undefined
+        const member = isMemberCredentialWrite(operation.name) ? permissions.member : undefined
         const fenced = this.#writesGlobalData(operation, args) && withWriteFence(context.state, this.datacenter)
         const limited = member ? withMemberWriteLimits(fenced || context.state, member) : fenced
         const state = guard ? guard(limited || context.state) : limited
@@ -407,7 +417,7 @@ export class Endpoints {
     }
   }
 
-  #writesGlobalData<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
+  #writesGlobalData<A extends OperationArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
     if (operation.access !== 'write') return false
     return operation.scope === 'primary' || operation.inPrimary?.(args, this.#facts) === true
   }
@@ -429,9 +439,9 @@ export class Endpoints {
   }
 
   /** Returns whether a local call would be forwarded to the primary only because a record is missing locally. */
-  #mayBeMisrouted<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
+  #mayBeMisrouted<A extends OperationArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
     if (operation.missesRecord === undefined || this.datacenter === this.primaryDatacenter) return false
-    const named = datacenterOf(args)
+    const named = datacenterFromArgs(args)
     return (named === '' || named === this.datacenter) && operation.missesRecord(args, this.#facts)
   }
 
@@ -439,7 +449,7 @@ export class Endpoints {
    * Like #forward(), for reads. If the read resolves a token in the primary, the primary's identity is verified,
    * because the response grants permissions in this datacenter.
    */
-  async #forwardRead<A extends ReadArgs, R extends QueryMeta>(
+  async #forwardRead<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     datacenter: string,
@@ -451,7 +461,7 @@ export class Endpoints {
     if (this.#delegatingCredential(operation, args, datacenter) !== undefined) {
       return filterDelegatedReply(operation, args, await send(), await this.permissionsOf(args.Token))
     }
-    if (sourceOf === undefined || !isLookupBySecret(args) || datacenterOf(args) === datacenter) return send()
+    if (sourceOf === undefined || !isTokenLookupBySecret(args) || datacenterFromArgs(args) === datacenter) return send()
     const ask = async () => {
       const sent = send()
       // A retry must not block, because the client has already waited as long as it requested.
@@ -470,7 +480,7 @@ export class Endpoints {
     return verified.bytes
   }
 
-  async #forward<A extends RoutedArgs>(
+  async #forward<A extends OperationArgs>(
     operation: ForwardableOperation<A>,
     args: A,
     datacenter: string,
@@ -480,23 +490,23 @@ export class Endpoints {
     this.#members.rejectEmbeddedSecrets(args, datacenter)
     const credential = this.#delegatingCredential(operation, args, datacenter)
     if (credential !== undefined) {
-      operation.authorize?.(args, await this.latestPermissionsOf(tokenOf(args), remoteAddress), this.#facts)
+      operation.authorize?.(args, await this.latestPermissionsOf(tokenFromArgs(args), remoteAddress), this.#facts)
     }
     const seen = credential === undefined ? this.#withForwardedToken(args, datacenter) : { ...args, Token: credential }
     // This server does not resolve the token of a forwarded call, so identify the client by its address alone.
-    const name = clientKeyOf(remoteAddress)
+    const name = blockingQueryClientKey(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
-        const note = credential !== undefined ? undefined : this.localTokenNote(tokenOf(args), datacenter)
+        const note = credential !== undefined ? undefined : this.localTokenNote(tokenFromArgs(args), datacenter)
         if (note === undefined || !endpointError.is(error, 'REMOTE_REFUSED')) throw error
-        throw endpointError('REMOTE_REFUSED', { text: `${messageOf(error)} (${note})` }, error)
+        throw endpointError('REMOTE_REFUSED', { text: `${errorMessageOf(error)} (${note})` }, error)
       })
     const waits = 'MinQueryIndex' in args && args.MinQueryIndex !== 0
     if (!waits) {
       const reply = await send(signal)
       // After a forwarded write, wait until the write has been replicated to this datacenter. A client that targets the
       // primary explicitly also reads from the primary, so that client need not wait.
-      const isWrittenForHere = operation.access === 'write' && datacenterOf(args) !== datacenter
+      const isWrittenForHere = operation.access === 'write' && datacenterFromArgs(args) !== datacenter
       if (isWrittenForHere) await this.#options.ports.untilCopied?.(operation.name)
       return reply
     }
@@ -564,7 +574,7 @@ export class Endpoints {
    * forwarded to the primary (members/delegation.ts).
    */
   #delegatingCredential({ name }: { readonly name: string }, args: object, datacenter: string): string | undefined {
-    if (datacenter !== this.primaryDatacenter || !this.#tokens.isLocal(tokenOf(args))) return undefined
+    if (datacenter !== this.primaryDatacenter || !this.#tokens.isLocal(tokenFromArgs(args))) return undefined
     return memberCredentialForForwarding(name, args, this.#facts)
   }
 
@@ -582,8 +592,8 @@ export class Endpoints {
    */
   #withForwardedToken<A>(args: A, datacenter: string): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
-    const Token = this.#forwardedToken(tokenOf(args), datacenter)
-    if (!isLookupBySecret(args)) return { ...args, Token }
+    const Token = this.#forwardedToken(tokenFromArgs(args), datacenter)
+    if (!isTokenLookupBySecret(args)) return { ...args, Token }
     return { ...args, Token, TokenID: this.#forwardedToken(args.TokenID, datacenter) }
   }
 }

@@ -36,7 +36,7 @@ const proxy: FilterFields = {
   Upstreams: [upstream],
 }
 
-export const nodeFields: FilterFields = {
+export const nodeFilterFields: FilterFields = {
   Address: 'string',
   Datacenter: 'string',
   ID: 'string',
@@ -47,7 +47,7 @@ export const nodeFields: FilterFields = {
   TaggedAddresses: 'map',
 }
 
-export const nodeServiceFields: FilterFields = {
+export const nodeServiceFilterFields: FilterFields = {
   Address: 'string',
   Connect: { Native: 'bool' },
   EnableTagOverride: 'bool',
@@ -64,7 +64,7 @@ export const nodeServiceFields: FilterFields = {
   Weights: weights,
 }
 
-export const healthCheckFields: FilterFields = {
+export const healthCheckFilterFields: FilterFields = {
   CheckID: 'string',
   ExposedPort: 'number',
   Interval: 'string',
@@ -81,13 +81,13 @@ export const healthCheckFields: FilterFields = {
   Type: 'string',
 }
 
-export const checkServiceNodeFields: FilterFields = {
-  Checks: [healthCheckFields],
-  Node: nodeFields,
-  Service: nodeServiceFields,
+export const checkServiceNodeFilterFields: FilterFields = {
+  Checks: [healthCheckFilterFields],
+  Node: nodeFilterFields,
+  Service: nodeServiceFilterFields,
 }
 
-export const serviceNodeFields: FilterFields = {
+export const serviceNodeFilterFields: FilterFields = {
   Address: 'string',
   Datacenter: 'string',
   ID: 'string',
@@ -110,20 +110,20 @@ export const serviceNodeFields: FilterFields = {
   TaggedAddresses: 'map',
 }
 
-export const nodeInfoFields: FilterFields = {
+export const nodeInfoFilterFields: FilterFields = {
   Address: 'string',
-  Checks: [healthCheckFields],
+  Checks: [healthCheckFilterFields],
   ID: 'string',
   Meta: 'map',
   Node: 'string',
   Partition: 'string',
   PeerName: 'string',
-  Services: [nodeServiceFields],
+  Services: [nodeServiceFilterFields],
   TaggedAddresses: 'map',
 }
 
 /** Fields common to all config entry kinds. */
-export const configEntryFields: FilterFields = {
+export const configEntryFilterFields: FilterFields = {
   CreateIndex: 'number',
   Kind: 'string',
   Meta: 'map',
@@ -131,7 +131,7 @@ export const configEntryFields: FilterFields = {
   Name: 'string',
 }
 
-export const intentionFields: FilterFields = {
+export const intentionFilterFields: FilterFields = {
   Action: 'string',
   CreateIndex: 'number',
   Description: 'string',

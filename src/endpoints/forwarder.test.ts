@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { Metrics } from '#base'
 import { ACLToken, ACLTokenGetRequest, ACLTokenResponse, decode, encode } from '#codec'
 import { netError } from '#net'
-import { Forwarder } from './forwarder.ts'
-import type { Router } from './ports.ts'
+import { RpcForwarder } from './forwarder.ts'
+import type { RpcRouter } from './operation-dependencies.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 
 const nowhere = () => assert.fail('unexpected call')
@@ -18,7 +18,7 @@ function asking(answers: {
   readonly consistent?: Partial<ACLTokenResponse>
 }) {
   const asked: string[] = []
-  const router: Router = {
+  const router: RpcRouter = {
     datacenter: 'dc2',
     primaryDatacenter: 'dc1',
     aliveServers: () => [],
@@ -35,7 +35,7 @@ function asking(answers: {
       return encode(ACLTokenResponse, ACLTokenResponse.of({ Token: ACLToken.of(), KnownLeader: true, ...answer }))
     },
   }
-  const forwarder = new Forwarder(router, DEFAULT_QUERY_TIMEOUTS, new Metrics())
+  const forwarder = new RpcForwarder(router, DEFAULT_QUERY_TIMEOUTS, new Metrics())
   return { asked, ask: (wasGood: boolean) => forwarder.fetchToken('secret', 'dc1', wasGood) }
 }
 

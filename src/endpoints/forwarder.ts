@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §6 to §9.
  */
 
-import { type Metrics, messageOf } from '#base'
+import { errorMessageOf, type Metrics } from '#base'
 import {
   ACLTokenGetRequest,
   ACLTokenResponse,
@@ -17,13 +17,13 @@ import {
   type Struct,
 } from '#codec'
 import { netError } from '#net'
-import { remoteErrorCode } from './addressing.ts'
+import { classifyRemoteError } from './addressing.ts'
 import { endpointError } from './errors.ts'
-import { DEFAULT_STALENESS_MS } from './freshness.ts'
-import type { DatacenterField, RemoteTarget, RpcMethodSchema } from './operation.ts'
+import { DEFAULT_MODE_MAX_STALENESS_MS } from './freshness.ts'
+import type { DatacenterFieldAccessors, RemoteCallOptions, RpcMethodSchema } from './operation.ts'
+import type { ForwardedRpcRequest, OperationDependencies, RpcRouter } from './operation-dependencies.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
-import type { ForwardRequest, Ports, Router } from './ports.ts'
-import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
+import { RemoteBlockingQueryCoalescer } from './remote-blocking-queries.ts'
 import { forwardedArgsAndTimeout, type QueryTimeouts } from './timeouts.ts'
 
 /** Prefix added to a remote error, once per hop. */
@@ -49,13 +49,13 @@ export interface ForwardableOperation<A> {
   readonly name: string
   readonly access: string
   readonly args: Struct<A>
-  readonly route?: DatacenterField<A>
+  readonly route?: DatacenterFieldAccessors<A>
   authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
-  checkSent?(args: A, datacenter: string, ports: Ports): void
+  checkSent?(args: A, datacenter: string, ports: OperationDependencies): void
 }
 
 /** The client that a call is forwarded for, and its cancellation signal. */
-export interface ForwardingClient {
+export interface ForwardedCallOrigin {
   /** Key for sharing blocking query slots fairly. */
   readonly name: string
   /** Whether this is an internal call, made by the server itself and not for a client. */
@@ -63,15 +63,15 @@ export interface ForwardingClient {
   readonly signal: AbortSignal | undefined
 }
 
-export class Forwarder {
-  readonly #router: Router
+export class RpcForwarder {
+  readonly #router: RpcRouter
   readonly #waits: QueryTimeouts
-  readonly #remoteWaits: RemoteBlockingQueries
+  readonly #remoteWaits: RemoteBlockingQueryCoalescer
 
-  constructor(router: Router, waits: QueryTimeouts, metrics: Metrics) {
+  constructor(router: RpcRouter, waits: QueryTimeouts, metrics: Metrics) {
     this.#router = router
     this.#waits = waits
-    this.#remoteWaits = new RemoteBlockingQueries(metrics)
+    this.#remoteWaits = new RemoteBlockingQueryCoalescer(metrics)
   }
 
   /**
@@ -96,7 +96,7 @@ export class Forwarder {
       const reply = await call({ AllowStale: true }).catch((error: unknown) => {
         if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
       })
-      const isCurrent = reply?.KnownLeader === true && reply.LastContact <= DEFAULT_STALENESS_MS * NS_PER_MS
+      const isCurrent = reply?.KnownLeader === true && reply.LastContact <= DEFAULT_MODE_MAX_STALENESS_MS * NS_PER_MS
       if (reply && reply.Token !== null) {
         if (isCurrent) return reply
         throw endpointError('NO_CLUSTER_LEADER', {})
@@ -126,7 +126,7 @@ export class Forwarder {
   async call<A, R>(
     { name, args: shape, reply }: RpcMethodSchema<A, R>,
     args: A,
-    { replyLimits, ...to }: RemoteTarget & Pick<ForwardRequest, 'own'>,
+    { replyLimits, ...to }: RemoteCallOptions & Pick<ForwardedRpcRequest, 'own'>,
     signal?: AbortSignal,
   ): Promise<R> {
     const request = { ...(signal && { signal }), ...to, method: name, body: encode(shape, args) }
@@ -143,7 +143,7 @@ export class Forwarder {
     operation: ForwardableOperation<A>,
     args: A,
     datacenter: string,
-    from: ForwardingClient,
+    from: ForwardedCallOrigin,
   ): Promise<Buffer> {
     const { args: query, timeoutMs, blocks } = forwardedArgsAndTimeout(this.#waits, args)
     const there = operation.route?.with(query, datacenter) ?? { ...query, Datacenter: datacenter }
@@ -158,13 +158,13 @@ export class Forwarder {
   }
 
   /** Sends a call to another datacenter and adds the hop prefix to a remote error. */
-  async #send(request: ForwardRequest): Promise<Buffer> {
+  async #send(request: ForwardedRpcRequest): Promise<Buffer> {
     try {
       return await this.#router.forward(request)
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
-      const text = HOP_PREFIX + messageOf(error)
-      throw endpointError(remoteErrorCode(text), { text }, error)
+      const text = HOP_PREFIX + errorMessageOf(error)
+      throw endpointError(classifyRemoteError(text), { text }, error)
     }
   }
 }

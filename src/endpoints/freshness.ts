@@ -13,26 +13,26 @@ import { type Clock, sleep } from '#base'
 import type { QueryMeta } from '#codec'
 import type { State } from '#state'
 import { endpointError } from './errors.ts'
-import type { ReadArgs } from './operation.ts'
-import type { Freshness } from './ports.ts'
+import type { ReadOperationArgs } from './operation.ts'
+import type { StalenessReporter } from './operation-dependencies.ts'
 
 /** Maximum staleness of a read in the default consistency mode. */
-export const DEFAULT_STALENESS_MS = 2_000
+export const DEFAULT_MODE_MAX_STALENESS_MS = 2_000
 /** Reads in the default consistency mode stop waiting for the store once it has been unresponsive for this long. */
-export const STORE_UNRESPONSIVE_MS = 5_000
+export const STORE_UNRESPONSIVE_AFTER_MS = 5_000
 const NS_PER_MS = 1e6
 
-type Mode = Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
+type Mode = Pick<ReadOperationArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
 
 /** Returns whether in-memory state is fresh enough for the consistency mode. */
-export function freshEnough(freshness: Freshness | undefined, mode: Mode): boolean {
+export function satisfiesConsistencyMode(freshness: StalenessReporter | undefined, mode: Mode): boolean {
   if (mode.RequireConsistent) return false
   if (!freshness) return true
   const limitMs = mode.AllowStale
     ? mode.MaxStaleDuration > 0
       ? mode.MaxStaleDuration / NS_PER_MS
       : Number.POSITIVE_INFINITY
-    : DEFAULT_STALENESS_MS
+    : DEFAULT_MODE_MAX_STALENESS_MS
   return freshness.lastContactMs() <= limitMs
 }
 
@@ -46,7 +46,11 @@ export async function catchUpWithStore(
     state,
     freshness,
     clock,
-  }: { readonly state: Pick<State, 'consistent'>; readonly freshness: Freshness | undefined; readonly clock: Clock },
+  }: {
+    readonly state: Pick<State, 'consistent'>
+    readonly freshness: StalenessReporter | undefined
+    readonly clock: Clock
+  },
   mode: Mode,
 ): Promise<void> {
   if (mode.RequireConsistent || mode.AllowStale) {
@@ -55,7 +59,7 @@ export async function catchUpWithStore(
     })
     return
   }
-  const waitMs = STORE_UNRESPONSIVE_MS - (freshness?.lastContactMs() ?? 0)
+  const waitMs = STORE_UNRESPONSIVE_AFTER_MS - (freshness?.lastContactMs() ?? 0)
   // The store watcher is already retrying. If every read sent another request to the store, those requests would only
   // pile up.
   if (waitMs <= 0) return
@@ -72,21 +76,21 @@ export interface LeaderContact {
   readonly lastContactMs: number
 }
 
-export function leaderContactOf(freshness: Freshness | undefined): LeaderContact {
-  if (!freshness) return ALWAYS_FRESH
+export function toLeaderContact(freshness: StalenessReporter | undefined): LeaderContact {
+  if (!freshness) return UP_TO_DATE_LEADER_CONTACT
   const knownLeader = freshness.knownLeader()
   const lastContactMs = Math.round(freshness.lastContactMs())
-  return knownLeader && lastContactMs === 0 ? ALWAYS_FRESH : { knownLeader, lastContactMs }
+  return knownLeader && lastContactMs === 0 ? UP_TO_DATE_LEADER_CONTACT : { knownLeader, lastContactMs }
 }
 
 /**
  * The freshness metadata of a server that is fully up to date. Cached results always contain these values. The object
  * is a singleton, so that it can be compared by identity.
  */
-export const ALWAYS_FRESH: LeaderContact = { knownLeader: true, lastContactMs: 0 }
+export const UP_TO_DATE_LEADER_CONTACT: LeaderContact = { knownLeader: true, lastContactMs: 0 }
 
 /** Adds freshness metadata to a reply. */
 export function withLeaderContact<R extends QueryMeta>(reply: R, contact: LeaderContact): R {
-  if (contact === ALWAYS_FRESH) return reply
+  if (contact === UP_TO_DATE_LEADER_CONTACT) return reply
   return { ...reply, KnownLeader: contact.knownLeader, LastContact: contact.lastContactMs * NS_PER_MS }
 }

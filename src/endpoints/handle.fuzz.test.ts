@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { decode } from '#codec'
-import { allOperations } from './index.ts'
+import { allRpcOperations } from './index.ts'
 import { type Federation, federation } from './testing/fixture.ts'
 
 interface Call {
@@ -18,7 +18,7 @@ interface Call {
 const read = (name: string) => JSON.parse(readFileSync(new URL(`../../test/vectors/${name}`, import.meta.url), 'utf8'))
 const first: { calls: Call[] } = read('rpc-cross-dc.json')
 const second: { captured: Call[] } = read('rpc-cross-dc-2.json')
-const served = new Map(allOperations.map((operation) => [operation.name, operation]))
+const served = new Map(allRpcOperations.map((operation) => [operation.name, operation]))
 const calls = [...first.calls, ...second.captured]
 
 let all: Federation

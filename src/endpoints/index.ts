@@ -4,9 +4,8 @@
  */
 
 export * as acl from './acl/acl.ts'
-export { readInBatches } from './acl/batch-reads.ts'
+export { readByIdInBatches } from './acl/batch-reads.ts'
 export { seedAcls } from './acl/bootstrap.ts'
-export { denylistConfiguredToken } from './acl/configured-tokens.ts'
 export {
   authMethodPredatesCompromiseCutoff,
   clearCompromiseCutoff,
@@ -17,16 +16,22 @@ export {
   readCompromiseCutoff,
   recordCompromiseCutoff,
   tokenPredatesCompromiseCutoff,
-} from './acl/exposure.ts'
-export { reapExpiredTokens } from './acl/reaper.ts'
-export { type AclPort, allowsWithoutIntention, type DownPolicy, NO_ACLS } from './acl-port.ts'
+} from './acl/compromise-cutoff.ts'
+export { denylistConfiguredToken } from './acl/configured-tokens.ts'
+export { startExpiredTokenReaper } from './acl/reaper.ts'
+export {
+  ACLS_DISABLED_SETTINGS,
+  type AclDownPolicy,
+  type AclSettingsAndTokens,
+  isDefaultIntentionAllow,
+} from './acl-settings.ts'
 export { AuditLog } from './audit/audit-log.ts'
 export * as autoEncrypt from './ca/auto-encrypt.ts'
 export * as connectCa from './ca/connect-ca.ts'
 export * as catalog from './catalog/catalog.ts'
 export * as coordinate from './catalog/coordinate.ts'
 export { DeniedDestinationResolver } from './catalog/denied-addresses.ts'
-export { gatewayLinks } from './catalog/gateway-links.ts'
+export { listGatewayLinks } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
 export {
   findKubernetesServiceForVirtualIps,
@@ -36,85 +41,92 @@ export {
 } from './catalog/kubernetes-virtual-ips.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
-  type AliasTarget,
+  type AliasCheckTarget,
   authorizeRegistration,
-  catalogRecordsOf,
-  type NodeRecords,
-  type Registration,
+  type ExistingNodeRecords,
+  type RegistrationToAuthorize,
+  readExistingNodeRecords,
   requireServiceWrite,
 } from './catalog/registration-acl.ts'
 export {
-  clusterSetService,
-  clusterSetServices,
   deleteFederationStateRetainingExports,
+  findClusterSetService,
+  listClusterSetServices,
 } from './catalog/service-imports.ts'
 export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
-export { usageOf } from './catalog/usage.ts'
+export { countCatalogUsage } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
-export { reconcileVirtualIps, servicesInMesh } from './catalog/virtual-ips.ts'
+export { listMeshServiceNames, startVirtualIpReconciler } from './catalog/virtual-ips.ts'
 export { IMPLICIT_UPSTREAM_GATEWAY_MODE } from './catalog/virtual-upstreams.ts'
 export { checkCasIndex } from './check-and-set.ts'
 export { withCentralConfig } from './config/central-config.ts'
 export * as configEntry from './config/config-entry.ts'
 export { seedConfigEntries } from './config/config-entry-seed.ts'
 export * as discoveryChain from './config/discovery-chain.ts'
-export { entrySource } from './config/entry-source.ts'
+export { configEntrySourceForReads } from './config/entry-source.ts'
 export * as intention from './config/intention.ts'
-export { Endpoints } from './endpoints.ts'
+export { RpcEndpoints } from './endpoints.ts'
 export type { CallOptions } from './endpoints-options.ts'
 export { endpointError } from './errors.ts'
-export { checkServiceNodeFields, healthCheckFields } from './filter-fields.ts'
-export { ALWAYS_FRESH, type LeaderContact } from './freshness.ts'
+export { checkServiceNodeFilterFields, healthCheckFilterFields } from './filter-fields.ts'
+export { type LeaderContact, UP_TO_DATE_LEADER_CONTACT } from './freshness.ts'
 export * as internal from './internal.ts'
 export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
-export { expireSessions } from './kv/session-expiry.ts'
+export { startExpiredSessionReaper } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
 export { withPrimaryDatacenterGetter } from './live-primary.ts'
 export {
   MEMBER_CREDENTIAL_SECRET_NAME,
   REPLICATION_TOKEN_SECRET_NAME,
-  storedReplicationSecret,
+  readStoredReplicationSecret,
 } from './members/member-secrets.ts'
-export type { AnyOperation, CallContext, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
-export { ANY_DATACENTER, callOperation, writeOperation } from './operation.ts'
-export { allOperations } from './operations.ts'
+export type {
+  AnyOperation,
+  CallContext,
+  CallOperation,
+  Operation,
+  ReadOperation,
+  ReadOperationArgs,
+} from './operation.ts'
+export { ANY_DATACENTER, defineCallOperation, defineWriteOperation } from './operation.ts'
+export type {
+  AutoEncryptTlsSettings,
+  ConnectedProxy,
+  DatacenterServer,
+  ForwardedRpcRequest,
+  OperationDependencies,
+  RemoteStreamRequest,
+  RpcRouter,
+  ServerCluster,
+  StalenessReporter,
+} from './operation-dependencies.ts'
+export { allRpcOperations } from './operations.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export {
-  describeDataAtRisk,
+  describeLocalDataToBeReplaced,
+  EMPTY_PRIMARY_FINGERPRINT,
   hasOriginalAndMigratedAclObjects,
   hasReplicatedFromPrimary,
   isSamePrimaryAsBefore,
-  knownPrimary,
-  matchesPrimary,
-  NO_REPLICATED_PRIMARY,
+  matchesPrimaryFingerprint,
   type PrimaryFingerprint,
-  primaryFingerprintOf,
+  primaryFingerprintFromRoots,
+  readFollowedPrimary,
 } from './operator/known-primary.ts'
+export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/local-data.ts'
 export * as operator from './operator/operator.ts'
-export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/own-data.ts'
 export * as status from './operator/status.ts'
-export { TRUST_BUNDLES_PATH, TrustBundles } from './operator/trust-bundles.ts'
-export { AclPermissions, type AuthorizationContext, type FilteredReply, filterVisible } from './permissions.ts'
-export type {
-  AutoEncryptPort,
-  ConnectedProxy,
-  DatacenterServer,
-  ForwardRequest,
-  Freshness,
-  Ports,
-  Router,
-  ServersPort,
-  StreamRequest,
-} from './ports.ts'
+export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bundles.ts'
+export { type AclFilteredReply, AclPermissions, type AuthorizationContext, filterVisibleItems } from './permissions.ts'
 export * as preparedQuery from './queries/prepared-query.ts'
-export { findQuery } from './queries/query-lookup.ts'
-export { recoveryPermissions } from './recovery.ts'
+export { resolvePreparedQuery } from './queries/query-lookup.ts'
+export { recoveryTokenPermissions } from './recovery.ts'
 export { applyFilterExpression } from './selection.ts'
 export { serveSnapshot } from './snapshot/snapshot-stream.ts'
-export type { Snapshots } from './snapshot/snapshots.ts'
+export type { SnapshotManager } from './snapshot/snapshots.ts'
 export { DEFAULT_QUERY_TIMEOUTS, type QueryTimeouts } from './timeouts.ts'
 export { expandTokenLinks } from './token-resolver.ts'
 export { TrafficQueryState } from './traffic/query-state.ts'

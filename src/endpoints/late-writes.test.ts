@@ -16,7 +16,7 @@ import {
   ServiceVirtualIp,
   TxnOp,
 } from '#codec'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
 import { authMethodDelete, authMethodSet, bindingRuleSet } from './acl/auth-methods.ts'
 import { seedAcls } from './acl/bootstrap.ts'
@@ -60,7 +60,7 @@ async function twoServers(
   await prepare?.(first)
   const { engine: held, committing, resume: letGo } = lagging(inner)
   let isStarted = false
-  const barrier: Engine['barrier'] = () => {
+  const barrier: StoreEngine['barrier'] = () => {
     if (isStarted) letGo()
     return held.barrier()
   }

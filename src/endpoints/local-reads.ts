@@ -4,32 +4,32 @@
  */
 import type { Clock, Metrics, Random } from '#base'
 import {
+  type BlockingQueryCallbacks,
+  type BlockingQueryLimiter,
+  blockingQueryClientKey,
   type CacheableQuery,
   type CachedResult,
-  clientKeyOf,
   QUERY_CACHE_LIMITS,
   QueryCache,
   type QueryCacheLimits,
   TokenScopedResult,
-  type WaitCallbacks,
-  type WaiterSlots,
   waitForChange,
 } from '#cache'
 import type { QueryMeta } from '#codec'
 import type { State } from '#state'
-import { authorizingToken } from './addressing.ts'
+import { selectRequestToken } from './addressing.ts'
 import type { CallOptions } from './endpoints-options.ts'
-import { catchUpWithStore, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
+import { catchUpWithStore, type LeaderContact, satisfiesConsistencyMode, toLeaderContact } from './freshness.ts'
 import type { RequestPermissionResolver } from './members/request-permissions.ts'
-import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
+import type { ReadContext, ReadOperation, ReadOperationArgs } from './operation.ts'
+import type { OperationDependencies } from './operation-dependencies.ts'
 import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
-import type { Ports } from './ports.ts'
-import { QueryBuilder } from './queries.ts'
-import { cappedWaitMs, type QueryTimeouts, withJitterMs } from './timeouts.ts'
+import { CacheableQueryBuilder } from './queries.ts'
+import { blockingQueryWaitMs, type QueryTimeouts, withJitterMs } from './timeouts.ts'
 
-export interface LocalReadsDependencies {
+export interface LocalReadExecutorDependencies {
   readonly state: State
-  readonly ports: Ports
+  readonly ports: OperationDependencies
   readonly clock: Clock
   readonly random: Random
   readonly metrics: Metrics
@@ -40,31 +40,31 @@ export interface LocalReadsDependencies {
   readonly context: ReadContext
 }
 
-export class LocalReads {
-  readonly #dependencies: LocalReadsDependencies
+export class LocalReadExecutor {
+  readonly #dependencies: LocalReadExecutorDependencies
   readonly #cache: QueryCache
-  readonly #queries: QueryBuilder
+  readonly #queries: CacheableQueryBuilder
 
-  constructor(dependencies: LocalReadsDependencies) {
+  constructor(dependencies: LocalReadExecutorDependencies) {
     const { state, context, limits } = dependencies
     this.#dependencies = dependencies
     this.#cache = new QueryCache({ ...dependencies, limits: { ...QUERY_CACHE_LIMITS, ...limits } })
-    this.#queries = new QueryBuilder({ state, context, answers: this.#cache })
+    this.#queries = new CacheableQueryBuilder({ state, context, answers: this.#cache })
   }
 
   /** The slots for blocking queries. */
-  get waiterSlots(): WaiterSlots {
+  get waiterSlots(): BlockingQueryLimiter {
     return this.#cache.places
   }
 
   /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
-  isFreshEnough(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
-    return freshEnough(this.#dependencies.ports.freshness, args)
+  isFreshEnough(args: Pick<ReadOperationArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
+    return satisfiesConsistencyMode(this.#dependencies.ports.freshness, args)
   }
 
   /** Returns the current freshness metadata for a response. */
   contact(): LeaderContact {
-    return leaderContactOf(this.#dependencies.ports.freshness)
+    return toLeaderContact(this.#dependencies.ports.freshness)
   }
 
   /**
@@ -74,7 +74,7 @@ export class LocalReads {
    * @returns undefined if the primary must resolve the token
    * @throws HanseError from the operation
    */
-  cached<A extends ReadArgs, R extends QueryMeta>(
+  cached<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
   ): CachedResult<R> | undefined {
@@ -86,7 +86,7 @@ export class LocalReads {
    * Like `cached()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
    * change.
    */
-  async result<A extends ReadArgs, R extends QueryMeta>(
+  async result<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     options: CallOptions,
@@ -111,7 +111,7 @@ export class LocalReads {
   }
 
   /** Authorizes a read and builds its query. */
-  #authorizedQuery<A extends ReadArgs, R extends QueryMeta>(
+  #authorizedQuery<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     permissions: AclPermissions,
@@ -121,7 +121,7 @@ export class LocalReads {
   }
 
   /** Returns the cached result, wrapped so that it is also invalidated when the token's permissions change. */
-  #tokenScoped<A extends ReadArgs, R extends QueryMeta>(
+  #tokenScoped<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     permissions: AclPermissions,
@@ -131,7 +131,7 @@ export class LocalReads {
     const result = this.#cache.get(query)
     if (permissions === ALL_PERMISSIONS) return result
     const { permissions: requests } = this.#dependencies
-    const token = authorizingToken(operation, args)
+    const token = selectRequestToken(operation, args)
     const stands = () => requests.isCurrent(operation.name, token, callerDatacenter, permissions)
     // The token may have lost access while the query was blocked, because the token's permissions or the object's owner
     // changed.
@@ -146,7 +146,7 @@ export class LocalReads {
       isCurrent: stands,
       onChange: (callback) => requests.onChange(token, permissions, callback),
       wait: (minIndex, timeoutMs, remoteAddress, end) => {
-        const options = { timeoutMs, client: clientKeyOf(remoteAddress, permissions.accessor) }
+        const options = { timeoutMs, client: blockingQueryClientKey(remoteAddress, permissions.accessor) }
         return this.#cache.wait(query, minIndex, options, {
           ended: (next) => complete(() => reauthorize(next, remoteAddress), end),
           failed: (error) => end.failed(error),
@@ -161,7 +161,7 @@ export class LocalReads {
    * @param maxQueryTimeNs - the requested wait time; 0 for the default
    */
   cappedWaitMs(maxQueryTimeNs: number): number {
-    return cappedWaitMs(this.#dependencies.waits, maxQueryTimeNs)
+    return blockingQueryWaitMs(this.#dependencies.waits, maxQueryTimeNs)
   }
 
   /** `cappedWaitMs()` plus jitter, so that blocking queries do not all time out at once. */
@@ -171,7 +171,7 @@ export class LocalReads {
 }
 
 /** Completes a blocking query with the result of `make`, which may be asynchronous. */
-function complete<R>(make: () => CachedResult<R> | Promise<CachedResult<R>>, end: WaitCallbacks<R>): void {
+function complete<R>(make: () => CachedResult<R> | Promise<CachedResult<R>>, end: BlockingQueryCallbacks<R>): void {
   let made: CachedResult<R> | Promise<CachedResult<R>>
   try {
     made = make()

@@ -4,7 +4,7 @@
 import { test } from 'node:test'
 import { QUERY_CACHE_LIMITS } from '#cache'
 import { assertSays } from '../../test/support/pages.ts'
-import { DEFAULT_MAX_VALUE_BYTES, MAX_CONFIGURABLE_VALUE_BYTES } from './kv/kvs.ts'
+import { DEFAULT_MAX_KV_VALUE_BYTES, MAX_CONFIGURABLE_KV_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_SESSION_TTL_MS, MAX_SESSION_TTL_MS } from './kv/session.ts'
 import { MAX_TXN_OPERATIONS } from './kv/txn.ts'
 import { MAX_REMOTE_BLOCKING_QUERIES } from './remote-blocking-queries.ts'
@@ -15,7 +15,7 @@ const count = (value: number) => value.toLocaleString('en')
 
 test('the limits page lists the limits of operations', () => {
   assertSays('docs/operating/limits.md', [
-    ['| KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MAX_CONFIGURABLE_VALUE_BYTES / 1024} KiB`],
+    ['| KV value |', `${DEFAULT_MAX_KV_VALUE_BYTES / 1024} KiB`, `${MAX_CONFIGURABLE_KV_VALUE_BYTES / 1024} KiB`],
     ['| Pending blocking queries |', count(QUERY_CACHE_LIMITS.parkedWaiters)],
     ['| Pending blocking queries per remote', count(MAX_REMOTE_BLOCKING_QUERIES)],
     ['| Transaction', `${MAX_TXN_OPERATIONS} operations`],

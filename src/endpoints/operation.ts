@@ -5,14 +5,14 @@
  * routing, blocking queries, consistency, caching and query metadata; an operation only defines what it reads or does.
  */
 
-import type { ReadCoverage } from '#acl'
+import type { ReadPermissionScope } from '#acl'
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type {
   ACLTokenGetRequest,
   ACLTokenResponse,
   Kind,
   MsgpackLimits,
-  PrimaryRoots,
+  PrimaryCARoots,
   QueryMeta,
   QueryOptions,
   QuerySource,
@@ -20,11 +20,11 @@ import type {
 } from '#codec'
 import type { RateLimitedLog } from '#net'
 import type { ReadTx } from '#state'
-import type { AclPort } from './acl-port.ts'
-import type { CallState } from './acl-preconditions.ts'
-import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './permissions.ts'
-import type { ForwardRequest, Ports, Router } from './ports.ts'
-import type { QueryArgs, UnfilteredArgs } from './query-key.ts'
+import type { StateAccess } from './acl-preconditions.ts'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
+import type { ForwardedRpcRequest, OperationDependencies, RpcRouter } from './operation-dependencies.ts'
+import type { AclFilteredReply, AclPermissions, AuthorizationContext, TokenAgnosticPermissions } from './permissions.ts'
+import type { QueryArgs, QueryArgsWithoutFilters } from './query-key.ts'
 
 /**
  * Where an operation runs:
@@ -32,16 +32,16 @@ import type { QueryArgs, UnfilteredArgs } from './query-key.ts'
  * - `primary`: in the primary datacenter, regardless of `Datacenter`
  * - `here`: always in the datacenter that received the request
  */
-export type Scope = 'datacenter' | 'primary' | 'here'
+export type OperationScope = 'datacenter' | 'primary' | 'here'
 
 /** Arguments of any operation. A `Datacenter` field, if present, selects the target datacenter. */
-export type RoutedArgs = object
+export type OperationArgs = object
 
 /** Arguments of a read: the target datacenter and the query options. */
-export type ReadArgs = QueryOptions & { readonly Datacenter: string }
+export type ReadOperationArgs = QueryOptions & { readonly Datacenter: string }
 
 /** Accessors for the argument field that names the target datacenter. */
-export interface DatacenterField<A> {
+export interface DatacenterFieldAccessors<A> {
   get(args: A): string
   with(args: A, datacenter: string): A
 }
@@ -53,21 +53,21 @@ export interface DatacenterField<A> {
 export const ANY_DATACENTER = '*'
 
 /** The fields that all kinds of operation share. */
-export interface OperationBase<A extends RoutedArgs, R> {
+export interface OperationBase<A extends OperationArgs, R> {
   /** The RPC method name, such as `Catalog.ListNodes`. */
   readonly name: string
   readonly args: Struct<A>
   readonly reply: Kind<R>
-  readonly scope: Scope
+  readonly scope: OperationScope
   /** Accessors for the target datacenter, if it is not in the `Datacenter` field. */
-  readonly route?: DatacenterField<A>
+  readonly route?: DatacenterFieldAccessors<A>
   /** Returns whether a request for the local datacenter must be forwarded to the primary. */
   inPrimary?(args: A, facts: AuthorizationContext): boolean
   /**
    * Extracts the responding datacenter's identity from a reply that resolves a token. Such a reply grants permissions,
    * so it is trusted only if it comes from the primary that this datacenter replicates from.
    */
-  sourceOf?(reply: R): PrimaryRoots | null
+  sourceOf?(reply: R): PrimaryCARoots | null
   /** ACL check, run before anything is read or written. @throws HanseError PERMISSION_DENIED */
   authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
   /**
@@ -81,7 +81,7 @@ export interface OperationBase<A extends RoutedArgs, R> {
    */
   callers?(args: A, here: Pick<ReadContext, 'datacenter' | 'primaryDatacenter'>): string | undefined
   /** Rejects forwarding to a datacenter whose servers would misinterpret the arguments. @throws HanseError */
-  checkSent?(args: A, datacenter: string, ports: Ports): void
+  checkSent?(args: A, datacenter: string, ports: OperationDependencies): void
   /** Whether only the leader can serve the operation. Other servers forward it to the leader. */
   readonly onLeader?: boolean
   /** The reason why no permission is required, for an operation without `authorize` or `filter`. */
@@ -111,9 +111,9 @@ export interface ReadContext {
 }
 
 /** The context for filtering and sorting, which must use only data that the token may see. */
-export interface SelectContext extends ReadContext {
+export interface FilterAndSortContext extends ReadContext {
   readonly tx: ReadTx
-  readonly permissions: SharedPermissions
+  readonly permissions: TokenAgnosticPermissions
 }
 
 /**
@@ -123,7 +123,7 @@ export interface SelectContext extends ReadContext {
  * filters and sorting. Because ACLs come first, a client's filter is never evaluated on hidden records and cannot
  * reveal them.
  */
-export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends OperationBase<A, R> {
+export interface ReadOperation<A extends ReadOperationArgs, R extends QueryMeta> extends OperationBase<A, R> {
   readonly access: 'read'
   readonly scope: 'datacenter' | 'here'
   /** Validates the arguments before anything is read. @throws HanseError */
@@ -132,9 +132,9 @@ export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends 
    * Computes the reply. It must be pure: the same tables and arguments give the same reply. QueryMeta is filled in
    * later.
    */
-  query(tx: ReadTx, args: UnfilteredArgs<A>, context: ReadContext): R
+  query(tx: ReadTx, args: QueryArgsWithoutFilters<A>, context: ReadContext): R
   /** Removes the records that the token may not see. It must be pure. */
-  filter?(reply: R, permissions: SharedPermissions, args: UnfilteredArgs<A>): FilteredReply<R>
+  filter?(reply: R, permissions: TokenAgnosticPermissions, args: QueryArgsWithoutFilters<A>): AclFilteredReply<R>
   /**
    * Returns how much of the query's scope the token may see: `all` (the default), `some` or `none`.
    *
@@ -142,21 +142,21 @@ export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends 
    * response also never changes. Without these rules, the flag, a rising index or a blocking query that returns early
    * would reveal that hidden names exist.
    */
-  reach?(args: UnfilteredArgs<A>, permissions: SharedPermissions): ReadCoverage
+  reach?(args: QueryArgsWithoutFilters<A>, permissions: TokenAgnosticPermissions): ReadPermissionScope
   /**
    * Reads every record that any query of this operation could return. It runs for tokens with partial access. The index
    * then rises whenever any of those records changes, and so does not reveal which record changed.
    */
   among?(tx: ReadTx): void
   /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
-  select?(reply: R, args: QueryArgs<A>, context: SelectContext): R
+  select?(reply: R, args: QueryArgs<A>, context: FilterAndSortContext): R
 }
 
 /** The context passed to the handler of a write or call. */
 export interface CallContext extends ReadContext {
-  readonly state: CallState
-  readonly router: Router
-  readonly ports: Ports
+  readonly state: StateAccess
+  readonly router: RpcRouter
+  readonly ports: OperationDependencies
   readonly clock: Clock
   readonly random: Random
   readonly metrics: Metrics
@@ -169,7 +169,7 @@ export interface CallContext extends ReadContext {
   readonly maxValueBytes: number
   /** The permissions of the request's token. */
   readonly permissions: AclPermissions
-  readonly acl: AclPort
+  readonly acl: AclSettingsAndTokens
   /** The client's address; empty for the server's internal calls. */
   readonly remoteAddress: string
   /**
@@ -194,14 +194,15 @@ export interface CallContext extends ReadContext {
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
    * router's errors
    */
-  callRemote<A, R>(wire: RpcMethodSchema<A, R>, args: A, to: RemoteTarget): Promise<R>
+  callRemote<A, R>(wire: RpcMethodSchema<A, R>, args: A, to: RemoteCallOptions): Promise<R>
 }
 
 /**
  * Where and how to make one call to another datacenter. If `signal` is set, it is used instead of the client's abort
  * signal.
  */
-export interface RemoteTarget extends Pick<ForwardRequest, 'datacenter' | 'timeoutMs' | 'repeatable' | 'signal'> {
+export interface RemoteCallOptions
+  extends Pick<ForwardedRpcRequest, 'datacenter' | 'timeoutMs' | 'repeatable' | 'signal'> {
   /** Limits for decoding the reply, if they should be stricter than the defaults. */
   readonly replyLimits?: MsgpackLimits
 }
@@ -214,7 +215,7 @@ export interface RpcMethodSchema<A, R> {
 }
 
 /** A write, or any other operation that is not a plain query on the state tables. */
-export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A, R> {
+export interface CallOperation<A extends OperationArgs, R> extends OperationBase<A, R> {
   readonly access: 'write' | 'call'
   /**
    * Whether the operation has effects outside store transactions, such as signing, sending or removing something. If
@@ -230,27 +231,27 @@ export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A,
 }
 
 /** A read, write or call, typed by its arguments and reply. */
-export type Operation<A extends ReadArgs, R extends QueryMeta> = ReadOperation<A, R> | CallOperation<A, R>
+export type Operation<A extends ReadOperationArgs, R extends QueryMeta> = ReadOperation<A, R> | CallOperation<A, R>
 
 /** An operation with erased types, for the operation table and RPC dispatch. */
-export type AnyOperation = ReadOperation<ReadArgs, QueryMeta> | CallOperation<RoutedArgs, unknown>
+export type AnyOperation = ReadOperation<ReadOperationArgs, QueryMeta> | CallOperation<OperationArgs, unknown>
 
 /** Declares a read. The function exists only for type inference. */
-export function readOperation<A extends ReadArgs, R extends QueryMeta>(
+export function defineReadOperation<A extends ReadOperationArgs, R extends QueryMeta>(
   operation: Omit<ReadOperation<A, R>, 'access'>,
 ): ReadOperation<A, R> {
   return { ...operation, access: 'read' }
 }
 
 /** Declares a write, which changes state and returns once the change is durable. */
-export function writeOperation<A extends RoutedArgs, R>(
+export function defineWriteOperation<A extends OperationArgs, R>(
   operation: Omit<CallOperation<A, R>, 'access'>,
 ): CallOperation<A, R> {
   return { ...operation, access: 'write' }
 }
 
 /** Declares an operation that is neither a plain query nor a write. */
-export function callOperation<A extends RoutedArgs, R>(
+export function defineCallOperation<A extends OperationArgs, R>(
   operation: Omit<CallOperation<A, R>, 'access'>,
 ): CallOperation<A, R> {
   return { ...operation, access: 'call' }

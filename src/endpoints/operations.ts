@@ -24,7 +24,7 @@ import * as preparedQuery from './queries/prepared-query.ts'
 import * as traffic from './traffic/traffic.ts'
 
 /** Every operation that can be called by its RPC method name. */
-export const allOperations: readonly AnyOperation[] = [
+export const allRpcOperations: readonly AnyOperation[] = [
   acl.authMethodDelete,
   acl.authMethodList,
   acl.authMethodRead,
@@ -69,7 +69,7 @@ export const allOperations: readonly AnyOperation[] = [
   catalog.register,
   catalog.gatewayServices,
   catalog.virtualIpForService,
-  catalog.virtualUpstreams,
+  catalog.listImplicitUpstreams,
   catalog.listKubernetesServices,
   catalog.applyKubernetesServices,
   catalog.listGatewayApi,
@@ -132,7 +132,7 @@ export const allOperations: readonly AnyOperation[] = [
   operator.raftRemovePeerByAddress,
   operator.raftRemovePeerById,
   operator.transferLeader,
-  operator.standDown,
+  operator.holdOffLeadership,
   operator.autopilotGetConfiguration,
   operator.autopilotSetConfiguration,
   operator.serverHealth,
@@ -154,11 +154,11 @@ export const allOperations: readonly AnyOperation[] = [
   status.leader,
   status.peers,
   status.raftStats,
-  status.dataSet,
+  status.storeId,
   traffic.summary,
   traffic.series,
-  traffic.datacenterTraffic,
-  traffic.serverTraffic,
+  traffic.queryDatacenterTraffic,
+  traffic.queryServerTraffic,
   txn.apply,
   txn.read,
 ]

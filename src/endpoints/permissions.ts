@@ -1,9 +1,9 @@
 /**
  * The resolved ACL permissions of a token, which the dispatcher computes and operations check.
  */
-import { type Authorizer, aclError, manageAll } from '#acl'
+import { type Authorizer, aclError, allowAllAuthorizer } from '#acl'
 import type { ReadTx, Watch } from '#state'
-import type { AclPort } from './acl-port.ts'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
 
 /** Reads the current state, for ACL checks that depend on the requested object. */
 export type StateReader = <T>(query: (tx: ReadTx) => T) => T
@@ -11,7 +11,7 @@ export type StateReader = <T>(query: (tx: ReadTx) => T) => T
 /** The inputs of an ACL or routing decision other than the arguments and permissions. */
 export interface AuthorizationContext {
   readonly readState: StateReader
-  readonly acl: AclPort
+  readonly acl: AclSettingsAndTokens
 }
 
 /** Marks the caller as a server in another datacenter that must not receive token secrets. */
@@ -72,21 +72,21 @@ export class AclPermissions {
  * The part of `AclPermissions` that is identical for all tokens with the same rules. Cached results may depend only on
  * this part.
  */
-export type SharedPermissions = Pick<AclPermissions, 'allows'> &
+export type TokenAgnosticPermissions = Pick<AclPermissions, 'allows'> &
   Partial<Pick<AclPermissions, 'member' | 'withholdsSecrets'>>
 
 /** Full permissions, for the server's internal calls and when ACLs are disabled. */
-export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)
+export const ALL_PERMISSIONS = new AclPermissions('', allowAllAuthorizer, '', false)
 
 /** A reply after ACL filtering. */
-export interface FilteredReply<R> {
+export interface AclFilteredReply<R> {
   readonly reply: R
   /** Whether ACL filtering removed anything from the reply. */
   readonly filtered: boolean
 }
 
 /** Returns the visible items and whether any were removed. A null list stays null. */
-export function filterVisible<T>(
+export function filterVisibleItems<T>(
   items: readonly T[] | null,
   visible: (item: T) => boolean,
 ): { readonly items: readonly T[] | null; readonly filtered: boolean } {

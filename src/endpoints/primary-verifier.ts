@@ -7,14 +7,14 @@
  * regain its data at any moment.
  */
 import { aclError } from '#acl'
-import { type HanseError, messageOf } from '#base'
-import type { PrimaryRoots } from '#codec'
+import { errorMessageOf, type HanseError } from '#base'
+import type { PrimaryCARoots } from '#codec'
 import type { State } from '#state'
-import { isTrustedPrimary, knownPrimary } from './operator/known-primary.ts'
+import { isTrustedPrimary, readFollowedPrimary } from './operator/known-primary.ts'
 
 /** A response that may carry the identity of the datacenter that served it. */
 export interface ResponseWithSourceIdentity {
-  readonly SourceRoots: PrimaryRoots | null
+  readonly SourceRoots: PrimaryCARoots | null
 }
 
 interface LookupOptions {
@@ -31,7 +31,7 @@ export interface PrimaryVerifierOptions {
   readonly primaryDatacenter: string
   readonly state: Pick<State, 'read'>
   /** Fetches the primary's identity. */
-  readonly fetchRoots: (own: boolean) => Promise<PrimaryRoots>
+  readonly fetchRoots: (own: boolean) => Promise<PrimaryCARoots>
 }
 
 export class PrimaryVerifier {
@@ -82,7 +82,7 @@ export class PrimaryVerifier {
    */
   get isUndecided(): boolean {
     const { state, primaryDatacenter } = this.#options
-    return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''
+    return (state.read((tx) => readFollowedPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''
   }
 
   /** Returns the error for a locally unknown token while the primary is not trusted. */
@@ -92,7 +92,7 @@ export class PrimaryVerifier {
     return aclError('ACL_NOT_FOUND', { subject })
   }
 
-  #isTrusted(roots: PrimaryRoots): boolean {
+  #isTrusted(roots: PrimaryCARoots): boolean {
     const { state, primaryDatacenter } = this.#options
     return state.read((tx) => isTrustedPrimary(tx, primaryDatacenter, roots)).value
   }
@@ -100,5 +100,5 @@ export class PrimaryVerifier {
 
 /** Returns whether a local or remote error means that the token does not exist. */
 export function isTokenNotFound(error: unknown): boolean {
-  return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))
+  return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(errorMessageOf(error))
 }

@@ -8,26 +8,33 @@
 import type { CacheableQuery, QueryCache } from '#cache'
 import type { QueryMeta } from '#codec'
 import type { State, Watch } from '#state'
-import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
+import type { ReadContext, ReadOperation, ReadOperationArgs } from './operation.ts'
 import { type AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
-import { isUnfiltered, queryArgsOf, queryKey, sourceNodeOf, unfilteredArgsOf, unfilteredQueryKey } from './query-key.ts'
+import {
+  isUnfilteredQuery,
+  omitRequestOptions,
+  omitRequestOptionsAndFilters,
+  queryCacheKey,
+  sourceNodeForDistanceSort,
+  unfilteredQueryCacheKey,
+} from './query-key.ts'
 
-export interface QueryBuilderOptions {
+export interface CacheableQueryBuilderOptions {
   readonly state: State
   readonly context: ReadContext
   /** The query cache, which lets differently filtered requests share the first stage. */
   readonly answers: QueryCache
 }
 
-export class QueryBuilder {
-  readonly #options: QueryBuilderOptions
+export class CacheableQueryBuilder {
+  readonly #options: CacheableQueryBuilderOptions
 
-  constructor(options: QueryBuilderOptions) {
+  constructor(options: CacheableQueryBuilderOptions) {
     this.#options = options
   }
 
   /** Returns the query for a read. Tokens with equal permissions share its result. */
-  of<A extends ReadArgs, R extends QueryMeta>(
+  of<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     permissions: AclPermissions,
@@ -35,24 +42,26 @@ export class QueryBuilder {
     operation.check?.(args)
     const { select } = operation
     const aclFiltered = this.#aclFiltered(operation, args, permissions)
-    if (select === undefined || isUnfiltered(args)) return aclFiltered
+    if (select === undefined || isUnfilteredQuery(args)) return aclFiltered
     const { state, answers, context } = this.#options
     return {
-      key: queryKey(operation, args) + keyOf(permissions),
+      key: queryCacheKey(operation, args) + keyOf(permissions),
       operation: operation.name,
-      volatile: sourceNodeOf(args) !== '',
+      volatile: sourceNodeForDistanceSort(args) !== '',
       args,
       run: () => {
         // The ACL-filtered data are read once, however many different filters clients apply.
         const from = answers.read(aclFiltered)
-        const narrowed = state.read((tx) => select(from.value, queryArgsOf(args), { ...context, permissions, tx }))
+        const narrowed = state.read((tx) =>
+          select(from.value, omitRequestOptions(args), { ...context, permissions, tx }),
+        )
         return { ...narrowed, index: Math.max(from.index, narrowed.index), watch: eitherOf(from.watch, narrowed.watch) }
       },
     }
   }
 
   /** Returns the first-stage query, which reads the data and applies ACL filtering. */
-  #aclFiltered<A extends ReadArgs, R extends QueryMeta>(
+  #aclFiltered<A extends ReadOperationArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     permissions: AclPermissions,
@@ -61,12 +70,12 @@ export class QueryBuilder {
     return {
       // Tokens with equal permissions share a result. If the operation has no ACL filter, all tokens share the same
       // result.
-      key: unfilteredQueryKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
+      key: unfilteredQueryCacheKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
       operation: operation.name,
       volatile: false,
       args,
       run: () => {
-        const named = unfilteredArgsOf(args)
+        const named = omitRequestOptionsAndFilters(args)
         const reach = permissions === ALL_PERMISSIONS ? 'all' : (reachOf?.(named, permissions) ?? 'all')
         const reading = this.#options.state.read((tx): R => {
           if (reach === 'some') among?.(tx)

@@ -44,21 +44,21 @@ const FILTER_FIELDS = [
 ] as const
 
 /** The arguments that select the data, without the filters, which are applied after ACL filtering. */
-export type UnfilteredArgs<A> = Omit<QueryArgs<A>, (typeof FILTER_FIELDS)[number]>
+export type QueryArgsWithoutFilters<A> = Omit<QueryArgs<A>, (typeof FILTER_FIELDS)[number]>
 
 /**
  * The fields that are left out of the cache key. Besides the per-request options, these are `Datacenter`, which is
- * always the local datacenter, and `Source`, of which only the node matters (sourceNodeOf).
+ * always the local datacenter, and `Source`, of which only the node matters (sourceNodeForDistanceSort).
  */
 const NOT_IN_KEY: ReadonlySet<string> = new Set([...REQUEST_OPTION_FIELDS, 'Datacenter', 'Source'])
 
 /** Returns the arguments without the per-request options. */
-export function queryArgsOf<A extends object>(args: A): QueryArgs<A> {
+export function omitRequestOptions<A extends object>(args: A): QueryArgs<A> {
   return without(args, REQUEST_OPTION_FIELDS)
 }
 
 /** Returns the arguments without the per-request options and the filters. */
-export function unfilteredArgsOf<A extends object>(args: A): UnfilteredArgs<A> {
+export function omitRequestOptionsAndFilters<A extends object>(args: A): QueryArgsWithoutFilters<A> {
   return without(without(args, REQUEST_OPTION_FIELDS), FILTER_FIELDS)
 }
 
@@ -69,9 +69,10 @@ function without<A extends object, K extends string>(args: A, fields: readonly K
 }
 
 /** Returns whether the request has no filters and no sorting. */
-export function isUnfiltered(args: object): boolean {
+export function isUnfilteredQuery(args: object): boolean {
   return (
-    sourceNodeOf(args) === '' && FILTER_FIELDS.every((field) => field === 'Source' || isEmpty(Reflect.get(args, field)))
+    sourceNodeForDistanceSort(args) === '' &&
+    FILTER_FIELDS.every((field) => field === 'Source' || isEmpty(Reflect.get(args, field)))
   )
 }
 
@@ -102,12 +103,12 @@ function keyFields(operation: Omit<KeyedOperation, 'name'>): KeyFields {
 }
 
 /** Returns the cache key of a query, including its filters. */
-export function queryKey(operation: KeyedOperation, args: object): string {
-  return `${operation.name}${JSON.stringify([sourceNodeOf(args), ...valuesOf(keyFields(operation).asked, args)])}`
+export function queryCacheKey(operation: KeyedOperation, args: object): string {
+  return `${operation.name}${JSON.stringify([sourceNodeForDistanceSort(args), ...valuesOf(keyFields(operation).asked, args)])}`
 }
 
 /** Returns the cache key of a query, ignoring its filters. */
-export function unfilteredQueryKey(operation: KeyedOperation, args: object): string {
+export function unfilteredQueryCacheKey(operation: KeyedOperation, args: object): string {
   return `${operation.name} ${JSON.stringify(valuesOf(keyFields(operation).named, args))}`
 }
 
@@ -120,7 +121,7 @@ function valuesOf(fields: readonly string[], args: object): unknown[] {
  * Returns the source node for sorting by distance, or an empty string if there is no sorting. Proxies and gateways also
  * send their node, but with `DisableNode`, which turns sorting off.
  */
-export function sourceNodeOf(args: object): string {
+export function sourceNodeForDistanceSort(args: object): string {
   if (!('Source' in args) || typeof args.Source !== 'object' || args.Source === null) return ''
   if ('DisableNode' in args.Source && args.Source.DisableNode === true) return ''
   return 'Node' in args.Source && typeof args.Source.Node === 'string' ? args.Source.Node : ''

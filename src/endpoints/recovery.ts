@@ -7,7 +7,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compileAuthorizer, type PolicyRules } from '#acl'
-import type { AclPort } from './acl-port.ts'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
 import { AclPermissions } from './permissions.ts'
 
 /**
@@ -15,8 +15,8 @@ import { AclPermissions } from './permissions.ts'
  *
  * @param among - `tokens` accepts every recovery token; `ofFiles` excludes a token set through the HTTP API
  */
-export function recoveryPermissions(
-  acl: AclPort,
+export function recoveryTokenPermissions(
+  acl: AclSettingsAndTokens,
   secret: string,
   among: 'tokens' | 'ofFiles' = 'tokens',
 ): AclPermissions | undefined {

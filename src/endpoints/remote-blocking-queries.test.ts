@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics } from '#base'
 import { DCSpecificRequest, Node } from '#codec'
 import { listNodes } from './catalog/catalog.ts'
-import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
+import { RemoteBlockingQueryCoalescer } from './remote-blocking-queries.ts'
 import { federation } from './testing/fixture.ts'
 
 /** Records the calls in flight with their request text. */
@@ -24,7 +24,7 @@ function calls() {
 
 function waits(limit?: number) {
   const { sent, send } = calls()
-  const remote = new RemoteBlockingQueries(new Metrics(), limit)
+  const remote = new RemoteBlockingQueryCoalescer(new Metrics(), limit)
   const ask = (text: string, { client = 'a', signal = new AbortController().signal, consistent = false } = {}) =>
     remote.call({ datacenter: 'dc1', method: 'A.B', body: Buffer.from(text), consistent, client }, signal, send(text))
   return { sent, ask }

@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import { type Metrics, raceWithAbort } from '#base'
-import { cacheError, WaiterSlots } from '#cache'
+import { BlockingQueryLimiter, cacheError } from '#cache'
 
 /**
  * Maximum concurrent blocking queries per datacenter. It is below the connection pool's limit on calls to one server,
@@ -37,12 +37,12 @@ interface SharedCall {
   waiting: number
 }
 
-export class RemoteBlockingQueries {
+export class RemoteBlockingQueryCoalescer {
   readonly #metrics: Metrics
   readonly #limit: number
   readonly #shared = new Map<string, SharedCall>()
   /** Slots by datacenter, only for datacenters with queries in flight. */
-  readonly #slots = new Map<string, WaiterSlots>()
+  readonly #slots = new Map<string, BlockingQueryLimiter>()
   #sequence = 0
 
   constructor(metrics: Metrics, limit = MAX_REMOTE_BLOCKING_QUERIES) {
@@ -73,7 +73,8 @@ export class RemoteBlockingQueries {
   }
 
   #begin(key: string, { datacenter, client }: RemoteQuery, send: (signal: AbortSignal) => Promise<Buffer>): SharedCall {
-    const slots = this.#slots.get(datacenter) ?? new WaiterSlots({ metrics: this.#metrics, limit: this.#limit })
+    const slots =
+      this.#slots.get(datacenter) ?? new BlockingQueryLimiter({ metrics: this.#metrics, limit: this.#limit })
     this.#slots.set(datacenter, slots)
     const end = new AbortController()
     const response = slots.withSlot(client, end.signal, send).finally(() => {

@@ -4,14 +4,20 @@
  * Source: docs/protocol/rpc.md §7.
  */
 
-import { foldCase, messageOf } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { netError } from '#net'
-import { datacenterOf, type RoutingFields, remoteErrorCode } from './addressing.ts'
+import { classifyRemoteError, type DatacenterRoutingFields, datacenterFromArgs } from './addressing.ts'
 import { appendCallerDatacenter } from './caller-datacenter.ts'
 import { endpointError } from './errors.ts'
-import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
+import {
+  ANY_DATACENTER,
+  type AnyOperation,
+  type OperationArgs,
+  type OperationBase,
+  type OperationScope,
+} from './operation.ts'
+import type { OperationDependencies } from './operation-dependencies.ts'
 import type { AuthorizationContext } from './permissions.ts'
-import type { Ports } from './ports.ts'
 
 /** Timeout for the leader's response, including the wait for an election. */
 const LEADER_TIMEOUT_MS = 20_000
@@ -27,15 +33,15 @@ export interface RoutingContext extends Datacenters {
 }
 
 /** Returns the datacenter to forward a call to, or undefined if it runs locally. */
-export function forwardingTarget<A extends RoutedArgs>(
-  operation: RoutingFields<A>,
+export function datacenterToForwardTo<A extends OperationArgs>(
+  operation: DatacenterRoutingFields<A>,
   args: A,
   site: RoutingContext,
 ): string | undefined {
   const { datacenter, primaryDatacenter, facts } = site
   const { scope, route } = operation
   if (scope === 'here') return undefined
-  const named = route === undefined ? datacenterOf(args) : route.get(args)
+  const named = route === undefined ? datacenterFromArgs(args) : route.get(args)
   const wanted = scope === 'primary' ? primaryDatacenter : named
   if (wanted !== '' && wanted !== datacenter) return wanted
   if (datacenter === primaryDatacenter || !operation.inPrimary?.(args, facts)) return undefined
@@ -49,11 +55,11 @@ export function forwardingTarget<A extends RoutedArgs>(
  * @throws HanseError NOT_PRIMARY
  */
 export function rejectMisdirectedPrimaryCall(
-  { name, scope }: { readonly name: string; readonly scope: Scope },
+  { name, scope }: { readonly name: string; readonly scope: OperationScope },
   args: object,
   { datacenter, primaryDatacenter }: Datacenters,
 ): void {
-  if (scope !== 'primary' || datacenterOf(args) !== datacenter) return
+  if (scope !== 'primary' || datacenterFromArgs(args) !== datacenter) return
   throw endpointError('NOT_PRIMARY', { operation: name, datacenter, primaryDatacenter })
 }
 
@@ -71,7 +77,7 @@ export interface RpcClientIdentity {
 }
 
 /** Rejects a server-only call from a client that is not a permitted server. @throws HanseError SERVERS_ONLY */
-export function authorizeServerOnlyCall<A extends RoutedArgs>(
+export function authorizeServerOnlyCall<A extends OperationArgs>(
   operation: OperationBase<A, unknown>,
   args: A,
   { isServerOf, remote }: RpcClientIdentity,
@@ -88,7 +94,7 @@ export function authorizeServerOnlyCall<A extends RoutedArgs>(
  *
  * @throws HanseError SERVERS_ONLY
  */
-export function rejectRelayedServerCall<A extends RoutedArgs>(
+export function rejectRelayedServerCall<A extends OperationArgs>(
   operation: OperationBase<A, unknown>,
   args: A,
   { callerDatacenter, remote }: RpcClientIdentity,
@@ -112,7 +118,7 @@ function isOtherDatacenter(caller: string | undefined, datacenter: string): call
  */
 export function createLeaderForwarder(
   { name, onLeader }: Pick<AnyOperation, 'name' | 'onLeader'>,
-  servers: Ports['servers'],
+  servers: OperationDependencies['servers'],
   caller: { readonly signal?: AbortSignal | undefined; readonly callerDatacenter?: string | undefined },
   datacenter: string,
 ): ((body: Buffer) => Promise<Buffer>) | undefined {
@@ -126,13 +132,13 @@ export function createLeaderForwarder(
       return await call(appendCallerDatacenter(name, callerDatacenter)).catch((error: unknown) => {
         // Retry without the `@<datacenter>` suffix. A leader that runs an earlier release neither recognizes nor needs
         // it.
-        if (netError.is(error, 'RPC_REMOTE') && messageOf(error).startsWith("rpc: can't find ")) return call(name)
+        if (netError.is(error, 'RPC_REMOTE') && errorMessageOf(error).startsWith("rpc: can't find ")) return call(name)
         throw error
       })
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
-      const text = messageOf(error)
-      throw endpointError(remoteErrorCode(text), { text }, error)
+      const text = errorMessageOf(error)
+      throw endpointError(classifyRemoteError(text), { text }, error)
     }
   }
 }

@@ -7,7 +7,7 @@ import type { ReadContext } from './operation.ts'
 type Metadata = Readonly<Record<string, string>> | null
 
 /** Returns whether `meta` contains every wanted pair. A null or empty `wanted` matches everything. */
-export function hasMetadata(wanted: Metadata, meta: Metadata): boolean {
+export function matchesMetadataFilter(wanted: Metadata, meta: Metadata): boolean {
   if (wanted === null) return true
   return Object.entries(wanted).every(
     ([key, value]) => meta !== null && Object.hasOwn(meta, key) && meta[key] === value,
@@ -41,7 +41,7 @@ export function applyFilterExpression<T>(items: readonly T[], text: string, fiel
  * Sorts items by distance from the source node. The order is unchanged if there is no source or the distances are
  * unknown.
  */
-export function nearestFirst<T>(
+export function sortByNetworkDistance<T>(
   items: readonly T[],
   source: QuerySource,
   context: ReadContext,

@@ -28,7 +28,7 @@ import {
   Session,
   TxnReadRequest,
 } from '#codec'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
 import { login } from './acl/login.ts'
 import * as connectCa from './ca/connect-ca.ts'
@@ -47,7 +47,7 @@ const FORMER = 'dddddddd-0000-4000-8000-00000000000d'
 const QUERY = 'cccccccc-0000-4000-8000-00000000000c'
 const acl = { enabled: true, defaultPolicy: 'deny' } as const
 
-let engine: Engine
+let engine: StoreEngine
 let first: Federation
 
 before(async () => {

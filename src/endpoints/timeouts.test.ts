@@ -3,15 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cappedWaitMs, forwardedArgsAndTimeout } from './timeouts.ts'
+import { blockingQueryWaitMs, forwardedArgsAndTimeout } from './timeouts.ts'
 
 const NS_PER_MS = 1_000_000
 const waits = { defaultMs: 16_000, maxMs: 32_000, callMs: 5_000 }
 
-test('cappedWaitMs() returns the requested wait or the default, capped at the limit', () => {
-  assert.equal(cappedWaitMs(waits, 0), 16_000)
-  assert.equal(cappedWaitMs(waits, 2 * NS_PER_MS), 2)
-  assert.equal(cappedWaitMs(waits, 64_000 * NS_PER_MS), 32_000)
+test('blockingQueryWaitMs() returns the requested wait or the default, capped at the limit', () => {
+  assert.equal(blockingQueryWaitMs(waits, 0), 16_000)
+  assert.equal(blockingQueryWaitMs(waits, 2 * NS_PER_MS), 2)
+  assert.equal(blockingQueryWaitMs(waits, 64_000 * NS_PER_MS), 32_000)
 })
 
 test('forwardedArgsAndTimeout() gives a non-blocking call rpc_client_timeout and leaves its arguments unchanged', () => {

@@ -23,7 +23,7 @@ const FORWARD_MARGIN_MS = 7_000
 const NS_PER_MS = 1_000_000
 
 /** Returns the requested wait time in milliseconds, with the default and the cap applied but no jitter. */
-export function cappedWaitMs({ defaultMs, maxMs }: QueryTimeouts, maxQueryTimeNs: number): number {
+export function blockingQueryWaitMs({ defaultMs, maxMs }: QueryTimeouts, maxQueryTimeNs: number): number {
   const requestedMs = maxQueryTimeNs / NS_PER_MS
   return Math.min(requestedMs > 0 ? requestedMs : defaultMs, maxMs)
 }
@@ -42,7 +42,7 @@ export function forwardedArgsAndTimeout<A extends object>(
   if (!blocks || !('MaxQueryTime' in args) || typeof args.MaxQueryTime !== 'number') {
     return { args, timeoutMs: waits.callMs, blocks: false }
   }
-  const waitMs = cappedWaitMs(waits, args.MaxQueryTime)
+  const waitMs = blockingQueryWaitMs(waits, args.MaxQueryTime)
   return {
     // Send the wait time explicitly, because the other datacenter may have different defaults.
     args: { ...args, MaxQueryTime: Math.round(waitMs * NS_PER_MS) },

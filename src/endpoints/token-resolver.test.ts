@@ -12,17 +12,17 @@ import {
   ACLRoleBatchGetRequest,
   ACLToken,
   ACLTokenGetRequest,
-  DataSet,
   DCSpecificRequest,
   DirEntry,
   decode,
   FollowedPrimary,
   KeyRequest,
   Node,
+  StoreIdentity,
 } from '#codec'
 import * as acl from './acl/acl.ts'
 import { seedAcls } from './acl/bootstrap.ts'
-import type { AclPort } from './acl-port.ts'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as kvs from './kv/kvs.ts'
 import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
@@ -30,14 +30,17 @@ import { UNKNOWN_TOKEN_LOOKUP_LIMITS } from './token-resolver.ts'
 
 const POLICY = 'dddddddd-0000-4000-8000-00000000000d'
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
-const ON: Partial<AclPort> = {
+const ON: Partial<AclSettingsAndTokens> = {
   enabled: true,
   defaultPolicy: 'deny',
   replicatesTokens: true,
   replicationToken: () => 'x',
 }
 
-async function withFederation(use: (all: Federation) => Promise<void>, options: Partial<AclPort> = {}): Promise<void> {
+async function withFederation(
+  use: (all: Federation) => Promise<void>,
+  options: Partial<AclSettingsAndTokens> = {},
+): Promise<void> {
   const all = await federation(['dc1', 'dc2'], { acl: { ...ON, ...options } })
   try {
     for (const name of ['dc1', 'dc2']) {
@@ -273,7 +276,7 @@ test('cached tokens stay valid after the primary loses its data, until an operat
   withFederation(
     async (all) => {
       const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
-      const begin = (ID: string) => dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID })))
+      const begin = (ID: string) => dc1.state.write((tx) => tx.putDataSet(StoreIdentity.of({ ID })))
       const follow = (DataOrigin: string) =>
         dc2.state.write((tx) => tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc1', DataOrigin })))
       await begin('first')

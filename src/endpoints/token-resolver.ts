@@ -27,31 +27,31 @@ import {
   builtinPolicyById,
   compileAuthorizer,
   expandToken,
-  isExpired,
-  parseAssertion,
+  isTokenExpired,
+  parseTokenAssertion,
   policiesForDatacenter,
 } from '#acl'
-import { type Clock, clientNetworkKey, type Logger, messageOf } from '#base'
+import { type Clock, clientNetworkKey, errorMessageOf, type Logger } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
-import { podPoliciesOf } from './acl/pod-permissions.ts'
-import { findPresentedToken, rejectAssertionForOtherDatacenter } from './acl/presented-token.ts'
-import { type AclPort, hasTokenReplication } from './acl-port.ts'
-import { aclPreconditionsOf } from './acl-preconditions.ts'
+import { derivePodTokenPolicies } from './acl/pod-permissions.ts'
+import { findTokenByCredential, rejectAssertionForOtherDatacenter } from './acl/presented-token.ts'
+import { watchAclPreconditions } from './acl-preconditions.ts'
+import { type AclSettingsAndTokens, hasTokenReplication } from './acl-settings.ts'
 import { endpointError } from './errors.ts'
 import { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
 import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
 import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
-export const MAX_RESOLVED_TOKENS = 8192
+export const MAX_CACHED_TOKENS = 8192
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
 export const UNKNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
 /**
  * Limits on running and queued lookups of previously valid tokens in the primary. The cache size bounds the number of
  * such tokens.
  */
-const KNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
+const KNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_CACHED_TOKENS }
 /** Longer secrets are rejected: a token is a UUID, an assertion or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
@@ -82,7 +82,7 @@ const tooManyLookupsError = () =>
 export interface TokenResolverOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  readonly acl: AclPort
+  readonly acl: AclSettingsAndTokens
   readonly state: State
   readonly clock: Clock
   readonly log: Logger
@@ -232,7 +232,7 @@ export class TokenResolver {
 
   #find(secret: string): { readonly value: LinkedToken | undefined; readonly watch: Watch } {
     return this.#options.state.read((tx) => {
-      const token = findPresentedToken(tx, secret, this.#options.clock.wallMs())
+      const token = findTokenByCredential(tx, secret, this.#options.clock.wallMs())
       if (token === undefined) return undefined
       const links = expandTokenLinks(tx, token)
       return { token, ...links, missing: links.missing && replicatesFromPrimary(tx) }
@@ -311,7 +311,7 @@ export class TokenResolver {
    */
   async #byDownPolicy(error: unknown): Promise<AclPermissions> {
     const { acl } = this.#options
-    if (await this.#probePrimary()) throw endpointError('TOKEN_NOT_CHECKED', { reason: messageOf(error) }, error)
+    if (await this.#probePrimary()) throw endpointError('TOKEN_NOT_CHECKED', { reason: errorMessageOf(error) }, error)
     if (hasTokenReplication(acl)) throw aclError('ACL_NOT_FOUND', { subject: '' })
     this.#logPrimaryDown(error)
     const authorizer = acl.downPolicy === 'allow' ? ALLOW_ALL : DENY_ALL
@@ -336,13 +336,13 @@ export class TokenResolver {
       'the primary datacenter is unreachable, so acl.down_policy applies to tokens that the primary must resolve',
       {
         policy,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       },
     )
   }
 
   #rejectExpired(token: ACLToken): void {
-    if (isExpired(token, this.#options.clock.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
+    if (isTokenExpired(token, this.#options.clock.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
   }
 
   #cache(
@@ -353,7 +353,7 @@ export class TokenResolver {
   ): AclPermissions {
     // Only locally stored records can be write preconditions.
     const isKnownHere = lifetime.refreshAtMs === Number.POSITIVE_INFINITY
-    const preconditions = isKnownHere ? aclPreconditionsOf(this.#options.state, token.AccessorID) : undefined
+    const preconditions = isKnownHere ? watchAclPreconditions(this.#options.state, token.AccessorID) : undefined
     const permissions = this.#permissions(
       token,
       policiesForDatacenter(policies, this.#options.datacenter),
@@ -361,11 +361,11 @@ export class TokenResolver {
     )
     const expiresWallMs = Math.min(
       token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime),
-      parseAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
+      parseTokenAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
     )
     this.#resolved.delete(secret)
     this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
-    const oldest = this.#resolved.size > MAX_RESOLVED_TOKENS ? this.#resolved.keys().next().value : undefined
+    const oldest = this.#resolved.size > MAX_CACHED_TOKENS ? this.#resolved.keys().next().value : undefined
     if (oldest !== undefined) this.#resolved.delete(oldest)
     return permissions
   }
@@ -421,5 +421,5 @@ export function expandTokenLinks(
     policy: (id) => found(withPolicies.find(({ ID }) => ID === id) ?? tx.aclPolicies.get(id) ?? builtinPolicyById(id)),
     role: (id) => found(withRoles.find(({ ID }) => ID === id) ?? tx.aclRoles.get(id)),
   })
-  return { policies: [...policies, ...podPoliciesOf(tx, token)], roles, missing }
+  return { policies: [...policies, ...derivePodTokenPolicies(tx, token)], roles, missing }
 }

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { decode, encode, type Kind } from '#codec'
-import { allOperations } from './index.ts'
+import { allRpcOperations } from './index.ts'
 import { type Federation, federation } from './testing/fixture.ts'
 
 interface Exchange {
@@ -47,7 +47,7 @@ type Handler = (asked: Asked) => Promise<unknown>
 
 /** Calls an operation of dc1 through its wire encoding, with arguments and reply as JSON. */
 async function ask(asked: Asked, method: string, given: Fields): Promise<unknown> {
-  const operation = allOperations.find(({ name }) => name === method)
+  const operation = allRpcOperations.find(({ name }) => name === method)
   if (operation === undefined) throw new Error(`no operation ${method}`)
   return askAs(asked, method, operation.args, operation.reply, given)
 }

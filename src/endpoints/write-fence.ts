@@ -6,7 +6,7 @@
  * write can commit, even through a server that has not seen the record yet.
  */
 import type { ReadTx } from '#state'
-import type { CallState } from './acl-preconditions.ts'
+import type { StateAccess } from './acl-preconditions.ts'
 import { endpointError } from './errors.ts'
 
 /**
@@ -21,7 +21,7 @@ export function requireNoWriteFence(tx: Pick<ReadTx, 'trustSecrets'>, datacenter
 }
 
 /** Wraps the state so that writes fail while the write fence is set. Used for operations that write global data. */
-export function withWriteFence(state: CallState, datacenter: string): CallState {
+export function withWriteFence(state: StateAccess, datacenter: string): StateAccess {
   return {
     read: (query) => state.read(query),
     write: (work, options) =>

@@ -6,16 +6,16 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { FollowPrimaryRequest } from '#codec'
 import { configEntry, followPrimary } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const denial = normalizeAndHashEntry(
-  entryFromValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] }),
+  decodeEntryValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] }),
 )
 
 test('a kept deny intention stays in effect even if a stale list from the primary arrives after follow-primary', async () => {
@@ -24,7 +24,7 @@ test('a kept deny intention stays in effect even if a stale list from the primar
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
   await dc1.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER })), tx.putConfigEntry(denial)])
   const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
-  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
+  const identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   const copies = createReplicators(dc2.state, dependencies)
   // The primary gets another cluster's data, and one list response is delayed until after follow-primary.
   let isOther = false

@@ -8,7 +8,7 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:cry
 import { afterEach, beforeEach, test } from 'node:test'
 import { ManualClock } from '#base'
 import { CADriver } from '#ca'
-import { CAConfiguration, DataSet, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
+import { CAConfiguration, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults, StoreIdentity } from '#codec'
 import { configEntry, federationState, followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import type { KeyValueRecord } from '#store'
@@ -40,7 +40,7 @@ afterEach(() => close())
 const begin = (dataSet: string, root: string) =>
   dc1.state.write((tx) => {
     for (const entry of tx.configEntries.all()) tx.deleteConfigEntry(entry.Kind, 'Name' in entry ? entry.Name : '')
-    tx.putDataSet(DataSet.of({ ID: dataSet }))
+    tx.putDataSet(StoreIdentity.of({ ID: dataSet }))
     tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] }))
     tx.putCaAuthority(authorityOf(root).authority)
   })
@@ -52,7 +52,10 @@ const followed = () => dc2.state.read((tx) => tx.followedPrimary()).value
 const isRefused = () =>
   eventually('replication is blocked', () => {
     const { lastError = '', failingSinceWallMs } = copies.status['config-entries'] ?? {}
-    assert.match(lastError, /a reinitialized data store, and the local data was replicated before the reinitialization$/)
+    assert.match(
+      lastError,
+      /a reinitialized data store, and the local data was replicated before the reinitialization$/,
+    )
     assert.notEqual(failingSinceWallMs, undefined)
   })
 /** Gives the secondary the primary's roots, as its CA would. */
@@ -135,7 +138,7 @@ test('replication continues across an upgrade to a release that reports its data
   copies.start(dc2.endpoints)
   await holds('web')
   await trust('old')
-  const say = (ID: string) => dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID })))
+  const say = (ID: string) => dc1.state.write((tx) => tx.putDataSet(StoreIdentity.of({ ID })))
   await say('first')
   await write('upgraded')
   await holds('upgraded', 'web')
@@ -177,7 +180,7 @@ test('failing replication keeps its backoff while the primary runs servers of tw
   })
   const asked = dc2.sent.length
   for (const dataSet of ['', 'first']) {
-    await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: dataSet })))
+    await dc1.state.write((tx) => tx.putDataSet(StoreIdentity.of({ ID: dataSet })))
     await identity.confirm(dc2.endpoints, new AbortController().signal)
   }
   patient.stop()
@@ -289,10 +292,10 @@ test('public roots are not accepted when one snapshot restores them and the next
 
 test("a restored primary without a CA is accepted, regardless of the secondary's own roots", async () => {
   await trust('own')
-  await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: 'first' })))
+  await dc1.state.write((tx) => tx.putDataSet(StoreIdentity.of({ ID: 'first' })))
   await identity.confirm(dc2.endpoints, new AbortController().signal)
   const snapshot = await dump()
-  await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: 'second' })))
+  await dc1.state.write((tx) => tx.putDataSet(StoreIdentity.of({ ID: 'second' })))
   await restore(snapshot)
   await identity.confirm(dc2.endpoints, new AbortController().signal)
   assert.equal(followed()?.DataSet, 'second')
@@ -335,7 +338,7 @@ test('replicated data is kept while a primary without a CA is reinitialized, unt
   const reinitialize = (ID: string) =>
     dc1.state.write((tx) => {
       tx.deleteConfigEntry('service-defaults', 'web')
-      tx.putDataSet(DataSet.of({ ID }))
+      tx.putDataSet(StoreIdentity.of({ ID }))
     })
   await reinitialize('first')
   await write('web')

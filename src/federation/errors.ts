@@ -7,13 +7,14 @@ import { errorTable } from '#base'
  * Warning for the operator about what happens to local tokens when this datacenter starts to replicate from a newly
  * accepted primary.
  */
-export const TOKEN_DELETION_NOTE = 'local tokens are deleted if the change would remove one of their deny rules'
+export const LOCAL_TOKEN_DELETION_WARNING =
+  'local tokens are deleted if the change would remove one of their deny rules'
 
 /**
  * Hint about which ACL token an operator must use to accept a new primary. Tokens issued by that primary are not valid
  * here until it has been accepted.
  */
-export const OPERATOR_TOKEN_NOTE =
+export const FOLLOW_PRIMARY_TOKEN_HINT =
   '(with ACLs, use a token of this datacenter with operator:write, or the file "recovery.token" in the data directory of a local server)'
 
 export const federationError = errorTable({
@@ -47,7 +48,7 @@ export const federationError = errorTable({
         ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before the reinitialization`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
-      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
+      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${FOLLOW_PRIMARY_TOKEN_HINT}`}`,
   },
   REPLICATED_ELSEWHERE: {
     status: 500,
@@ -67,7 +68,7 @@ export const federationError = errorTable({
     hint: ({ found }: { found: string }) =>
       found === ''
         ? 'set connect.enabled in the primary. The primary is identified by its CA, and has no CA yet'
-        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found} ${OPERATOR_TOKEN_NOTE}. To discard the data, run the same command without -keep. In that case, ${TOKEN_DELETION_NOTE}`,
+        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found} ${FOLLOW_PRIMARY_TOKEN_HINT}. To discard the data, run the same command without -keep. In that case, ${LOCAL_TOKEN_DELETION_WARNING}`,
   },
   REPLICATION_FILTERED: {
     status: 500,

@@ -4,36 +4,45 @@
  */
 import { type Clock, formatHostPort, type Logger, type Metrics, type Random } from '#base'
 import type { CertificateExpiry, PrimaryCAClient } from '#ca'
-import { ACLReplicationStatus, type FederationState, FederationStateRequest, type ReportingServer } from '#codec'
-import { type AnyOperation, type Endpoints, federationState } from '#endpoints'
+import {
+  ACLReplicationStatus,
+  type FederationState,
+  type FederationStateReporter,
+  FederationStateRequest,
+} from '#codec'
+import { type AnyOperation, federationState, type RpcEndpoints } from '#endpoints'
 import type { Gossip, GossipEvent, GossipPool } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import type { State } from '#state'
 import { startDatacenterReaper } from './gateways/datacenter-reaper.ts'
-import { catalogGateways, FederationStateAntiEntropy } from './gateways/federation-states.ts'
-import { type TrafficOperation, trafficOperation } from './gateways/gateway-traffic.ts'
-import { PrimaryGatewaysPusher, primaryGatewaysOperation } from './gateways/primary-gateways.ts'
+import { FederationStateAntiEntropy, listLocalMeshGateways } from './gateways/federation-states.ts'
+import { createGatewayTrafficOperation, type GatewayTrafficOperation } from './gateways/gateway-traffic.ts'
+import { createGatewayPushOperation, PrimaryGatewaysPusher } from './gateways/primary-gateways.ts'
 import { DatacenterProbe } from './gateways/probe.ts'
 import { createPrimaryCaClient } from './primary-ca.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { replicateNowOperation, untilReplicated } from './replication/read-your-writes.ts'
-import { Replicators } from './replication/replicators.ts'
-import { Diagnostics } from './status/diagnostics.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
+import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
+import { ReplicationManager } from './replication/replicators.ts'
+import { FederationDiagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
 import type { FederationProblem, FederationStatus } from './status/status.ts'
-import { requireHanseServers, type StatusOperation, statusOperation } from './status/status-call.ts'
-import { addSecretsCheck } from './trust/kubernetes/secrets-check.ts'
+import {
+  createFederationStatusOperation,
+  type FederationStatusOperation,
+  requireHanseServers,
+} from './status/status-call.ts'
+import { setUpStaleSecretsCheck } from './trust/kubernetes/secrets-check.ts'
 import { setUpMemberManagement } from './trust/members/membership.ts'
-import { currentProtections, lostEvictionProblems } from './trust/members/status.ts'
+import { findMissingEvictionProblems, readSecurityFeatureStatus } from './trust/members/status.ts'
 import { setUpPromotion } from './trust/promotion/promotions.ts'
 import { TrustRuntime } from './trust/trust-runtime.ts'
-import type { LocalServers } from './wan/local-servers.ts'
+import type { LocalServerRpcClient } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
-import { asServer } from './wan/servers.ts'
-import { WanFlood } from './wan/wan-flood.ts'
-import { WanJoin } from './wan/wan-join.ts'
+import { parseServerMember } from './wan/servers.ts'
+import { WanFloodJoiner } from './wan/wan-flood.ts'
+import { WanJoiner } from './wan/wan-join.ts'
 import type { WanLink } from './wan/wan-link.ts'
-import { WanRejoin } from './wan/wan-rejoin.ts'
+import { WanRejoiner } from './wan/wan-rejoin.ts'
 
 /** How often followers poll the leader for the replication status. */
 const STATUS_POLL_INTERVAL_MS = 10_000
@@ -54,7 +63,7 @@ export interface FederationDependencies {
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
   readonly restrictWan: Gossip['restrictWan']
-  readonly calls: LocalServers
+  readonly calls: LocalServerRpcClient
   readonly state: State
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
@@ -72,25 +81,25 @@ export class Federation {
   readonly #options: FederationOptions
   readonly #dependencies: FederationDependencies
   readonly #pool: RpcConnectionPool
-  readonly #diagnostics: Diagnostics
+  readonly #diagnostics: FederationDiagnostics
   readonly #probe: DatacenterProbe
-  readonly #replicators: Replicators
+  readonly #replicators: ReplicationManager
   readonly #history: FederationHistory
-  readonly #replicateNow = replicateNowOperation((type) => this.#replicators.replicateNow(type))
+  readonly #replicateNow = createReplicateNowOperation((type) => this.#replicators.replicateNow(type))
   /** Tracks the identity of the primary cluster that this secondary replicates from. */
-  readonly identity: PrimaryIdentity
+  readonly identity: PrimaryIdentityGuard
   /** The RPC operation that returns this server's federation status. Servers of any datacenter can call it. */
-  readonly statusOperation: StatusOperation
+  readonly statusOperation: FederationStatusOperation
   /** Receives the traffic reports of mesh gateways. */
-  readonly trafficOperation: TrafficOperation
+  readonly trafficOperation: GatewayTrafficOperation
   /** Manages trust between datacenters: the trust record, the members' reports, and related leader tasks and RPCs. */
   readonly trust: TrustRuntime
   readonly #stops: (() => void)[] = []
-  #endpoints: Endpoints | undefined
+  #endpoints: RpcEndpoints | undefined
   #antiEntropy: FederationStateAntiEntropy | undefined
-  #wanJoin: WanJoin | undefined
+  #wanJoin: WanJoiner | undefined
   #primaryWasLost = false
-  #rejoin: WanRejoin | undefined
+  #rejoin: WanRejoiner | undefined
   #pusher: PrimaryGatewaysPusher | undefined
 
   constructor(options: FederationOptions, dependencies: FederationDependencies) {
@@ -117,7 +126,7 @@ export class Federation {
       random,
       retryFailed,
     })
-    this.identity = new PrimaryIdentity(options, dependencies)
+    this.identity = new PrimaryIdentityGuard(options, dependencies)
     this.trust = new TrustRuntime(
       { ...options, primary: () => this.#options.primaryDatacenter },
       {
@@ -129,19 +138,19 @@ export class Federation {
       },
     )
     setUpMemberManagement(this.trust, { gate: link.gate, restrictWan: dependencies.restrictWan })
-    addSecretsCheck(this.trust)
-    this.#replicators = new Replicators(options, {
+    setUpStaleSecretsCheck(this.trust)
+    this.#replicators = new ReplicationManager(options, {
       ...dependencies,
       identity: this.identity,
       ...link,
       requireFederationStates: () => this.#requireFederationStates(),
     })
     setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability })
-    this.statusOperation = statusOperation(options.nodeName, () => this.#status())
+    this.statusOperation = createFederationStatusOperation(options.nodeName, () => this.#status())
     const others = () => this.router.datacenters().filter((name) => name !== options.datacenter)
     this.#history = new FederationHistory({ ...dependencies, datacenters: others })
-    this.trafficOperation = trafficOperation(this.#history.traffic)
-    this.#diagnostics = new Diagnostics(options, {
+    this.trafficOperation = createGatewayTrafficOperation(this.#history.traffic)
+    this.#diagnostics = new FederationDiagnostics(options, {
       ...dependencies,
       ...link,
       wan,
@@ -159,7 +168,7 @@ export class Federation {
   /** The federation RPC operations, to be registered with the endpoints. */
   get operations(): readonly AnyOperation[] {
     return [
-      primaryGatewaysOperation(this.#dependencies.link.locator, () => {
+      createGatewayPushOperation(this.#dependencies.link.locator, () => {
         this.#onGateways()
         this.#wake()
       }),
@@ -185,8 +194,8 @@ export class Federation {
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
     const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
     const view = this.#diagnostics.status()
-    const Problems = [...view.Problems, ...lostEvictionProblems(this.trust)]
-    return { ...view, ...history, Problems, Protections: currentProtections(this.trust) }
+    const Problems = [...view.Problems, ...findMissingEvictionProblems(this.trust)]
+    return { ...view, ...history, Problems, Protections: readSecurityFeatureStatus(this.trust) }
   }
 
   /**
@@ -215,11 +224,11 @@ export class Federation {
    * Sets the RPC endpoints through which federation makes its calls. The endpoints depend on the WAN router, so they
    * cannot be passed to the constructor.
    */
-  connect(endpoints: Endpoints): void {
+  connect(endpoints: RpcEndpoints): void {
     this.#endpoints = endpoints
   }
 
-  get #connected(): Endpoints {
+  get #connected(): RpcEndpoints {
     if (this.#endpoints === undefined) throw new TypeError('the federation was used before it was connected')
     return this.#endpoints
   }
@@ -301,7 +310,7 @@ export class Federation {
     this.#pool.close()
   }
 
-  #startAntiEntropy(endpoints: Endpoints): () => void {
+  #startAntiEntropy(endpoints: RpcEndpoints): () => void {
     const { state, clock, random, log, metrics } = this.#dependencies
     const antiEntropy = new FederationStateAntiEntropy(this.#options.datacenter, {
       state,
@@ -324,15 +333,15 @@ export class Federation {
     }
   }
 
-  #ownServers(): readonly ReportingServer[] {
+  #ownServers(): readonly FederationStateReporter[] {
     return this.#dependencies.lan.members().flatMap((member) => {
-      const server = member.status === 'alive' ? asServer(member) : undefined
+      const server = member.status === 'alive' ? parseServerMember(member) : undefined
       if (!server) return []
       return [{ ID: server.nodeId, Name: server.node, Address: formatHostPort(server.address, server.rpcPort) }]
     })
   }
 
-  #startPrimary(endpoints: Endpoints): () => void {
+  #startPrimary(endpoints: RpcEndpoints): () => void {
     const pusher = new PrimaryGatewaysPusher(this.#options.datacenter, { ...this.#dependencies, router: this.router })
     this.#pusher = pusher
     pusher.start()
@@ -352,7 +361,7 @@ export class Federation {
     }
   }
 
-  #startReplicators(endpoints: Endpoints): () => void {
+  #startReplicators(endpoints: RpcEndpoints): () => void {
     if (!this.#dependencies.wan) return () => {}
     return this.#replicators.start(endpoints)
   }
@@ -363,7 +372,7 @@ export class Federation {
     this.#wanJoin?.stop()
     this.#wanJoin = undefined
     if (this.#primary) return
-    const wanJoin = new WanJoin(primaryDatacenter, {
+    const wanJoin = new WanJoiner(primaryDatacenter, {
       wan,
       clock,
       random,
@@ -377,7 +386,8 @@ export class Federation {
   /** Waits briefly until a write made in the primary has been replicated to this datacenter. */
   async untilReplicated(method: string): Promise<void> {
     const endpoints = this.#endpoints
-    if (endpoints) await untilReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
+    if (endpoints)
+      await waitUntilWriteReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
   }
 
   /** Serves GET /v1/acl/replication. `enabled` is whether ACLs are enabled. */
@@ -409,7 +419,10 @@ export class Federation {
     const { state, link } = this.#dependencies
     let cancel = () => {}
     const follow = () => {
-      const { value, watch } = state.read((tx) => ({ states: tx.federationStates.all(), own: catalogGateways(tx) }))
+      const { value, watch } = state.read((tx) => ({
+        states: tx.federationStates.all(),
+        own: listLocalMeshGateways(tx),
+      }))
       link.locator.setStates(value.states)
       link.locator.setOwn(value.own)
       this.#rejoinAll(value.states)
@@ -426,14 +439,14 @@ export class Federation {
 
   #startFlood(wan: GossipPool): void {
     const { lan, clock, log } = this.#dependencies
-    const flood = new WanFlood(this.#options.datacenter, { lan, wan, clock, log: log.named('wan') })
+    const flood = new WanFloodJoiner(this.#options.datacenter, { lan, wan, clock, log: log.named('wan') })
     flood.start()
     this.#stops.push(() => flood.stop())
   }
 
   #startRejoin(wan: GossipPool): void {
     const { clock, random, log } = this.#dependencies
-    const rejoin = new WanRejoin({ wan, clock, random, log: log.named('wan') })
+    const rejoin = new WanRejoiner({ wan, clock, random, log: log.named('wan') })
     this.#rejoin = rejoin
     this.#stops.push(() => rejoin.stop())
   }
@@ -461,13 +474,13 @@ export class Federation {
   #onGossip(event: GossipEvent): void {
     if (event.type === 'member-failed' || event.type === 'member-leave') {
       for (const member of event.members) {
-        const server = asServer(member)
+        const server = parseServerMember(member)
         if (server && server.datacenter !== this.#options.datacenter) void this.router.handleFailedServer(server)
       }
     }
     if (event.type !== 'member-join' && event.type !== 'member-update') return
     for (const member of event.members) {
-      const server = asServer(member)
+      const server = parseServerMember(member)
       if (server && server.datacenter !== this.#options.datacenter) this.#probe.pingNow(server.datacenter)
     }
   }

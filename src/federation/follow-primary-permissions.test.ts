@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { compileAuthorizer, roleHash } from '#acl'
-import { Metrics, messageOf, silentLogger, systemClock, systemRandom } from '#base'
+import { errorMessageOf, Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { type ACLToken, FollowPrimaryRequest } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { type ReadTx, StoredRoots } from '#state'
@@ -89,7 +89,7 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
         const follow = (keep: boolean) =>
           dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep: keep, Token }))
         await follow(Keep).catch((error: unknown) => {
-          assert.match(messageOf(error), /has different objects with the same names/)
+          assert.match(errorMessageOf(error), /has different objects with the same names/)
           return follow(false)
         })
         await eventually('the primary is replicated', () =>
@@ -102,7 +102,7 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
         ).value
         for (const [n, rights] of lost.entries()) assert.notEqual(rights, '', `token ${n} was deleted unnecessarily`)
       } catch (error) {
-        throw new Error(`seed ${seed}: ${messageOf(error)}`, { cause: error })
+        throw new Error(`seed ${seed}: ${errorMessageOf(error)}`, { cause: error })
       } finally {
         copies.stop()
         await both.close()
@@ -171,7 +171,7 @@ test('with -keep, tokens keep their permissions despite name conflicts with the 
       ).value
       assert.deepEqual(there, [])
     } catch (error) {
-      throw new Error(`seed ${seed}: ${messageOf(error)}`, { cause: error })
+      throw new Error(`seed ${seed}: ${errorMessageOf(error)}`, { cause: error })
     } finally {
       copies.stop()
       await both.close()

@@ -19,7 +19,7 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, StoredSigningCa, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import {
   dependencies,
   type ReplicatingPair,
@@ -107,7 +107,7 @@ test('a secondary that was temporarily the primary has local data when it is dem
   await dc1.state.write((tx) => putAuthority(tx, intermediate))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
   await identity.check(rootsOf(TRUST_DOMAIN))
-  await new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc1.state }).recordNoPrimary()
+  await new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc1.state }).recordNoPrimary()
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
 })
 
@@ -125,7 +125,7 @@ test('a primary that restores a snapshot from its time as a secondary still has 
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER, EndIsNoted: true })
   const records: KeyValueRecord[] = []
   const { index } = await dc1.state.dump((some) => void records.push(...some))
-  const end = await new PrimaryIdentity(
+  const end = await new PrimaryIdentityGuard(
     { primaryDatacenter: 'dc1' },
     { ...dependencies, state: dc1.state },
   ).recordNoPrimary()

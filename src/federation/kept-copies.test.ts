@@ -25,7 +25,7 @@ import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import type { Replicators } from './replication/replicators.ts'
+import type { ReplicationManager } from './replication/replicators.ts'
 import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -38,7 +38,7 @@ const dependencies = { clock: systemClock, random: systemRandom, log: silentLogg
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 
 function policy(ID: string, Name: string, Rules: string): ACLPolicy {
   const made = ACLPolicy.of({ ID, Name, Rules })

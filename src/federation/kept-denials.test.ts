@@ -7,7 +7,7 @@ import { policyHash, roleHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, FollowPrimaryRequest } from '#codec'
 import { type AclPermissions, acl, followPrimary, seedAcls } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry, normalizeEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry, normalizeEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -193,7 +193,7 @@ test('a wildcard allow intention is written to the primary only after its except
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const intention = (Name: string, Source: string, Action: string) =>
-    normalizeEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
+    normalizeEntry(decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
   await dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: id(1) })))
   await dc2.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: id(9) }))
@@ -225,7 +225,7 @@ test('a wildcard deny intention is migrated even if the primary has different ex
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const intention = (Name: string, Source: string, Action: string) =>
-    normalizeAndHashEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
+    normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: Source, Action }] }))
   await dc1.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: id(1) }))
     tx.putConfigEntry(intention('web', 'shop', 'allow'))

@@ -11,8 +11,8 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { Replicators } from './replication/replicators.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
+import { ReplicationManager } from './replication/replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const [OWN, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
@@ -27,7 +27,7 @@ const dependencies = { clock: systemClock, random: systemRandom, log: silentLogg
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 
 const policy = (ID: string, Name: string, Rules: string) => {
   const made = ACLPolicy.of({ ID, Name, Rules })
@@ -62,9 +62,9 @@ before(async () => {
     tx.putAclToken(token(LESS, READING))
     tx.putAclPolicy(policy(RENAMED, 'apps', 'key_prefix "a" { policy = "write" }'))
   })
-  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
+  const identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   const locator = { replicationSucceeded: () => {}, replicationFailed: () => {} }
-  copies = new Replicators(
+  copies = new ReplicationManager(
     { primaryDatacenter: 'dc1' },
     {
       ...dependencies,

@@ -8,8 +8,8 @@ import { EmptyReadRequest, encode, string } from '#codec'
 import type { Member } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import { dialledServer } from '../net/testing/server-fixture.ts'
-import { REBALANCE_MS, WanRouter } from './wan/router.ts'
-import { serverTags } from './wan/servers.ts'
+import { SERVER_REBALANCE_INTERVAL_MS, WanRouter } from './wan/router.ts'
+import { buildServerGossipTags } from './wan/servers.ts'
 import { createWanLink } from './wan/wan-link.ts'
 
 const DATACENTERS = Array.from({ length: 1_000 }, (_, n) => `dc${n}`)
@@ -21,7 +21,7 @@ const member = (datacenter: string, node: string): Member => ({
   address: '192.0.2.1',
   port: 8302,
   status: 'alive',
-  tags: serverTags({
+  tags: buildServerGossipTags({
     datacenter,
     nodeId: `${node}-${datacenter}`,
     rpcPort: 8300,
@@ -65,7 +65,7 @@ test('each of a thousand datacenters responds, also after rebalancing to its oth
       answers,
       DATACENTERS.map((name) => encode(string, name)),
     )
-    clock.advance(REBALANCE_MS)
+    clock.advance(SERVER_REBALANCE_INTERVAL_MS)
   }
   pool.close()
 })

@@ -16,7 +16,14 @@ import {
   summarizeCertificate,
   uint,
 } from '#codec'
-import { connectCa, Endpoints, type ForwardRequest, internal, NO_ACLS, type Router } from '#endpoints'
+import {
+  ACLS_DISABLED_SETTINGS,
+  connectCa,
+  type ForwardedRpcRequest,
+  internal,
+  RpcEndpoints,
+  type RpcRouter,
+} from '#endpoints'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
@@ -39,8 +46,8 @@ const Asked = struct('Asked', { MinQueryIndex: uint })
 
 /** Replays recorded replies. Blocking queries never return. */
 function recordedPrimary() {
-  const asked: ForwardRequest[] = []
-  const router: Router = {
+  const asked: ForwardedRpcRequest[] = []
+  const router: RpcRouter = {
     datacenter: 'dc2',
     primaryDatacenter: 'dcp',
     aliveServers: () => [],
@@ -67,7 +74,7 @@ test('a secondary replicates everything from the minimal primary, and the tokens
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
   const { asked, router } = recordedPrimary()
   const copied = { worked: 0, failed: 0 }
-  const endpoints = new Endpoints({
+  const endpoints = new RpcEndpoints({
     ...base,
     datacenter: 'dc2',
     primaryDatacenter: 'dcp',
@@ -79,7 +86,7 @@ test('a secondary replicates everything from the minimal primary, and the tokens
       leaderAddress: () => '',
       peers: () => [],
     },
-    acl: { ...NO_ACLS, ...tokenReplicationAcl(REPLICATION) },
+    acl: { ...ACLS_DISABLED_SETTINGS, ...tokenReplicationAcl(REPLICATION) },
   })
   const locator = { replicationSucceeded: () => void copied.worked++, replicationFailed: () => void copied.failed++ }
   const copies = createReplicators(state, { ...base, locator }, 'dcp')

@@ -9,7 +9,7 @@ import { FollowedPrimary, FollowPrimaryRequest, IndexedCARoots, ServiceDefaults 
 import { followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/replication-fixture.ts'
 
 const [FORMER, OTHER] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
@@ -53,7 +53,7 @@ test('data replicated from another cluster stays until follow-primary, and can b
   })
   assert.equal(entriesOf(dc2), 1)
   // Returning to the former primary needs no confirmation.
-  await new PrimaryIdentity({ primaryDatacenter: 'dc0' }, { ...dependencies, state: dc2.state }).check(
+  await new PrimaryIdentityGuard({ primaryDatacenter: 'dc0' }, { ...dependencies, state: dc2.state }).check(
     IndexedCARoots.of({ TrustDomain: `${FORMER}.consul` }),
   )
   copies.wake()

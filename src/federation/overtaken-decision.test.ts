@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
 import { policyHash, roleHash, tokenHash } from '#acl'
-import { ACLPolicy, ACLRole, ACLToken, ACLTokenSetRequest, DataSet, FollowPrimaryRequest } from '#codec'
+import { ACLPolicy, ACLRole, ACLToken, ACLTokenSetRequest, FollowPrimaryRequest, StoreIdentity } from '#codec'
 import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
@@ -31,7 +31,7 @@ const begin = (ClusterID: string, ID: string) =>
   pair.dc1.state.write((tx) => {
     for (const policy of tx.aclPolicies.all()) if (policy.Name.startsWith('no-')) tx.deleteAclPolicy(policy.ID)
     for (const role of tx.aclRoles.all()) tx.deleteAclRole(role.ID)
-    tx.putDataSet(DataSet.of({ ID }))
+    tx.putDataSet(StoreIdentity.of({ ID }))
     tx.putCaRoots(StoredRoots.of({ ClusterID }))
   })
 const putDenial = ({ state }: ReplicatingPair['dc1']) =>

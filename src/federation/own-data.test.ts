@@ -21,12 +21,12 @@ import {
   ServiceDefaults,
 } from '#codec'
 import { acl, configEntry, followPrimary, seedAcls } from '#endpoints'
-import { entryFromValue, normalizeEntry } from '#mesh'
+import { decodeEntryValue, normalizeEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { Replicators } from './replication/replicators.ts'
+import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
+import { ReplicationManager } from './replication/replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const [OWN, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
@@ -38,14 +38,14 @@ let alone: Federation
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let identity: PrimaryIdentity
-let copies: Replicators
+let identity: PrimaryIdentityGuard
+let copies: ReplicationManager
 let wayFailures = 0
 let globalToken: ACLToken
 let localToken: ACLToken
 
 const rules = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => Token } as const
-const splitter = normalizeEntry(entryFromValue({ Kind: 'service-splitter', Name: 'web', Splits: [{ Weight: 100 }] }))
+const splitter = normalizeEntry(decodeEntryValue({ Kind: 'service-splitter', Name: 'web', Splits: [{ Weight: 100 }] }))
 
 async function write({ endpoints }: Datacenter, Entry: ConfigEntry): Promise<void> {
   const args = { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Op: 'upsert', Entry, Token }
@@ -114,8 +114,8 @@ before(async () => {
     // Expired but never reaped, because only the primary reaps global tokens.
     tx.putAclToken({ ...globalToken, AccessorID: ENDED, SecretID: ENDED, ExpirationTime: '2020-01-01T00:00:00Z' })
   })
-  identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
-  copies = new Replicators(
+  identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
+  copies = new ReplicationManager(
     { primaryDatacenter: 'dc1' },
     {
       ...dependencies,

@@ -3,8 +3,8 @@
  */
 import type { PrimaryCAClient } from '#ca'
 import { CASignRequest, DCSpecificRequest } from '#codec'
-import { connectCa, type Endpoints } from '#endpoints'
-import type { PrimaryIdentity } from './replication/primary-identity.ts'
+import { connectCa, type RpcEndpoints } from '#endpoints'
+import type { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 
 /** Wait time of the blocking query for the roots. */
 const ROOTS_WAIT_NS = 600 * 1e9
@@ -16,9 +16,9 @@ const ROOTS_WAIT_NS = 600 * 1e9
  * @param identity - rejects roots that come from any cluster other than the primary being replicated
  */
 export function createPrimaryCaClient(
-  endpoints: () => Endpoints,
+  endpoints: () => RpcEndpoints,
   token: () => string,
-  identity: Pick<PrimaryIdentity, 'check'>,
+  identity: Pick<PrimaryIdentityGuard, 'check'>,
 ): PrimaryCAClient {
   return {
     roots: async (minIndex, signal) => {

@@ -8,11 +8,11 @@ import { policyHash, roleHash, tokenHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLBindingRule, ACLPolicy, ACLRole, ACLToken, FollowPrimaryRequest } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import type { Replicators } from './replication/replicators.ts'
+import type { ReplicationManager } from './replication/replicators.ts'
 import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -23,9 +23,9 @@ const dependencies = { clock: systemClock, random: systemRandom, log: silentLogg
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 
-const entry = (value: object) => normalizeAndHashEntry(entryFromValue(value))
+const entry = (value: object) => normalizeAndHashEntry(decodeEntryValue(value))
 function policy(n: number, Name: string, Rules: string): ACLPolicy {
   const made = ACLPolicy.of({ ID: id(n), Name, Rules })
   return { ...made, Hash: policyHash(made) }

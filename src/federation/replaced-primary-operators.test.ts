@@ -13,13 +13,13 @@ import {
   ACLTokenGetRequest,
   ACLTokenResponse,
   CARoot,
-  DataSet,
   decode,
   encode,
   FollowPrimaryRequest,
   ServiceDefaults,
+  StoreIdentity,
 } from '#codec'
-import { type AclPort, acl, followPrimary, seedAcls } from '#endpoints'
+import { type AclSettingsAndTokens, acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
@@ -58,13 +58,13 @@ const isTold = async () => {
 }
 
 /** Starts a primary with data, and a secondary that has replicated it. */
-async function begin(access: Partial<AclPort>): Promise<void> {
+async function begin(access: Partial<AclSettingsAndTokens>): Promise<void> {
   pair = await replicatingPair({ acl: { ...access, tokenTtlMs: 0 } })
   const { dc1, dc2, copies } = pair
   await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: '' })
   await seedAcls(dc2.state, dependencies, { primary: false, initialManagement: '' })
   await dc1.state.write((tx) => {
-    tx.putDataSet(DataSet.of({ ID: 'first' }))
+    tx.putDataSet(StoreIdentity.of({ ID: 'first' }))
     tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf('old').root] }))
     tx.putCaAuthority(authorityOf('old').authority)
     tx.putAclPolicy(ACLPolicy.of({ ID: POLICY, Name: 'p', Rules: 'key_prefix "" { policy = "read" }' }))
@@ -87,7 +87,7 @@ async function loseData(): Promise<void> {
     for (const { AccessorID } of tx.aclTokens.all()) tx.deleteAclToken(AccessorID)
     tx.deleteAclPolicy(POLICY)
     tx.deleteConfigEntry('service-defaults', 'web')
-    tx.putDataSet(DataSet.of({ ID: 'second' }))
+    tx.putDataSet(StoreIdentity.of({ ID: 'second' }))
     tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'new' })] }))
     put(tx, STRANGER, MANAGEMENT)
     // A holder of a service token can recreate it there with more permissions.

@@ -11,7 +11,7 @@ import type { Coordinate } from './serf/coordinates.ts'
 import type { WanRestrictions } from './wan/restrictions.ts'
 
 /** The gossip pools: `lan` has a datacenter's agents, and `wan` has the servers of all datacenters. */
-export type PoolName = 'lan' | 'wan'
+export type GossipPoolName = 'lan' | 'wan'
 /** A member's Serf status. `left` means a graceful leave, `failed` an ungraceful one, and `none` unknown. */
 export type MemberStatus = 'none' | 'alive' | 'leaving' | 'left' | 'failed'
 
@@ -45,7 +45,7 @@ export type MemberEventType = 'member-join' | 'member-leave' | 'member-failed' |
  * - `node-id`: two LAN nodes with the same node ID, or the same name at two addresses
  * - `address-not-allowed`: a node outside the allowed CIDRs
  */
-export type MismatchKind =
+export type ConfigMismatchKind =
   | 'encryption-key'
   | 'encryption-missing-here'
   | 'encryption-missing-there'
@@ -57,9 +57,9 @@ export type MismatchKind =
   | 'address-not-allowed'
 
 /** Reports why a node cannot join the pool, so that the user knows which setting to change. */
-export interface MismatchEvent {
+export interface ConfigMismatchEvent {
   readonly type: 'mismatch'
-  readonly kind: MismatchKind
+  readonly kind: ConfigMismatchKind
   readonly node?: string
   readonly address?: string
   readonly detail: string
@@ -95,7 +95,7 @@ export type GossipEvent =
   | UserEvent
   /** `respond` may be called at most once, with at most 1024 bytes after encoding. */
   | (QueryEvent & { respond(payload: Buffer): void })
-  | MismatchEvent
+  | ConfigMismatchEvent
   /** This node's keyring has changed. */
   | { readonly type: 'keyring' }
 
@@ -116,7 +116,7 @@ export interface KeyringResult {
  * Manages the gossip encryption keys of all members. To rotate: install the new key, make it the primary key with
  * `use`, then remove the old key.
  */
-export interface KeyOperations {
+export interface KeyringManager {
   list(options?: { relayFactor?: number }): Promise<KeyringResult>
   /** Adds a key to every member's keyring. @param key - base64 of 16, 24 or 32 bytes */
   install(key: string, options?: { relayFactor?: number }): Promise<KeyringResult>
@@ -125,7 +125,7 @@ export interface KeyOperations {
 }
 
 /** A query's member filters and timeout. */
-export interface QueryOptions {
+export interface SerfQueryOptions {
   readonly filterNodes?: readonly string[]
   /** Tag name → regular expression (unanchored). */
   readonly filterTags?: Readonly<Record<string, string>>
@@ -136,7 +136,7 @@ export interface QueryOptions {
 }
 
 /** The members that acknowledged a query, and the responses received before the timeout. */
-export interface QueryResult {
+export interface SerfQueryResult {
   readonly acks: readonly string[]
   readonly responses: readonly { readonly from: string; readonly payload: Buffer }[]
 }
@@ -149,7 +149,7 @@ export interface JoinResult {
 
 /** The main thread's handle to a pool: requests go to the gossip thread, and members are read from a local mirror. */
 export interface GossipPool {
-  readonly name: PoolName
+  readonly name: GossipPoolName
   readonly localName: string
   readonly bindAddress: string
   /** The port that the pool is bound to. If port 0 was requested, this is the port that the OS chose. */
@@ -179,8 +179,8 @@ export interface GossipPool {
   setTags(tags: Readonly<Record<string, string>>): Promise<void>
   /** Broadcasts a user event. @throws HanseError GOSSIP_EVENT_TOO_LARGE */
   userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void>
-  query(name: string, payload: Buffer, options?: QueryOptions): Promise<QueryResult>
-  readonly keys: KeyOperations
+  query(name: string, payload: Buffer, options?: SerfQueryOptions): Promise<SerfQueryResult>
+  readonly keys: KeyringManager
   /**
    * Returns this node's keyring without querying other members, primary key first; empty if the pool is not encrypted.
    *
@@ -197,7 +197,7 @@ export interface GossipPool {
 }
 
 /** Tunnels WAN gossip through mesh gateways. It runs on the main thread, which has the TLS certificates. */
-export interface WanCarrier {
+export interface WanGossipTunnel {
   /** Sends a gossip packet to a server. Delivery is best effort, as with UDP. */
   sendPacket(node: string, datacenter: string, bytes: Uint8Array): void
   /** Opens a stream for one exchange with a server. Node "*" means any server in the datacenter. */
@@ -205,7 +205,7 @@ export interface WanCarrier {
 }
 
 /** A pool's bind address, advertise address and tags. */
-export interface PoolOptions {
+export interface GossipPoolOptions {
   readonly bindAddress: string
   /** The port to bind for both UDP and TCP. 0 picks a port that is free for both. */
   readonly bindPort: number
@@ -224,9 +224,9 @@ export interface GossipOptions {
   readonly nodeName: string
   readonly datacenter: string
   readonly nodeId: string
-  readonly lan: PoolOptions
+  readonly lan: GossipPoolOptions
   /** The WAN pool's options, which only servers set. A node's name in the WAN pool is `<nodeName>.<datacenter>`. */
-  readonly wan?: PoolOptions & { readonly carrier?: WanCarrier }
+  readonly wan?: GossipPoolOptions & { readonly carrier?: WanGossipTunnel }
   /**
    * Each pool's encryption keys in base64, primary key first. A keyring file in `dataDir` takes precedence. Without
    * keys, gossip is not encrypted.

@@ -8,14 +8,21 @@ import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { PoolCore } from './pool/pool-core.ts'
 import { gossipTiming } from './pool/timing.ts'
-import { decodeAckPayload, decodeTags, filtersMatch } from './serf/serf-messages.ts'
-import { gossipKey, Keyring, parseKeyringFile } from './wire/keyring.ts'
-import { compressMessage, eachMessage, makeCompound, openPacket, type PacketLayers, sealPacket } from './wire/packet.ts'
-import { encodeUserStream, StreamReader, sealStream } from './wire/stream.ts'
+import { decodeAckPayload, decodeTags, queryFiltersMatchNode } from './serf/serf-messages.ts'
+import { gossipKeyFromBytes, Keyring, parseKeyringFile } from './wire/keyring.ts'
+import {
+  compressMessage,
+  encodeCompoundMessage,
+  forEachPacketMessage,
+  type PacketFramingOptions,
+  unwrapPacket,
+  wrapPacket,
+} from './wire/packet.ts'
+import { encodeUserStreamMessage, StreamReader, wrapStreamMessage } from './wire/stream.ts'
 
 const ROUNDS = 1500
-const plain: PacketLayers = { label: '', keyring: undefined }
-const encrypted: PacketLayers = { label: '', keyring: new Keyring([gossipKey(Buffer.alloc(16, 1))]) }
+const plain: PacketFramingOptions = { label: '', keyring: undefined }
+const encrypted: PacketFramingOptions = { label: '', keyring: new Keyring([gossipKeyFromBytes(Buffer.alloc(16, 1))]) }
 
 function recorded(name: string, pattern: RegExp): Buffer[] {
   const text = readFileSync(new URL(`../../test/vectors/${name}.json`, import.meta.url), 'utf8')
@@ -54,25 +61,25 @@ test('the recorded samples are loaded', () => {
   for (const samples of [packets, plains, streams, streamPlains]) assert.ok(samples.length >= 4)
 })
 
-test('openPacket() and eachMessage() throw nothing but typed errors', () => {
+test('unwrapPacket() and forEachPacketMessage() throw nothing but typed errors', () => {
   const random = seededRandom(1)
   for (let round = 0; round < ROUNDS; round++) {
-    typedOnly(() => eachMessage(openPacket(mutate(pick(packets, random), random), plain), () => {}))
+    typedOnly(() => forEachPacketMessage(unwrapPacket(mutate(pick(packets, random), random), plain), () => {}))
     typedOnly(() =>
-      openPacket(mutate(sealPacket(pick(plains, random), encrypted, random, { crc: true }), random), encrypted),
+      unwrapPacket(mutate(wrapPacket(pick(plains, random), encrypted, random, { crc: true }), random), encrypted),
     )
   }
 })
 
-test('eachMessage() rejects deeply nested packets and decompression bombs', () => {
+test('forEachPacketMessage() rejects deeply nested packets and decompression bombs', () => {
   let nested: Buffer = Buffer.from([8, 1])
   for (let depth = 0; depth < 10; depth++) nested = compressMessage(nested)
-  assert.throws(() => eachMessage(nested, () => {}), { code: 'GOSSIP_PACKET' })
+  assert.throws(() => forEachPacketMessage(nested, () => {}), { code: 'GOSSIP_PACKET' })
   const bomb = compressMessage(Buffer.alloc(300 * 1024, 8))
-  assert.throws(() => eachMessage(bomb, () => {}), { code: 'GOSSIP_PACKET' })
-  const many = makeCompound(Array(255).fill(makeCompound(Array(255).fill(Buffer.from([8])))))
+  assert.throws(() => forEachPacketMessage(bomb, () => {}), { code: 'GOSSIP_PACKET' })
+  const many = encodeCompoundMessage(Array(255).fill(encodeCompoundMessage(Array(255).fill(Buffer.from([8])))))
   let seen = 0
-  assert.throws(() => eachMessage(many, () => seen++), { code: 'GOSSIP_PACKET' })
+  assert.throws(() => forEachPacketMessage(many, () => seen++), { code: 'GOSSIP_PACKET' })
   assert.ok(seen <= 1024)
 })
 
@@ -81,7 +88,7 @@ test('StreamReader throws only typed errors and buffers no more than it received
   for (let round = 0; round < ROUNDS; round++) {
     const layers = round % 3 === 0 ? encrypted : plain
     const sample = round % 2 === 0 ? pick(streamPlains, random) : pick(streams, random)
-    const bytes = mutate(round % 6 === 0 ? sealStream(sample, encrypted, random, 'initiator') : sample, random)
+    const bytes = mutate(round % 6 === 0 ? wrapStreamMessage(sample, encrypted, random, 'initiator') : sample, random)
     const reader = new StreamReader(layers, 'initiator')
     const middle = random.int(bytes.length + 1)
     typedOnly(() => {
@@ -111,11 +118,11 @@ test('StreamReader rejects messages that declare sizes above the limits', () => 
 
 test('StreamReader rejects a long message from its first bytes if none of its keys matches', () => {
   const random = seededRandom(5)
-  const keys = [1, 2, 3].map((byte) => gossipKey(Buffer.alloc(32, byte)))
+  const keys = [1, 2, 3].map((byte) => gossipKeyFromBytes(Buffer.alloc(32, byte)))
   const ring = new Keyring(keys)
-  const message = encodeUserStream(random.bytes(20_000))
+  const message = encodeUserStreamMessage(random.bytes(20_000))
   for (const [at, key] of keys.entries()) {
-    const written = sealStream(message, { label: '', keyring: new Keyring([key]) }, random, 'initiator')
+    const written = wrapStreamMessage(message, { label: '', keyring: new Keyring([key]) }, random, 'initiator')
     assert.equal(new StreamReader({ label: '', keyring: ring }, 'initiator').push(written.subarray(0, 100)), undefined)
     const others = new Keyring(keys.filter((_, other) => other !== at))
     const reader = new StreamReader({ label: '', keyring: others }, 'initiator')
@@ -166,7 +173,7 @@ test('tags, filters, coordinates and keyring files handle arbitrary bytes', () =
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.bytes(random.int(60))
     decodeTags(bytes)
-    filtersMatch([bytes], { name: 'a', tags: {} })
+    queryFiltersMatchNode([bytes], { name: 'a', tags: {} })
     typedOnly(() => decodeAckPayload(Buffer.concat([Buffer.from([1]), bytes])))
     typedOnly(() => parseKeyringFile(bytes.toString('latin1'), '/f'))
   }

@@ -10,12 +10,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
 import { after, test } from 'node:test'
-import { codeOf, LogSink } from '#base'
+import { errorCodeOf, LogSink } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import type { Gossip, GossipEvent, GossipOptions, GossipPool, WanCarrier } from './api.ts'
+import type { Gossip, GossipEvent, GossipOptions, GossipPool, WanGossipTunnel } from './api.ts'
 import { startGossip } from './gossip.ts'
 import type { GossipTiming } from './pool/timing.ts'
-import { Alive, encodeMessage, IndirectPing, LOCAL_PROTOCOL_VERSIONS, MESSAGE, Ping } from './swim/messages.ts'
+import {
+  Alive,
+  encodeMessage,
+  IndirectPing,
+  LOCAL_PROTOCOL_VERSIONS,
+  Ping,
+  SWIM_MESSAGE_TYPE,
+} from './swim/messages.ts'
 
 const KEY = 'cg8StVXbQJ0gPvMd9o7yrg=='
 const OTHER_KEY = 'HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8='
@@ -151,7 +158,7 @@ test('a key rotation updates every keyring and its file, which has mode 0600', l
   assert.equal((await b.lan.keys.use(OTHER_KEY)).error, undefined)
   assert.equal((await b.lan.keys.remove(KEY)).error, undefined)
   assert.deepEqual((await a.lan.keys.list()).primaryKeys, { [OTHER_KEY]: 2 })
-  await assert.rejects(a.lan.keys.install('not a key'), (thrown) => codeOf(thrown) === 'GOSSIP_KEY')
+  await assert.rejects(a.lan.keys.install('not a key'), (thrown) => errorCodeOf(thrown) === 'GOSSIP_KEY')
   await stop(a)
   assert.equal(await readFile(path, 'utf8'), JSON.stringify([OTHER_KEY], null, 2))
   // The keyring file now takes precedence over the configuration, and a warning is logged.
@@ -180,7 +187,7 @@ test(
       return keys
     }
     assert.deepEqual(await keysAtStart(), { [KEY]: 1 })
-    await assert.rejects(stat(keyring), (thrown) => codeOf(thrown) === 'ENOENT')
+    await assert.rejects(stat(keyring), (thrown) => errorCodeOf(thrown) === 'ENOENT')
     const before = JSON.stringify([OTHER_KEY])
     await writeFile(keyring, before)
     assert.deepEqual(await keysAtStart(), { [KEY]: 1 })
@@ -305,8 +312,8 @@ test('a message with a port above 65535 is dropped, and the thread keeps running
   const [Addr, Port] = [Buffer.from([127, 0, 0, 1]), 70_000]
   const from = { SourceAddr: Addr, SourcePort: stranger.address().port, SourceNode: 'b' }
   const messages = [
-    encodeMessage(MESSAGE.ping, Ping, { SeqNo: 1, Node: 'a', ...from, SourcePort: Port }),
-    encodeMessage(MESSAGE.indirectPing, IndirectPing, {
+    encodeMessage(SWIM_MESSAGE_TYPE.ping, Ping, { SeqNo: 1, Node: 'a', ...from, SourcePort: Port }),
+    encodeMessage(SWIM_MESSAGE_TYPE.indirectPing, IndirectPing, {
       SeqNo: 2,
       Target: Addr,
       Port,
@@ -314,7 +321,7 @@ test('a message with a port above 65535 is dropped, and the thread keeps running
       Nack: false,
       ...from,
     }),
-    encodeMessage(MESSAGE.alive, Alive, {
+    encodeMessage(SWIM_MESSAGE_TYPE.alive, Alive, {
       Incarnation: 1,
       Node: 'c',
       Addr,
@@ -322,7 +329,7 @@ test('a message with a port above 65535 is dropped, and the thread keeps running
       Meta: null,
       Vsn: LOCAL_PROTOCOL_VERSIONS,
     }),
-    encodeMessage(MESSAGE.ping, Ping, { SeqNo: 3, Node: 'a', ...from }),
+    encodeMessage(SWIM_MESSAGE_TYPE.ping, Ping, { SeqNo: 3, Node: 'a', ...from }),
   ]
   for (const message of messages) stranger.send(message, a.lan.port, '127.0.0.1')
   const answered = once(stranger, 'message').then(() => undefined)
@@ -342,7 +349,7 @@ test(
     const taken = createSocket('udp4').bind(0, '127.0.0.1')
     await once(taken, 'listening')
     const lan = { bindAddress: '127.0.0.1', bindPort: taken.address().port, tags: {} }
-    const code = (wanted: string) => (thrown: unknown) => codeOf(thrown) === wanted
+    const code = (wanted: string) => (thrown: unknown) => errorCodeOf(thrown) === wanted
     await assert.rejects(start('a', { lan }), (thrown: Error) => {
       assert.match(
         thrown.message,
@@ -373,7 +380,7 @@ class Carriers {
   packets = 0
   streams = 0
 
-  carrier(): WanCarrier {
+  carrier(): WanGossipTunnel {
     return {
       sendPacket: (node, datacenter, bytes) => {
         this.packets++
@@ -496,7 +503,7 @@ test('WAN: a key mismatch through gateways is reported with the datacenter that 
 })
 
 test('WAN: servers in one datacenter reach each other directly, even with gateways', limit, async () => {
-  const carrier: WanCarrier = {
+  const carrier: WanGossipTunnel = {
     sendPacket: (node, datacenter) => assert.fail(`packet to ${node}.${datacenter}`),
     exchange: async (node, datacenter) => assert.fail(`stream to ${node}.${datacenter}`),
   }
@@ -560,7 +567,7 @@ test('requests after shutdown() are rejected, and shutdown() is idempotent', lim
   await stop(a)
   await a.shutdown()
   assert.equal(await a.ended, undefined)
-  await assert.rejects(a.lan.join(['127.0.0.1:1']), (thrown) => codeOf(thrown) === 'GOSSIP_STOPPED')
+  await assert.rejects(a.lan.join(['127.0.0.1:1']), (thrown) => errorCodeOf(thrown) === 'GOSSIP_STOPPED')
 })
 
 test(

@@ -4,19 +4,19 @@
  */
 import type { Duplex } from 'node:stream'
 import { Worker } from 'node:worker_threads'
-import { messageOf, silentLogger, systemClock } from '#base'
+import { errorMessageOf, silentLogger, systemClock } from '#base'
 import { RateLimitedLog } from '#net'
-import type { Gossip, GossipOptions, PoolName, WanCarrier } from './api.ts'
+import type { Gossip, GossipOptions, GossipPoolName, WanGossipTunnel } from './api.ts'
 import { gossipError } from './errors.ts'
 import { GossipPoolHandle } from './pool/pool-handle.ts'
 import {
-  copyForThread,
-  type FromThread,
-  fromErrorMessage,
+  copyBytesForPostMessage,
+  deserializeError,
+  type GossipThreadOptions,
+  type MessageFromGossipThread,
+  type MessageToGossipThread,
   type PoolReply,
   type PoolRequest,
-  type ThreadOptions,
-  type ToThread,
   toBuffer,
 } from './thread-messages.ts'
 import { WanStreams } from './wan/wan-streams.ts'
@@ -51,15 +51,15 @@ class ThreadClient {
   readonly #options: GossipOptions
   readonly #worker: Worker
   readonly #pending = new Map<number, Pending>()
-  readonly #mirrors = new Map<PoolName, GossipPoolHandle>()
+  readonly #mirrors = new Map<GossipPoolName, GossipPoolHandle>()
   readonly #streams: WanStreams
-  readonly #carrier: WanCarrier | undefined
+  readonly #carrier: WanGossipTunnel | undefined
   #nextId = 1
   #stopped: string | undefined
   #onStopped: () => void = () => {}
   #stopping = false
   readonly #ended = Promise.withResolvers<string | undefined>()
-  readonly #warnings = new Map<PoolName, RateLimitedLog>()
+  readonly #warnings = new Map<GossipPoolName, RateLimitedLog>()
 
   constructor(options: GossipOptions) {
     this.#options = options
@@ -73,21 +73,21 @@ class ThreadClient {
 
   start(): Promise<Gossip> {
     return new Promise((resolve, reject) => {
-      this.#worker.on('message', (message: FromThread) => {
+      this.#worker.on('message', (message: MessageFromGossipThread) => {
         if (message.kind === 'ready') resolve(this.#ready(message))
-        else if (message.kind === 'startFailed') reject(fromErrorMessage(message.error))
+        else if (message.kind === 'startFailed') reject(deserializeError(message.error))
         else this.#receive(message)
       })
       this.#worker.on('error', (thrown) => {
-        this.#fail(messageOf(thrown))
+        this.#fail(errorMessageOf(thrown))
         reject(thrown)
       })
       this.#worker.on('exit', () => this.#fail('its thread has exited'))
     })
   }
 
-  #ready(message: FromThread & { kind: 'ready' }): Gossip {
-    const mirror = (name: PoolName, facts: typeof message.lan) => {
+  #ready(message: MessageFromGossipThread & { kind: 'ready' }): Gossip {
+    const mirror = (name: GossipPoolName, facts: typeof message.lan) => {
       const made = new GossipPoolHandle(name, facts, (request) => this.#call(name, request))
       this.#mirrors.set(name, made)
       return made
@@ -99,7 +99,8 @@ class ThreadClient {
     return {
       lan,
       wan,
-      receiveWanPacket: (bytes, sender) => this.#post({ kind: 'wanPacket', bytes: copyForThread(bytes), sender }),
+      receiveWanPacket: (bytes, sender) =>
+        this.#post({ kind: 'wanPacket', bytes: copyBytesForPostMessage(bytes), sender }),
       acceptWanStream: (stream: Duplex, sender) => this.#streams.accept(stream, sender),
       restrictWan: (restrictions) => this.#post({ kind: 'restrictWan', restrictions }),
       ended: this.#ended.promise,
@@ -108,14 +109,14 @@ class ThreadClient {
   }
 
   // Buffers the messages that the gossip thread sends before its `ready` message, such as the pools' initial members.
-  readonly #early: FromThread[] = []
+  readonly #early: MessageFromGossipThread[] = []
   #readyYet = false
 
   /**
    * Logs a message from the gossip thread. Any host can trigger a warning with every packet, so each warning is logged
    * at most once per interval for each remote node.
    */
-  #log({ pool, level, message, fields }: FromThread & { kind: 'log' }): void {
+  #log({ pool, level, message, fields }: MessageFromGossipThread & { kind: 'log' }): void {
     const log = (this.#options.log ?? silentLogger).named(`serf.${pool}`)
     if (level !== 'warn' && level !== 'error') {
       log[level](message, fields)
@@ -126,7 +127,7 @@ class ThreadClient {
     limited[level](`${message} ${fields.node} ${fields.address}`, message, fields)
   }
 
-  #receive(message: FromThread): void {
+  #receive(message: MessageFromGossipThread): void {
     if (!this.#readyYet && (message.kind === 'members' || message.kind === 'event' || message.kind === 'coordinates')) {
       this.#early.push(message)
       return
@@ -137,7 +138,7 @@ class ThreadClient {
         this.#pending.delete(message.id)
         return
       case 'refused':
-        this.#pending.get(message.id)?.reject(fromErrorMessage(message.error))
+        this.#pending.get(message.id)?.reject(deserializeError(message.error))
         this.#pending.delete(message.id)
         return
       case 'members':
@@ -171,7 +172,7 @@ class ThreadClient {
     }
   }
 
-  #call(pool: PoolName, request: PoolRequest): Promise<PoolReply> {
+  #call(pool: GossipPoolName, request: PoolRequest): Promise<PoolReply> {
     return new Promise((resolve, reject) => {
       const reason = this.#pending.size >= MAX_PENDING_REQUESTS ? 'too many pending requests' : this.#stopped
       if (reason !== undefined) return reject(gossipError('GOSSIP_STOPPED', { reason }))
@@ -181,7 +182,7 @@ class ThreadClient {
     })
   }
 
-  #post(message: ToThread): void {
+  #post(message: MessageToGossipThread): void {
     if (this.#stopped === undefined) this.#worker.postMessage(message)
   }
 
@@ -210,7 +211,7 @@ class ThreadClient {
   }
 }
 
-function threadOptions(options: GossipOptions): ThreadOptions {
+function threadOptions(options: GossipOptions): GossipThreadOptions {
   const { nodeName, datacenter, nodeId, lan, wan, keyrings = {}, dataDir } = options
   const { disableKeyringFile = false, rejoinAfterLeave = false } = options
   const pools = { lan, wan: wan && wanThreadOptions(wan) }
@@ -221,6 +222,6 @@ function threadOptions(options: GossipOptions): ThreadOptions {
  * Returns the WAN options without `carrier` (the mesh gateway transport), because functions cannot be passed to another
  * thread.
  */
-function wanThreadOptions({ carrier, ...pool }: NonNullable<GossipOptions['wan']>): ThreadOptions['wan'] {
+function wanThreadOptions({ carrier, ...pool }: NonNullable<GossipOptions['wan']>): GossipThreadOptions['wan'] {
   return { ...pool, throughGateways: carrier !== undefined }
 }

@@ -1,9 +1,17 @@
 /**
  * The messages exchanged between the main thread and the gossip thread.
  */
-import { type ErrorMessageParams, HanseError, type LogFields, type LogLevel, messageOf } from '#base'
-import type { JoinResult, KeyringResult, Member, PoolName, PoolOptions, QueryOptions, QueryResult } from './api.ts'
-import type { CoreEvent } from './pool/effects.ts'
+import { type ErrorMessageParams, errorMessageOf, HanseError, type LogFields, type LogLevel } from '#base'
+import type {
+  GossipPoolName,
+  GossipPoolOptions,
+  JoinResult,
+  KeyringResult,
+  Member,
+  SerfQueryOptions,
+  SerfQueryResult,
+} from './api.ts'
+import type { PoolCoreEvent } from './pool/effects.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import type { KeyOperation } from './serf/key-queries.ts'
 import type { WanRestrictions } from './wan/restrictions.ts'
@@ -12,26 +20,26 @@ import type { WanRestrictions } from './wan/restrictions.ts'
  * The options passed to the gossip thread as `workerData`. They contain encryption keys, so they must never be passed
  * through command-line arguments or the environment.
  */
-export interface ThreadOptions {
+export interface GossipThreadOptions {
   readonly nodeName: string
   readonly datacenter: string
   readonly nodeId: string
-  readonly lan: PoolOptions
-  readonly wan?: PoolOptions & { readonly throughGateways: boolean }
+  readonly lan: GossipPoolOptions
+  readonly wan?: GossipPoolOptions & { readonly throughGateways: boolean }
   readonly keyrings: { readonly lan?: readonly string[]; readonly wan?: readonly string[] }
   readonly dataDir?: string
   readonly disableKeyringFile: boolean
   readonly rejoinAfterLeave: boolean
 }
 
-/** A request from the main thread to a pool. PoolReplies has the reply types. */
+/** A request from the main thread to a pool. PoolReplyByOperation has the reply types. */
 export type PoolRequest =
   | { readonly op: 'join'; readonly addresses: readonly string[]; readonly ignoreOld: boolean }
   | { readonly op: 'leave' }
   | { readonly op: 'forceLeave'; readonly name: string; readonly prune: boolean }
   | { readonly op: 'setTags'; readonly tags: Readonly<Record<string, string>> }
   | { readonly op: 'userEvent'; readonly name: string; readonly payload: Uint8Array; readonly coalesce: boolean }
-  | { readonly op: 'query'; readonly name: string; readonly payload: Uint8Array; readonly options: QueryOptions }
+  | { readonly op: 'query'; readonly name: string; readonly payload: Uint8Array; readonly options: SerfQueryOptions }
   | { readonly op: 'respond'; readonly query: number; readonly payload: Uint8Array }
   | {
       readonly op: 'keys'
@@ -44,13 +52,13 @@ export type PoolRequest =
   | { readonly op: 'stats' }
 
 /** Reply types by operation; null for operations without a result. */
-export interface PoolReplies {
+export interface PoolReplyByOperation {
   readonly join: JoinResult
   readonly leave: null
   readonly forceLeave: null
   readonly setTags: null
   readonly userEvent: null
-  readonly query: QueryResult
+  readonly query: SerfQueryResult
   readonly respond: null
   readonly keys: KeyringResult
   readonly localKeys: readonly string[]
@@ -58,8 +66,8 @@ export interface PoolReplies {
 }
 /** A reply, tagged with the request's operation. */
 export type PoolReply = {
-  [Op in keyof PoolReplies]: { readonly op: Op; readonly value: PoolReplies[Op] }
-}[keyof PoolReplies]
+  [Op in keyof PoolReplyByOperation]: { readonly op: Op; readonly value: PoolReplyByOperation[Op] }
+}[keyof PoolReplyByOperation]
 
 /** Data of WAN streams tunneled through gateways, in either direction, by stream ID. */
 export type GatewayStreamMessage =
@@ -67,8 +75,8 @@ export type GatewayStreamMessage =
   | { readonly kind: 'streamEnd'; readonly stream: number }
   | { readonly kind: 'streamClose'; readonly stream: number; readonly error?: string }
 
-export type ToThread =
-  | { readonly kind: 'request'; readonly id: number; readonly pool: PoolName; readonly request: PoolRequest }
+export type MessageToGossipThread =
+  | { readonly kind: 'request'; readonly id: number; readonly pool: GossipPoolName; readonly request: PoolRequest }
   | { readonly kind: 'wanPacket'; readonly bytes: Uint8Array; readonly sender: string | undefined }
   | { readonly kind: 'restrictWan'; readonly restrictions: WanRestrictions }
   /** An inbound WAN stream has arrived on the TLS port. */
@@ -84,26 +92,26 @@ export interface BoundPoolInfo {
   readonly encrypted: boolean
 }
 
-export type FromThread =
+export type MessageFromGossipThread =
   | { readonly kind: 'ready'; readonly lan: BoundPoolInfo; readonly wan?: BoundPoolInfo }
-  | { readonly kind: 'startFailed'; readonly error: ErrorMessage }
+  | { readonly kind: 'startFailed'; readonly error: SerializedError }
   | { readonly kind: 'reply'; readonly id: number; readonly reply: PoolReply }
-  | { readonly kind: 'refused'; readonly id: number; readonly error: ErrorMessage }
+  | { readonly kind: 'refused'; readonly id: number; readonly error: SerializedError }
   | {
       readonly kind: 'members'
-      readonly pool: PoolName
+      readonly pool: GossipPoolName
       readonly changed: readonly Member[]
       readonly removed: readonly string[]
     }
   | {
       readonly kind: 'coordinates'
-      readonly pool: PoolName
+      readonly pool: GossipPoolName
       readonly entries: readonly (readonly [string, Coordinate])[]
     }
-  | { readonly kind: 'event'; readonly pool: PoolName; readonly event: CoreEvent }
+  | { readonly kind: 'event'; readonly pool: GossipPoolName; readonly event: PoolCoreEvent }
   | {
       readonly kind: 'log'
-      readonly pool: PoolName
+      readonly pool: GossipPoolName
       readonly level: LogLevel
       readonly message: string
       readonly fields: LogFields
@@ -114,7 +122,7 @@ export type FromThread =
   | GatewayStreamMessage
   | { readonly kind: 'stopped' }
 
-export interface ErrorMessage {
+export interface SerializedError {
   readonly code: string
   readonly status: number
   readonly message: string
@@ -123,13 +131,14 @@ export interface ErrorMessage {
 }
 
 /** Converts an error to plain data, because structured cloning loses its class. */
-export function toErrorMessage(thrown: unknown): ErrorMessage {
-  if (!(thrown instanceof HanseError)) return { code: 'INTERNAL', status: 500, message: messageOf(thrown), facts: {} }
+export function serializeError(thrown: unknown): SerializedError {
+  if (!(thrown instanceof HanseError))
+    return { code: 'INTERNAL', status: 500, message: errorMessageOf(thrown), facts: {} }
   const { code, status, message, hint, facts } = thrown
   return { code, status, message, hint, facts }
 }
 
-export function fromErrorMessage({ code, status, message, hint, facts }: ErrorMessage): HanseError {
+export function deserializeError({ code, status, message, hint, facts }: SerializedError): HanseError {
   const row = { status, message: () => message, ...(hint === undefined ? {} : { hint: () => hint }) }
   return new HanseError(code, row, facts)
 }
@@ -138,7 +147,7 @@ export function fromErrorMessage({ code, status, message, hint, facts }: ErrorMe
  * Copies bytes into a separate ArrayBuffer. Posting a slice of Node's shared Buffer pool to another thread would clone
  * the whole Buffer pool.
  */
-export function copyForThread(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+export function copyBytesForPostMessage(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }
 

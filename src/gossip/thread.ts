@@ -10,33 +10,33 @@ import {
   collectGarbageWhenIdle,
   createCidrMatcher,
   currentThreadHeap,
+  errorMessageOf,
   formatHostPort,
   HanseError,
-  messageOf,
   surviveUncaughtErrors,
   systemClock,
   systemRandom,
 } from '#base'
-import type { PoolName, PoolOptions } from './api.ts'
+import type { GossipPoolName, GossipPoolOptions } from './api.ts'
 import { gossipError } from './errors.ts'
-import { advertiseAddress } from './pool/advertise.ts'
+import { resolveAdvertiseAddress } from './pool/advertise.ts'
 import { keyringFilePath, loadKeyring, saveKeyring } from './pool/keyring-file.ts'
 import { KnownMembersFile } from './pool/known-members-file.ts'
-import { Pool } from './pool/pool.ts'
+import { GossipPoolDriver } from './pool/pool.ts'
 import { gossipTiming } from './pool/timing.ts'
-import { Transport } from './pool/transport.ts'
+import { GossipTransport } from './pool/transport.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import { TRUSTED_CAS_TAG } from './serf/merge-check.ts'
 import {
   type BoundPoolInfo,
-  copyForThread,
-  type FromThread,
-  type ThreadOptions,
-  type ToThread,
+  copyBytesForPostMessage,
+  type GossipThreadOptions,
+  type MessageFromGossipThread,
+  type MessageToGossipThread,
+  serializeError,
   toBuffer,
-  toErrorMessage,
 } from './thread-messages.ts'
-import { duplicateDatacenterServers } from './wan/duplicate-datacenter.ts'
+import { findDuplicateDatacenterServers } from './wan/duplicate-datacenter.ts'
 import { GatewayStream } from './wan/gateway-stream.ts'
 import { splitWanName } from './wan/wan-route.ts'
 
@@ -47,15 +47,15 @@ import { splitWanName } from './wan/wan-route.ts'
 const STATS_INTERVAL_MS = 5_000
 const DUPLICATE_CHECK_INTERVAL_MS = 10_000
 const CHECKS_PER_DUPLICATE_REPORT = 6
-const DEFAULT_PORTS: Readonly<Record<PoolName, number>> = { lan: 8301, wan: 8302 }
+const DEFAULT_PORTS: Readonly<Record<GossipPoolName, number>> = { lan: 8301, wan: 8302 }
 
 class GossipThread {
-  readonly #options: ThreadOptions
+  readonly #options: GossipThreadOptions
   readonly #port: MessagePort
-  readonly #pools = new Map<PoolName, Pool>()
+  readonly #pools = new Map<GossipPoolName, GossipPoolDriver>()
   readonly #gatewayStreams = new Map<number, GatewayStream>()
   readonly #counts = new Map<string, number>()
-  readonly #coordinates: Readonly<Record<PoolName, Map<string, Coordinate>>> = { lan: new Map(), wan: new Map() }
+  readonly #coordinates: Readonly<Record<GossipPoolName, Map<string, Coordinate>>> = { lan: new Map(), wan: new Map() }
   /** Serializes the writes of keyring files. */
   #saving: Promise<void> = Promise.resolve()
   /**
@@ -66,7 +66,7 @@ class GossipThread {
   // Outbound streams have even IDs; inbound streams, accepted by the main thread, have odd IDs.
   #nextStream = 2
 
-  constructor(options: ThreadOptions, port: MessagePort) {
+  constructor(options: GossipThreadOptions, port: MessagePort) {
     this.#options = options
     this.#port = port
   }
@@ -84,12 +84,12 @@ class GossipThread {
       if (heap) collectGarbageWhenIdle(heap, systemClock)
     } catch (thrown) {
       await this.#stopPools()
-      this.#post({ kind: 'startFailed', error: toErrorMessage(thrown) })
+      this.#post({ kind: 'startFailed', error: serializeError(thrown) })
       this.#port.close()
     }
   }
 
-  async #openPool(name: PoolName, localName: string, options: PoolOptions): Promise<BoundPoolInfo> {
+  async #openPool(name: GossipPoolName, localName: string, options: GossipPoolOptions): Promise<BoundPoolInfo> {
     const { datacenter, nodeId, dataDir, disableKeyringFile } = this.#options
     const membersPath = dataDir && join(dataDir, 'serf', `${name === 'lan' ? 'local' : 'remote'}.snapshot`)
     const keyringPath = disableKeyringFile || !dataDir ? undefined : keyringFilePath(dataDir, name)
@@ -99,8 +99,8 @@ class GossipThread {
     earlier.delete(localName)
     const { bindAddress, bindPort } = options
     const allowed = createCidrMatcher(options.allowedNetworks ?? [])
-    let pool: Pool | undefined
-    const transport = await Transport.open(
+    let pool: GossipPoolDriver | undefined
+    const transport = await GossipTransport.open(
       { pool: name.toUpperCase(), bindAddress, bindPort, allowed },
       {
         datagram: (bytes, address, port) => pool?.step({ kind: 'datagram', bytes, address, port }),
@@ -110,10 +110,10 @@ class GossipThread {
     try {
       const throughGateways = name === 'wan' && this.#options.wan?.throughGateways === true
       const layers = { label: '', keyring }
-      pool = new Pool(
+      pool = new GossipPoolDriver(
         {
           name: localName,
-          address: advertiseAddress(name.toUpperCase(), options),
+          address: resolveAdvertiseAddress(name.toUpperCase(), options),
           port: options.advertisePort ?? transport.port,
           timing: gossipTiming(options.profile ?? name, options.timing),
           layers,
@@ -149,7 +149,7 @@ class GossipThread {
   }
 
   async #openFiles(
-    name: PoolName,
+    name: GossipPoolName,
     keyringPath: string | undefined,
     membersPath: string | undefined,
     onError: (thrown: unknown) => void,
@@ -169,14 +169,14 @@ class GossipThread {
       return { keyring, knownMembers: knownMembers || undefined }
     } catch (thrown) {
       if (thrown instanceof HanseError) throw thrown
-      throw gossipError('GOSSIP_DATA_DIR', { path: dataDir, reason: messageOf(thrown) }, thrown)
+      throw gossipError('GOSSIP_DATA_DIR', { path: dataDir, reason: errorMessageOf(thrown) }, thrown)
     }
   }
 
   #carrier() {
     return {
       sendPacket: (node: string, datacenter: string, bytes: Buffer) =>
-        this.#post({ kind: 'carryPacket', node, datacenter, bytes: copyForThread(bytes) }),
+        this.#post({ kind: 'carryPacket', node, datacenter, bytes: copyBytesForPostMessage(bytes) }),
       dial: (node: string, datacenter: string) => {
         const stream = this.#nextStream
         this.#nextStream += 2
@@ -189,7 +189,7 @@ class GossipThread {
 
   #openGatewayStream(stream: number): GatewayStream {
     const duplex = new GatewayStream({
-      data: (bytes) => this.#post({ kind: 'streamData', stream, bytes: copyForThread(bytes) }),
+      data: (bytes) => this.#post({ kind: 'streamData', stream, bytes: copyBytesForPostMessage(bytes) }),
       end: () => this.#post({ kind: 'streamEnd', stream }),
       close: () => {
         if (this.#gatewayStreams.delete(stream)) this.#post({ kind: 'streamClose', stream })
@@ -199,7 +199,7 @@ class GossipThread {
     return duplex
   }
 
-  receive(message: ToThread): void {
+  receive(message: MessageToGossipThread): void {
     switch (message.kind) {
       case 'request':
         return void this.#request(message)
@@ -238,13 +238,13 @@ class GossipThread {
     else duplex.destroy()
   }
 
-  async #request({ id, pool, request }: ToThread & { kind: 'request' }): Promise<void> {
+  async #request({ id, pool, request }: MessageToGossipThread & { kind: 'request' }): Promise<void> {
     try {
       const target = this.#pools.get(pool)
       if (!target) throw new Error(`there is no ${pool} pool`)
       this.#post({ kind: 'reply', id, reply: await target.request(request) })
     } catch (thrown) {
-      this.#post({ kind: 'refused', id, error: toErrorMessage(thrown) })
+      this.#post({ kind: 'refused', id, error: serializeError(thrown) })
     }
   }
 
@@ -255,7 +255,7 @@ class GossipThread {
   #reportDuplicateDatacenter(): void {
     const wan = this.#pools.get('wan')?.core.members() ?? []
     const lan = this.#pools.get('lan')?.core.members() ?? []
-    const found = duplicateDatacenterServers(wan, lan, this.#options.datacenter)
+    const found = findDuplicateDatacenterServers(wan, lan, this.#options.datacenter)
     this.#duplicates = new Map(found.map(({ name }) => [name, (this.#duplicates.get(name) ?? 0) + 1]))
     for (const { name, address, port } of found) {
       if ((this.#duplicates.get(name) ?? 0) % CHECKS_PER_DUPLICATE_REPORT !== 2) continue
@@ -277,11 +277,11 @@ class GossipThread {
     this.#counts.clear()
   }
 
-  #log(pool: PoolName, message: string, thrown: unknown): void {
-    this.#post({ kind: 'log', pool, level: 'error', message, fields: { error: messageOf(thrown) } })
+  #log(pool: GossipPoolName, message: string, thrown: unknown): void {
+    this.#post({ kind: 'log', pool, level: 'error', message, fields: { error: errorMessageOf(thrown) } })
   }
 
-  #post(message: FromThread): void {
+  #post(message: MessageFromGossipThread): void {
     this.#port.postMessage(message)
   }
 
@@ -300,8 +300,8 @@ class GossipThread {
 }
 
 if (parentPort) {
-  const thread = new GossipThread(workerData as ThreadOptions, parentPort)
-  parentPort.on('message', (message: ToThread) => thread.receive(message))
+  const thread = new GossipThread(workerData as GossipThreadOptions, parentPort)
+  parentPort.on('message', (message: MessageToGossipThread) => thread.receive(message))
   void thread.start()
   // Write the V8 compile cache now instead of at exit, as the main thread does. Another server that starts while this
   // server runs then need not compile the gossip thread's code.

@@ -4,36 +4,52 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { codeOf, type Random, seededRandom } from '#base'
+import { errorCodeOf, type Random, seededRandom } from '#base'
 import { decode, type Kind } from '#codec'
 import { PoolCore } from './pool/pool-core.ts'
 import { gossipTiming } from './pool/timing.ts'
 import {
-  encodeSerf,
+  encodeSerfMessage,
   KeyRequest,
   KeyResponse,
   RelayHeader,
-  SERF_MESSAGE,
+  SERF_MESSAGE_TYPE,
   SerfJoin,
   SerfLeave,
   SerfPushPull,
   SerfQuery,
   SerfQueryResponse,
   SerfUserEvent,
-  splitRelay,
+  splitRelayMessage,
 } from './serf/serf-messages.ts'
-import { AckResp, Alive, Dead, encodeMessage, IndirectPing, MESSAGE, NackResp, Ping, Suspect } from './swim/messages.ts'
-import { gossipKey, Keyring, parseGossipKey } from './wire/keyring.ts'
 import {
-  compoundParts,
+  AckResp,
+  Alive,
+  Dead,
+  encodeMessage,
+  IndirectPing,
+  NackResp,
+  Ping,
+  Suspect,
+  SWIM_MESSAGE_TYPE,
+} from './swim/messages.ts'
+import { gossipKeyFromBytes, Keyring, parseGossipKey } from './wire/keyring.ts'
+import {
   decompressMessage,
-  eachMessage,
-  makeCompound,
-  openPacket,
-  type PacketLayers,
-  sealPacket,
+  encodeCompoundMessage,
+  forEachPacketMessage,
+  type PacketFramingOptions,
+  splitCompoundMessage,
+  unwrapPacket,
+  wrapPacket,
 } from './wire/packet.ts'
-import { encodePushPull, encodeUserStream, type StreamMessage, StreamReader, sealStream } from './wire/stream.ts'
+import {
+  encodePushPull,
+  encodeUserStreamMessage,
+  type StreamMessage,
+  StreamReader,
+  wrapStreamMessage,
+} from './wire/stream.ts'
 
 interface VectorFile<V> {
   vectors: V[]
@@ -53,46 +69,46 @@ function recordedNonce(envelope: Buffer): Random {
 }
 
 /** Opens a packet with whichever key matches, because recordings of a key rotation use several keys. */
-function openWithOne(bytes: Buffer, keys: readonly string[]): { message: Buffer; layers: PacketLayers } {
-  if (keys.length === 0) return { message: openPacket(bytes, plain), layers: plain }
+function openWithOne(bytes: Buffer, keys: readonly string[]): { message: Buffer; layers: PacketFramingOptions } {
+  if (keys.length === 0) return { message: unwrapPacket(bytes, plain), layers: plain }
   for (const key of keys) {
     const layers = { label: '', keyring: new Keyring([parseGossipKey(key)]) }
     try {
-      return { message: openPacket(bytes, layers), layers }
+      return { message: unwrapPacket(bytes, layers), layers }
     } catch (thrown) {
-      if (codeOf(thrown) !== 'GOSSIP_UNDECRYPTABLE') throw thrown
+      if (errorCodeOf(thrown) !== 'GOSSIP_UNDECRYPTABLE') throw thrown
     }
   }
   throw new Error('no recorded key fits')
 }
 
-const plain: PacketLayers = { label: '', keyring: undefined }
+const plain: PacketFramingOptions = { label: '', keyring: undefined }
 
 function again<T>(type: number, kind: Kind<T>, body: Buffer): Buffer {
   return encodeMessage(type, kind, decode(kind, body))
 }
 
 function serfAgain<T>(type: number, kind: Kind<T>, body: Buffer): Buffer {
-  return encodeSerf(type, kind, decode(kind, body))
+  return encodeSerfMessage(type, kind, decode(kind, body))
 }
 
 function reencodeSerf(bytes: Buffer): Buffer {
   const type = bytes[0] ?? 255
   const body = bytes.subarray(1)
   switch (type) {
-    case SERF_MESSAGE.leave:
+    case SERF_MESSAGE_TYPE.leave:
       return serfAgain(type, SerfLeave, body)
-    case SERF_MESSAGE.join:
+    case SERF_MESSAGE_TYPE.join:
       return serfAgain(type, SerfJoin, body)
-    case SERF_MESSAGE.userEvent:
+    case SERF_MESSAGE_TYPE.userEvent:
       return serfAgain(type, SerfUserEvent, body)
-    case SERF_MESSAGE.query:
+    case SERF_MESSAGE_TYPE.query:
       return serfAgain(type, SerfQuery, body)
-    case SERF_MESSAGE.queryResponse:
+    case SERF_MESSAGE_TYPE.queryResponse:
       return serfAgain(type, SerfQueryResponse, body)
-    case SERF_MESSAGE.relay: {
-      const { header, inner } = splitRelay(body)
-      return Buffer.concat([encodeSerf(type, RelayHeader, header), reencodeSerf(inner)])
+    case SERF_MESSAGE_TYPE.relay: {
+      const { header, inner } = splitRelayMessage(body)
+      return Buffer.concat([encodeSerfMessage(type, RelayHeader, header), reencodeSerf(inner)])
     }
     default:
       throw new Error(`unexpected serf message ${type}`)
@@ -104,23 +120,23 @@ function reencode(message: Buffer): Buffer {
   const type = message[0] ?? 255
   const body = message.subarray(1)
   switch (type) {
-    case MESSAGE.ping:
+    case SWIM_MESSAGE_TYPE.ping:
       return again(type, Ping, body)
-    case MESSAGE.indirectPing:
+    case SWIM_MESSAGE_TYPE.indirectPing:
       return again(type, IndirectPing, body)
-    case MESSAGE.ackResp:
+    case SWIM_MESSAGE_TYPE.ackResp:
       return again(type, AckResp, body)
-    case MESSAGE.nackResp:
+    case SWIM_MESSAGE_TYPE.nackResp:
       return again(type, NackResp, body)
-    case MESSAGE.suspect:
+    case SWIM_MESSAGE_TYPE.suspect:
       return again(type, Suspect, body)
-    case MESSAGE.dead:
+    case SWIM_MESSAGE_TYPE.dead:
       return again(type, Dead, body)
-    case MESSAGE.alive:
+    case SWIM_MESSAGE_TYPE.alive:
       return again(type, Alive, body)
-    case MESSAGE.compound:
-      return makeCompound(compoundParts(body).map(reencode))
-    case MESSAGE.user:
+    case SWIM_MESSAGE_TYPE.compound:
+      return encodeCompoundMessage(splitCompoundMessage(body).map(reencode))
+    case SWIM_MESSAGE_TYPE.user:
       return Buffer.concat([Buffer.from([type]), reencodeSerf(body)])
     default:
       throw new Error(`unexpected message ${type}`)
@@ -130,11 +146,11 @@ function reencode(message: Buffer): Buffer {
 /** Round-trips a recorded datagram through every layer. */
 function checkPacket(bytes: Buffer, keys: readonly string[], crc: boolean): void {
   const { message, layers } = openWithOne(bytes, keys)
-  const inner = message[0] === MESSAGE.compress ? decompressMessage(message.subarray(1), 1 << 20) : message
+  const inner = message[0] === SWIM_MESSAGE_TYPE.compress ? decompressMessage(message.subarray(1), 1 << 20) : message
   const written = reencode(inner)
   // Tags are a map with arbitrary key order, so they stay raw bytes to allow an exact comparison.
   assert.equal(written.toString('hex'), inner.toString('hex'))
-  const sealed = sealPacket(written, layers, recordedNonce(bytes), { crc })
+  const sealed = wrapPacket(written, layers, recordedNonce(bytes), { crc })
   assert.equal(sealed.toString('hex'), bytes.toString('hex'))
 }
 
@@ -152,17 +168,17 @@ test('key queries and responses of a real agent round-trip byte for byte', () =>
   for (const vector of file.vectors) {
     const bytes = hex(vector.packet_hex)
     checkPacket(bytes, file.keys_base64 ?? [], vector.plain_hex.startsWith('0c'))
-    eachMessage(openWithOne(bytes, file.keys_base64 ?? []).message, (type, body) => {
-      if (type !== MESSAGE.user) return
+    forEachPacketMessage(openWithOne(bytes, file.keys_base64 ?? []).message, (type, body) => {
+      if (type !== SWIM_MESSAGE_TYPE.user) return
       const payload =
-        body[0] === SERF_MESSAGE.query
+        body[0] === SERF_MESSAGE_TYPE.query
           ? decode(SerfQuery, body.subarray(1)).Payload
           : decode(SerfQueryResponse, body.subarray(1)).Payload
       assert.ok(payload)
       const kind = payload[0]
-      assert.ok(kind === SERF_MESSAGE.keyRequest || kind === SERF_MESSAGE.keyResponse)
+      assert.ok(kind === SERF_MESSAGE_TYPE.keyRequest || kind === SERF_MESSAGE_TYPE.keyResponse)
       const written =
-        kind === SERF_MESSAGE.keyRequest
+        kind === SERF_MESSAGE_TYPE.keyRequest
           ? serfAgain(kind, KeyRequest, payload.subarray(1))
           : serfAgain(kind, KeyResponse, payload.subarray(1))
       assert.equal(written.toString('hex'), payload.toString('hex'))
@@ -171,7 +187,7 @@ test('key queries and responses of a real agent round-trip byte for byte', () =>
 })
 
 /** Reads a stream in chunks of every size and checks that the result does not depend on it. */
-function readStream(bytes: Buffer, layers: PacketLayers, writer: 'initiator' | 'responder'): StreamMessage {
+function readStream(bytes: Buffer, layers: PacketFramingOptions, writer: 'initiator' | 'responder'): StreamMessage {
   let first: StreamMessage | undefined
   for (const step of [bytes.length, 1, 7, 100]) {
     const reader = new StreamReader(layers, writer)
@@ -186,7 +202,7 @@ function readStream(bytes: Buffer, layers: PacketLayers, writer: 'initiator' | '
 }
 
 /** Finds the key that this stream was encrypted with, because the recording rotates keys. */
-function layersOfStream(bytes: Buffer, keys: readonly string[]): PacketLayers {
+function layersOfStream(bytes: Buffer, keys: readonly string[]): PacketFramingOptions {
   const fitting = keys.filter((key) => {
     const reader = new StreamReader({ label: '', keyring: new Keyring([parseGossipKey(key)]) }, 'initiator')
     try {
@@ -198,15 +214,15 @@ function layersOfStream(bytes: Buffer, keys: readonly string[]): PacketLayers {
   return { label: '', keyring: new Keyring(fitting.map(parseGossipKey)) }
 }
 
-function checkPushPull(bytes: Buffer, layers: PacketLayers, writer: 'initiator' | 'responder'): void {
+function checkPushPull(bytes: Buffer, layers: PacketFramingOptions, writer: 'initiator' | 'responder'): void {
   const message = readStream(bytes, layers, writer)
   assert.equal(message.kind, 'pushPull')
   if (message.kind !== 'pushPull') return
-  const sealed = sealStream(encodePushPull(message.state), layers, recordedNonce(bytes.subarray(5)), writer)
+  const sealed = wrapStreamMessage(encodePushPull(message.state), layers, recordedNonce(bytes.subarray(5)), writer)
   assert.equal(sealed.toString('hex'), bytes.toString('hex'))
   const { userState } = message.state
   const state = decode(SerfPushPull, userState.subarray(1))
-  const written = encodeSerf(SERF_MESSAGE.pushPull, SerfPushPull, state)
+  const written = encodeSerfMessage(SERF_MESSAGE_TYPE.pushPull, SerfPushPull, state)
   assert.deepEqual(decode(SerfPushPull, written.subarray(1)), state)
   const unordered = Object.keys(state.StatusLTimes ?? {}).length > 1
   if (!unordered) assert.equal(written.toString('hex'), userState.toString('hex'))
@@ -239,8 +255,8 @@ test('WAN gossip packets and streams of a federated pair round-trip byte for byt
 })
 
 /** Whether the sender added a CRC, which it does only for receivers in its node table. */
-function openCrc(bytes: Buffer, layers: PacketLayers): boolean {
-  const message = openPacket(bytes, layers)
+function openCrc(bytes: Buffer, layers: PacketFramingOptions): boolean {
+  const message = unwrapPacket(bytes, layers)
   return bytes.length - message.length === 29 + 5
 }
 
@@ -258,18 +274,18 @@ interface LibraryVector {
 }
 
 for (const vector of load<LibraryVector>('memberlist-library').vectors) {
-  const keyring = vector.key_hex === '' ? undefined : new Keyring([gossipKey(hex(vector.key_hex))])
+  const keyring = vector.key_hex === '' ? undefined : new Keyring([gossipKeyFromBytes(hex(vector.key_hex))])
   const layers = { label: vector.label, keyring }
 
   test(`the library's packets and streams are read: ${vector.name}`, () => {
     assert.equal(
-      openPacket(hex(vector.udp_user_hex), layers).toString('latin1'),
+      unwrapPacket(hex(vector.udp_user_hex), layers).toString('latin1'),
       `\x08${'hello user message '.repeat(3).trim()}`,
     )
-    assert.equal(openPacket(hex(vector.udp_user_crc_hex), layers).toString('latin1'), '\x08crc me')
+    assert.equal(unwrapPacket(hex(vector.udp_user_crc_hex), layers).toString('latin1'), '\x08crc me')
     const types: number[] = []
-    eachMessage(openPacket(hex(vector.udp_ping_hex), layers), (type) => types.push(type))
-    assert.deepEqual(types, [MESSAGE.ping, MESSAGE.alive])
+    forEachPacketMessage(unwrapPacket(hex(vector.udp_ping_hex), layers), (type) => types.push(type))
+    assert.deepEqual(types, [SWIM_MESSAGE_TYPE.ping, SWIM_MESSAGE_TYPE.alive])
     const join = readStream(hex(vector.tcp_join_hex), layers, 'initiator')
     assert.ok(join.kind === 'pushPull' && join.state.join && join.state.nodes[0]?.Name === 'n1')
     const user = readStream(hex(vector.tcp_user_hex), layers, 'initiator')
@@ -281,12 +297,12 @@ for (const vector of load<LibraryVector>('memberlist-library').vectors) {
   test(`the library's packets are reproduced byte for byte: ${vector.name}`, () => {
     const skip = vector.label === '' ? 0 : 2 + vector.label.length
     const write = (bytes: Buffer, crc: boolean) =>
-      sealPacket(openPacket(bytes, layers), layers, recordedNonce(bytes.subarray(skip)), { crc }).toString('hex')
+      wrapPacket(unwrapPacket(bytes, layers), layers, recordedNonce(bytes.subarray(skip)), { crc }).toString('hex')
     assert.equal(write(hex(vector.udp_user_crc_hex), true), vector.udp_user_crc_hex)
     if (!vector.compression) return
     const stream = hex(vector.tcp_user_hex)
-    const sealed = sealStream(
-      encodeUserStream(Buffer.from('reliable user bytes')),
+    const sealed = wrapStreamMessage(
+      encodeUserStreamMessage(Buffer.from('reliable user bytes')),
       layers,
       seededRandom(1),
       'initiator',
@@ -325,7 +341,7 @@ function recordedAgent(): PoolCore {
  */
 function comparable(text: string): string {
   const bytes = hex(text)
-  const message = bytes[0] === MESSAGE.compress ? decompressMessage(bytes.subarray(1), 1 << 20) : bytes
+  const message = bytes[0] === SWIM_MESSAGE_TYPE.compress ? decompressMessage(bytes.subarray(1), 1 << 20) : bytes
   return message.toString('hex').replaceAll('010502020505', '010502020504')
 }
 

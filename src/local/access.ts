@@ -7,7 +7,7 @@
  * so that revoked tokens stay revoked.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { codeOf, systemRandom, uuid } from '#base'
+import { errorCodeOf, systemRandom, uuid } from '#base'
 import type { HttpClient } from '#client'
 import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
@@ -35,11 +35,11 @@ const TOKEN_LINK_FIELDS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdenti
 const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 
 /** Returns the SecretID from the token file of `owner`, or undefined if there is no file yet. */
-export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | undefined {
+export function readTokenFile(plan: DatacenterPlan, owner: TokenOwner): string | undefined {
   try {
     return readFileSync(datacenterFilePaths(plan).token(owner), 'utf8').trim()
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
+    if (errorCodeOf(error) === 'ENOENT') return undefined
     throw error
   }
 }
@@ -49,7 +49,7 @@ export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | und
  * created token is never lost.
  */
 function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
-  const held = readToken(plan, owner)
+  const held = readTokenFile(plan, owner)
   if (held !== undefined && held !== '') return held
   const secret = uuid(systemRandom)
   writeFileSync(datacenterFilePaths(plan).token(owner), `${secret}\n`, { mode: 0o600 })
@@ -89,7 +89,7 @@ export async function bootstrapAcls(client: HttpClient, primary: DatacenterPlan)
  * Lists the processes of a datacenter that need a token of their own. The bootstrap token is not included. The `dns`
  * entry is the token that the Hanse server uses for DNS queries.
  */
-export function tokenOwnersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
+export function processesNeedingTokens({ primary }: DatacenterPlan): readonly MadeOwner[] {
   return [...(primary ? (['replication'] as const) : []), 'mesh-gateway', 'demo-service', 'dns']
 }
 
@@ -98,7 +98,7 @@ export function tokenOwnersIn({ primary }: DatacenterPlan): readonly MadeOwner[]
  *
  * @param client - a client for the datacenter, with a token that has acl:write
  */
-export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner: MadeOwner): Promise<void> {
+export async function createTokenWithPolicy(client: HttpClient, plan: DatacenterPlan, owner: MadeOwner): Promise<void> {
   const { name } = plan
   if (owner === 'replication' || owner === 'mesh-gateway') {
     const Rules = owner === 'replication' ? REPLICATION_RULES : GATEWAY_RULES
@@ -120,7 +120,7 @@ export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner:
  * Sets the server's DNS token, because DNS queries carry no token. @param client - a client with the bootstrap token
  */
 export async function setDnsToken(client: HttpClient, plan: DatacenterPlan): Promise<void> {
-  await client.expect('PUT', '/v1/agent/token/dns', { body: { Token: readToken(plan, 'dns') } })
+  await client.expect('PUT', '/v1/agent/token/dns', { body: { Token: readTokenFile(plan, 'dns') } })
 }
 
 /**

@@ -8,16 +8,21 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { certificatesFromPem, createCertificate, summarizeCertificate } from '#codec'
-import { datacenterFilePaths, newPrimarySetupData, renewCertificate, writeDatacenterFiles } from './datacenter-files.ts'
-import { makePlan } from './plan.ts'
+import {
+  datacenterFilePaths,
+  newPrimarySetupData,
+  renewCertificateIfExpiring,
+  writeDatacenterFiles,
+} from './datacenter-files.ts'
+import { createFederationPlan } from './plan.ts'
 
 const DAY_MS = 86_400_000
 
-test('renewCertificate() reissues an expiring certificate from the same CA, and keeps a fresh one', async (t) => {
+test('renewCertificateIfExpiring() reissues an expiring certificate from the same CA, and keeps a fresh one', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-files-'))
   t.after(() => rmSync(root, { recursive: true }))
   const safeguards = { acls: true, gossipEncryption: true }
-  const { datacenters } = await makePlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
+  const { datacenters } = await createFederationPlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
   const [made] = datacenters
   assert.ok(made)
   const plan = { ...made, directory: root }
@@ -26,7 +31,7 @@ test('renewCertificate() reissues an expiring certificate from the same CA, and 
   writeDatacenterFiles(plan, material, 'etcd')
 
   const fresh = readFileSync(files.cert, 'utf8')
-  renewCertificate(plan)
+  renewCertificateIfExpiring(plan)
   assert.equal(readFileSync(files.cert, 'utf8'), fresh)
 
   const ending = createCertificate(
@@ -43,7 +48,7 @@ test('renewCertificate() reissues an expiring certificate from the same CA, and 
     { clock: systemClock, random: systemRandom },
   )
   writeFileSync(files.cert, ending.certPem)
-  renewCertificate(plan)
+  renewCertificateIfExpiring(plan)
   const [renewed] = certificatesFromPem(readFileSync(files.cert, 'utf8'), files.cert)
   const [authority] = certificatesFromPem(material.ca.certPem, files.caCert)
   assert.ok(renewed && authority)

@@ -10,11 +10,11 @@ import {
   certificatesFromPem,
   createCertificate,
   createCertificateAuthority,
-  type PemPair,
+  type PemCertAndKey,
   summarizeCertificate,
 } from '#codec'
-import { type FederationSecret, federationSettings } from '#federation'
-import { type DatacenterPlan, type LocalSecuritySettings, type ServerPlan, serversOf } from './plan.ts'
+import { buildFederationConfig, type FederationSecret } from '#federation'
+import { type DatacenterPlan, datacenterServers, type LocalSecuritySettings, type ServerPlan } from './plan.ts'
 
 const CA_DAYS = 1825
 const CERTIFICATE_DAYS = 365
@@ -69,7 +69,7 @@ const writeSecret = (path: string, text: string) => writeFileSync(path, text, { 
  * the federation secret.
  */
 export interface DatacenterSetupData {
-  readonly ca: PemPair
+  readonly ca: PemCertAndKey
   readonly gossipKey: string | undefined
   readonly primaryDatacenter: string
   readonly primaryGateways: readonly string[]
@@ -106,18 +106,18 @@ export function secondarySetupData(secret: FederationSecret): DatacenterSetupDat
 }
 
 /** Whether the datacenter was set up by an earlier run, in which case its files are reused. */
-export function isSetUp(plan: DatacenterPlan): boolean {
+export function isDatacenterSetUp(plan: DatacenterPlan): boolean {
   const files = datacenterFilePaths(plan)
-  const configs = serversOf(plan).map((_, position) => files.server(position).config)
+  const configs = datacenterServers(plan).map((_, position) => files.server(position).config)
   return [files.caCert, files.caKey, files.cert, files.key, ...configs].every((path) => existsSync(path))
 }
 
-export function readCa(plan: DatacenterPlan): PemPair {
+export function readCa(plan: DatacenterPlan): PemCertAndKey {
   const files = datacenterFilePaths(plan)
   return { certPem: readFileSync(files.caCert, 'utf8'), keyPem: readFileSync(files.caKey, 'utf8') }
 }
 
-function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
+function makeCertificate(plan: DatacenterPlan, ca: PemCertAndKey): void {
   const files = datacenterFilePaths(plan)
   const certificate = createCertificate(
     {
@@ -140,7 +140,7 @@ function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
  * Reissues the certificate of a datacenter that is resumed from an earlier run, if the certificate has expired or
  * expires soon.
  */
-export function renewCertificate(plan: DatacenterPlan): void {
+export function renewCertificateIfExpiring(plan: DatacenterPlan): void {
   const { cert } = datacenterFilePaths(plan)
   const [certificate] = certificatesFromPem(readFileSync(cert, 'utf8'), cert)
   const endsMs = certificate === undefined ? 0 : summarizeCertificate(certificate).notAfterMs
@@ -153,15 +153,15 @@ export function writeDatacenterFiles(plan: DatacenterPlan, material: DatacenterS
   writeFileSync(files.caCert, material.ca.certPem, { mode: 0o644 })
   writeSecret(files.caKey, material.ca.keyPem)
   makeCertificate(plan, material.ca)
-  for (const [position, server] of serversOf(plan).entries()) {
-    const config = serverConfig({ plan, server, position, etcd }, material)
+  for (const [position, server] of datacenterServers(plan).entries()) {
+    const config = buildServerConfig({ plan, server, position, etcd }, material)
     writeSecret(files.server(position).config, `${JSON.stringify(config, null, 2)}\n`)
   }
 }
 
 /** Rewrites string values in each server's configuration file, preserving the user's other edits. */
 function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) => string): void {
-  for (const position of serversOf(plan).keys()) {
+  for (const position of datacenterServers(plan).keys()) {
     const { config } = datacenterFilePaths(plan).server(position)
     const held = readFileSync(config, 'utf8')
     // Edit the configuration as text, without parsing it, so that the server reports any syntax error with the line
@@ -183,7 +183,7 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
  * Updates the paths in the server configurations after the data directory was moved or copied. Paths outside that
  * directory were chosen by the user and are unchanged.
  */
-export function relocateConfigs(plan: DatacenterPlan, formerRoot: string, root: string): void {
+export function rewriteServerConfigPaths(plan: DatacenterPlan, formerRoot: string, root: string): void {
   amendConfigs(plan, (_, value) => (value.startsWith(formerRoot + sep) ? root + value.slice(formerRoot.length) : value))
 }
 
@@ -193,7 +193,7 @@ export function replaceReplicationToken(plan: DatacenterPlan, former: string, to
 }
 
 /** A server and its index in the datacenter's list of servers. */
-export interface ServerPosition {
+export interface ServerWithIndex {
   readonly plan: DatacenterPlan
   readonly server: ServerPlan
   readonly position: number
@@ -202,17 +202,17 @@ export interface ServerPosition {
 }
 
 /** Returns the configuration file of one server, using Consul's keys. */
-export function serverConfig(
-  { plan, server, position, etcd }: ServerPosition,
+export function buildServerConfig(
+  { plan, server, position, etcd }: ServerWithIndex,
   material: DatacenterSetupData,
 ): Readonly<Record<string, unknown>> {
   const files = datacenterFilePaths(plan)
   const { ports, node } = server
-  const all = serversOf(plan)
+  const all = datacenterServers(plan)
   const { gossipKey, acls, replicationToken, primaryDatacenter, primaryGateways } = material
   const tls = { ca: files.caCert, cert: files.cert, key: files.key }
   return {
-    ...federationSettings({
+    ...buildFederationConfig({
       ...{ datacenter: plan.name, primaryDatacenter, primaryGateways },
       ...{ gossipKey, acls, replicationToken, tls },
     }),

@@ -9,13 +9,13 @@ import { createServer } from 'node:http'
 import { Metrics, silentLogger, sleep, systemClock, systemRandom, uuid, waitForAbort } from '#base'
 import { HttpClient, serviceHealthResource } from '#client'
 import { CONFIG_GRACE_PERIODS_MS, reportSidecarTraffic, Sidecar, watchSidecarConfig } from '#proxy'
-import { freePorts } from './free-ports.ts'
-import type { DatacenterPlan, LocalPlan } from './plan.ts'
+import { findFreePorts } from './free-ports.ts'
+import type { DatacenterPlan, LocalFederationPlan } from './plan.ts'
 
 const LOOPBACK = '127.0.0.1'
 const POLL_MS = 250
 
-/** The shop's services, with their simulated latency and error rate. `datacenter` indexes `LocalPlan.datacenters`. */
+/** The shop's services, with their simulated latency and error rate. `datacenter` indexes `LocalFederationPlan.datacenters`. */
 const SERVICES = {
   'shop-web': { datacenter: 0, latencyMs: 20, errorShare: 0 },
   'shop-orders': { datacenter: 0, latencyMs: 25, errorShare: 0 },
@@ -33,16 +33,16 @@ const CALLS: readonly { from: Name; to: Name; perSecond: number; action: 'allow'
 ]
 
 /** The local port of a sidecar's upstream listener, and the rate at which the demo sends requests to that port. */
-export interface DemoRoute {
+export interface DemoTrafficTarget {
   readonly port: number
   readonly perSecond: number
 }
 
 /** Returns a random duration with an exponential distribution. */
-export const exponentialDelayMs = (meanMs: number): number => -Math.log(1 - systemRandom.float()) * meanMs
+export const randomExponentialDelayMs = (meanMs: number): number => -Math.log(1 - systemRandom.float()) * meanMs
 
 export class DemoShop {
-  readonly #plan: LocalPlan
+  readonly #plan: LocalFederationPlan
   readonly #clientOf: (datacenter: DatacenterPlan) => HttpClient
   readonly #signal: AbortSignal
   readonly #running: Promise<unknown>[] = []
@@ -51,16 +51,16 @@ export class DemoShop {
    * @param clientOf - returns a client with the management token
    * @param signal - stops the shop
    */
-  constructor(plan: LocalPlan, clientOf: (datacenter: DatacenterPlan) => HttpClient, signal: AbortSignal) {
+  constructor(plan: LocalFederationPlan, clientOf: (datacenter: DatacenterPlan) => HttpClient, signal: AbortSignal) {
     this.#plan = plan
     this.#clientOf = clientOf
     this.#signal = signal
   }
 
   /** Starts the services, and resolves when all are healthy. @returns the upstream ports to send demo traffic to */
-  async start(): Promise<DemoRoute[]> {
+  async start(): Promise<DemoTrafficTarget[]> {
     const names = Object.keys(SERVICES) as Name[]
-    const ports = await freePorts(CALLS.length)
+    const ports = await findFreePorts(CALLS.length)
     for (const name of names) await this.#configure(name)
     for (const name of names) await this.#startService(name, ports)
     for (const name of names) {
@@ -101,7 +101,7 @@ export class DemoShop {
    */
   async #startService(Name: Name, upstreamPorts: readonly number[]): Promise<void> {
     const datacenter = this.#datacenterOf(Name)
-    const [Port = 0, sidecarPort = 0] = await freePorts(2)
+    const [Port = 0, sidecarPort = 0] = await findFreePorts(2)
     await this.#serve(Name, Port)
     const token = this.#plan.acls ? uuid(systemRandom) : undefined
     if (token !== undefined) {
@@ -129,7 +129,7 @@ export class DemoShop {
     // error.
     const server = createServer({ keepAliveTimeout: 0 }, (_, response) => {
       const status = systemRandom.float() < errorShare ? 500 : 200
-      systemClock.after(latencyMs / 2 + exponentialDelayMs(latencyMs / 2), () =>
+      systemClock.after(latencyMs / 2 + randomExponentialDelayMs(latencyMs / 2), () =>
         response.writeHead(status).end(`${name}\n`),
       )
     })

@@ -1,10 +1,10 @@
 /**
  * `hanse up -demo-traffic`: makes a few calls per second through the mesh.
  */
-import { messageOf, sleep, systemClock } from '#base'
+import { errorMessageOf, sleep, systemClock } from '#base'
 import { HttpClient } from '#client'
-import { type DemoRoute, DemoShop, exponentialDelayMs } from './demo-shop.ts'
-import type { DatacenterPlan, LocalPlan } from './plan.ts'
+import { DemoShop, type DemoTrafficTarget, randomExponentialDelayMs } from './demo-shop.ts'
+import type { DatacenterPlan, LocalFederationPlan } from './plan.ts'
 
 const CALL_TIMEOUT_MS = 3_000
 
@@ -22,7 +22,7 @@ export interface DemoTrafficOptions {
 
 /** Generates traffic until the signal aborts. Never rejects, because the federation is useful without the demo. */
 export async function runDemoTraffic(
-  plan: LocalPlan,
+  plan: LocalFederationPlan,
   { hasShop, clientOf, print, signal }: DemoTrafficOptions,
 ): Promise<void> {
   const hellos = plan.datacenters.map(({ ports }) => keepCalling({ port: ports.upstream, perSecond: 1 }, signal))
@@ -30,17 +30,17 @@ export async function runDemoTraffic(
   try {
     if (hasShop) await Promise.all((await shop.start()).map((route) => keepCalling(route, signal)))
   } catch (error) {
-    if (!signal.aborted) print(`WARNING: failed to start the demo shop: ${messageOf(error)}`)
+    if (!signal.aborted) print(`WARNING: failed to start the demo shop: ${errorMessageOf(error)}`)
   }
   await Promise.all([...hellos, shop.stopped()])
 }
 
-async function keepCalling({ port, perSecond }: DemoRoute, signal: AbortSignal): Promise<void> {
+async function keepCalling({ port, perSecond }: DemoTrafficTarget, signal: AbortSignal): Promise<void> {
   const client = new HttpClient({ address: `127.0.0.1:${port}` })
   while (!signal.aborted) {
     // Ignore errors. Some demo calls fail on purpose, so that the traffic metrics include failures.
     await client.request('GET', '/', { signal, timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined)
-    await sleep(systemClock, exponentialDelayMs(1000 / perSecond), signal).catch(() => undefined)
+    await sleep(systemClock, randomExponentialDelayMs(1000 / perSecond), signal).catch(() => undefined)
   }
   client.close()
 }

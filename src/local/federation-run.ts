@@ -3,28 +3,34 @@
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { messageOf, sleep, systemClock } from '#base'
-import { HttpClient, INTENTIONS, MEMBERS, SERVICES, serviceHealthResource } from '#client'
+import { errorMessageOf, sleep, systemClock } from '#base'
+import {
+  AGENT_MEMBERS_RESOURCE,
+  CATALOG_SERVICES_RESOURCE,
+  HttpClient,
+  INTENTIONS_RESOURCE,
+  serviceHealthResource,
+} from '#client'
 import { string } from '#codec'
 import { exportFederationSecret, parseFederationSecret, renderFederationSecret } from '#federation'
 import {
   bootstrapAcls,
+  createTokenWithPolicy,
   describeTokenLoss,
-  makeToken,
-  readToken,
+  processesNeedingTokens,
+  readTokenFile,
   setDnsToken,
   type TokenOwner,
-  tokenOwnersIn,
   tokenRevocationReason,
 } from './access.ts'
 import {
   type DatacenterSetupData,
   datacenterFilePaths,
   etcdBinary,
-  isSetUp,
+  isDatacenterSetUp,
   newPrimarySetupData,
   readCa,
-  renewCertificate,
+  renewCertificateIfExpiring,
   replaceReplicationToken,
   secondarySetupData,
   writeDatacenterFiles,
@@ -32,14 +38,14 @@ import {
 import { localError } from './errors.ts'
 import {
   type DatacenterPlan,
-  gatewayServersOf,
-  type LocalPlan,
+  datacenterServers,
+  demoUpstreamDatacenter,
+  type LocalFederationPlan,
   type ServerPlan,
-  serversOf,
-  upstreamDatacenterOf,
+  serversWithMeshGateway,
 } from './plan.ts'
 import { envWithTokenFile, HANSE_EXECUTABLE, type LocalProcess, startProcess } from './processes.ts'
-import { isDataDeleted, markSeeded, seededDatacenters } from './seeding.ts'
+import { isAllServerDataDeleted, markDatacenterSeeded, seededDatacenters } from './seeding.ts'
 
 /** Delay before restarting a server that exited, in a datacenter with several servers. */
 const RESTART_MS = 1_000
@@ -55,15 +61,15 @@ const DEMO = fileURLToPath(new URL('./demo-service.ts', import.meta.url))
 const BUILT_IN_PROXY_ARGS = ['proxy', '-drain-timeout=0s']
 const sidecarOf = (datacenter: string) => `hello-${datacenter}-sidecar-proxy`
 
-export interface RunOptions {
-  readonly plan: LocalPlan
+export interface LocalFederationRunnerOptions {
+  readonly plan: LocalFederationPlan
   /** The environment that child processes inherit. */
   readonly env: Readonly<Record<string, string | undefined>>
   readonly progress: (line: string) => void
 }
 
-export class FederationRun {
-  readonly #options: RunOptions
+export class LocalFederationRunner {
+  readonly #options: LocalFederationRunnerOptions
   readonly #processes: LocalProcess[] = []
   readonly #clients = new Map<string, HttpClient>()
   #managementToken: string | undefined
@@ -74,10 +80,10 @@ export class FederationRun {
   readonly #emptied: ReadonlySet<DatacenterPlan>
   #stopping = false
 
-  constructor(options: RunOptions) {
+  constructor(options: LocalFederationRunnerOptions) {
     this.#options = options
     const { datacenters } = options.plan
-    this.#emptied = new Set(datacenters.filter(isDataDeleted))
+    this.#emptied = new Set(datacenters.filter(isAllServerDataDeleted))
     this.#seeded = new Set(seededDatacenters(datacenters))
   }
 
@@ -120,9 +126,9 @@ export class FederationRun {
   async start(): Promise<void> {
     const [primary, ...secondaries] = this.#options.plan.datacenters
     if (!primary) return
-    const resumed = isSetUp(primary)
+    const resumed = isDatacenterSetUp(primary)
     const etcd = etcdBinary(this.#options.env)
-    for (const plan of this.#options.plan.datacenters.filter(isSetUp)) renewCertificate(plan)
+    for (const plan of this.#options.plan.datacenters.filter(isDatacenterSetUp)) renewCertificateIfExpiring(plan)
     if (!resumed) writeDatacenterFiles(primary, newPrimarySetupData(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)
@@ -130,11 +136,11 @@ export class FederationRun {
       await this.#callThroughGateways(primary)
       if (this.#options.plan.acls) await this.#allowCalls(primary)
     }
-    markSeeded(primary)
+    markDatacenterSeeded(primary)
     const secret = await this.#exportSecret(primary)
     await Promise.all(
       secondaries.map(async (plan) => {
-        if (isSetUp(plan)) this.#updateReplicationToken(plan, primary, secret)
+        if (isDatacenterSetUp(plan)) this.#updateReplicationToken(plan, primary, secret)
         else writeDatacenterFiles(plan, this.#importSecret(plan, secret), etcd)
         this.#options.progress(`${plan.name}: starting, with the federation secret of ${primary.name}`)
         await this.#startDatacenter(plan)
@@ -168,7 +174,7 @@ export class FederationRun {
     this.#restartable.add(process)
     process.failed.catch(async (error: unknown) => {
       if (this.#stopping) return
-      this.#options.progress(`${messageOf(error).split('\n')[0]}; restarting it`)
+      this.#options.progress(`${errorMessageOf(error).split('\n')[0]}; restarting it`)
       await sleep(systemClock, RESTART_MS)
       this.#processes.splice(this.#processes.indexOf(process), 1)
       this.#restartable.delete(process)
@@ -177,15 +183,15 @@ export class FederationRun {
   }
 
   async #startServer(plan: DatacenterPlan): Promise<void> {
-    for (const [position] of serversOf(plan).entries()) {
+    for (const [position] of datacenterServers(plan).entries()) {
       const { name, config, data } = datacenterFilePaths(plan).server(position)
       mkdirSync(data, { recursive: true, mode: 0o700 })
       if (plan.others.length > 0) this.#startRestartableServer(plan, position)
       else this.#start(plan, name, ['agent', '-config-file', config])
     }
-    await Promise.all(serversOf(plan).map((server) => this.#waitForLeader(plan, server)))
+    await Promise.all(datacenterServers(plan).map((server) => this.#waitForLeader(plan, server)))
     if (this.#options.plan.acls) await this.#createTokens(plan)
-    if (!plan.primary) markSeeded(plan)
+    if (!plan.primary) markDatacenterSeeded(plan)
   }
 
   /** Waits until a server reports a leader. */
@@ -204,7 +210,7 @@ export class FederationRun {
    */
   async #createTokens(plan: DatacenterPlan): Promise<void> {
     const { name, primary } = plan
-    const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
+    const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readTokenFile(plan, owner)
     if (primary) {
       if (this.#seeded.has(plan) && isDue('bootstrap')) {
         const { effect, remedy } = describeTokenLoss('bootstrap')
@@ -219,15 +225,17 @@ export class FederationRun {
           this.#retryStep(`the ACL bootstrap in ${name}`, () => bootstrapAcls(client, plan)),
         )
       }
-      this.#managementToken = readToken(plan, 'bootstrap')
+      this.#managementToken = readTokenFile(plan, 'bootstrap')
       for (const seeded of this.#seeded) await this.#reportRevokedTokens(plan, seeded)
     }
-    const due = tokenOwnersIn(plan).filter(isDue)
+    const due = processesNeedingTokens(plan).filter(isDue)
     // After the first start, a secondary also uses the management token, because the replication token in the
     // federation secret may have been revoked since.
     const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
     await this.#withClient(plan, token, (client) =>
-      this.#retryStep(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
+      this.#retryStep(`the tokens of ${name}`, () =>
+        Promise.all(due.map((owner) => createTokenWithPolicy(client, plan, owner))),
+      ),
     )
     if (due.includes('dns') || this.#emptied.has(plan))
       await this.#retryStep(`the DNS token in ${name}`, () => setDnsToken(this.client(plan), plan))
@@ -240,8 +248,8 @@ export class FederationRun {
    * @throws UP_REVOKED if startup needs the revoked token
    */
   async #reportRevokedTokens(primary: DatacenterPlan, plan: DatacenterPlan): Promise<void> {
-    for (const owner of ['bootstrap', ...tokenOwnersIn(plan)] as const) {
-      const token = readToken(plan, owner)
+    for (const owner of ['bootstrap', ...processesNeedingTokens(plan)] as const) {
+      const token = readTokenFile(plan, owner)
       if (!token) continue
       const how = await this.#withClient(primary, token, (client) =>
         this.#retryStep(`the ${owner} token of ${plan.name}`, () => tokenRevocationReason(client)),
@@ -277,24 +285,24 @@ export class FederationRun {
     // only after ten seconds.
     this.#startDemo(plan)
     await this.#startServer(plan)
-    for (const [position, server] of gatewayServersOf(plan).entries()) this.#startGateway(plan, server, position)
+    for (const [position, server] of serversWithMeshGateway(plan).entries()) this.#startGateway(plan, server, position)
     const http = `127.0.0.1:${ports.http}`
     const sidecar = [...this.#proxy(plan, 0, 0), '-proxy-id', sidecarOf(name), '-http-addr', http]
     // The built-in sidecar can start now, because it waits until it is registered. Envoy can start only after the
     // registration.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
-    await this.#withClient(plan, readToken(plan, 'demo-service'), (client) =>
+    await this.#withClient(plan, readTokenFile(plan, 'demo-service'), (client) =>
       this.#retryStep(`the registration of hello-${name}`, () =>
         client.expect('PUT', '/v1/agent/service/register', { body: this.#demoService(plan) }),
       ),
     )
     if (plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#retryStep(`the demo service of ${name}`, () => this.#requirePassingInstances(plan, `hello-${name}`))
-    const gateways = gatewayServersOf(plan).length
+    const gateways = serversWithMeshGateway(plan).length
     await this.#retryStep(`the mesh gateway of ${name}`, () =>
       this.#requirePassingInstances(plan, 'mesh-gateway', gateways),
     )
-    const servers = serversOf(plan).length
+    const servers = datacenterServers(plan).length
     const what = servers === 1 ? 'server' : `${servers} servers`
     this.#options.progress(`${name}: ${what}, mesh gateway and demo service are up`)
   }
@@ -323,7 +331,7 @@ export class FederationRun {
   /** Returns the demo service's registration, with a sidecar whose upstream is the next datacenter's demo service. */
   #demoService(plan: DatacenterPlan): object {
     const { name, ports } = plan
-    const { name: next } = upstreamDatacenterOf(this.#options.plan, plan)
+    const { name: next } = demoUpstreamDatacenter(this.#options.plan, plan)
     const upstream = { DestinationName: `hello-${next}`, Datacenter: next, LocalBindPort: ports.upstream }
     return {
       ID: `hello-${name}`,
@@ -392,7 +400,7 @@ export class FederationRun {
     const ca = readCa(primary)
     let manifest = ''
     await this.#retryStep(`the federation secret of ${primary.name}`, async () => {
-      const replicationToken = this.#options.plan.acls ? readToken(primary, 'replication') : undefined
+      const replicationToken = this.#options.plan.acls ? readTokenFile(primary, 'replication') : undefined
       const exported = await exportFederationSecret(this.client(primary), {
         ca: () => ({ caCert: ca.certPem, caKey: ca.keyPem }),
         ...(replicationToken === undefined ? {} : { replicationToken }),
@@ -429,11 +437,11 @@ export class FederationRun {
   async #allowCalls(primary: DatacenterPlan): Promise<void> {
     for (const { name } of this.#options.plan.datacenters) {
       const to = `hello-${name}`
-      const all = await this.client(primary).get(INTENTIONS)
+      const all = await this.client(primary).get(INTENTIONS_RESOURCE)
       if (all.some(({ DestinationName }) => DestinationName === to)) continue
       // Use the intentions API, as the CLI does, because `intention create` cannot add to intentions that were written
       // as a config entry.
-      await this.client(primary).expect('POST', INTENTIONS.path, {
+      await this.client(primary).expect('POST', INTENTIONS_RESOURCE.path, {
         body: { SourceName: '*', DestinationName: to, Action: 'allow' },
       })
     }
@@ -444,7 +452,7 @@ export class FederationRun {
     for (const other of this.#options.plan.datacenters) {
       if (other.name === plan.name) continue
       await this.#retryStep(`${plan.name} to list the services of ${other.name}`, async () => {
-        const services = await client.get(SERVICES, { query: { dc: other.name } })
+        const services = await client.get(CATALOG_SERVICES_RESOURCE, { query: { dc: other.name } })
         if (!(`hello-${other.name}` in services)) throw new Error('its demo service is not registered yet')
       })
     }
@@ -452,9 +460,9 @@ export class FederationRun {
       this.#requirePassingInstances(plan, sidecarOf(plan.name)),
     )
     await this.#retryStep(`${plan.name} to see all servers alive`, async () => {
-      const members = await client.get(MEMBERS, { query: { wan: 1 } })
+      const members = await client.get(AGENT_MEMBERS_RESOURCE, { query: { wan: 1 } })
       const alive = members.filter(({ Status }) => Status === 1)
-      const servers = this.#options.plan.datacenters.flatMap(serversOf)
+      const servers = this.#options.plan.datacenters.flatMap(datacenterServers)
       const missing = servers.length - alive.length
       if (missing > 0) throw new Error(`${missing} not alive yet`)
     })
@@ -469,7 +477,11 @@ export class FederationRun {
       } catch (error) {
         if (localError.is(error, 'UP_PROCESS_ENDED')) throw error
         if (systemClock.nowMs() > deadline) {
-          throw localError('UP_TIMEOUT', { what, seconds: STEP_TIMEOUT_MS / 1000, reason: messageOf(error) }, error)
+          throw localError(
+            'UP_TIMEOUT',
+            { what, seconds: STEP_TIMEOUT_MS / 1000, reason: errorMessageOf(error) },
+            error,
+          )
         }
       }
       await sleep(systemClock, POLL_MS)

@@ -25,7 +25,7 @@ function listen(port: number): Promise<Server> {
 const close = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
 
 /**
- * Ports that `freePorts()` has already returned in this process. The servers that use these ports may not have bound
+ * Ports that `findFreePorts()` has already returned in this process. The servers that use these ports may not have bound
  * them yet.
  */
 const given = new Set<number>()
@@ -47,7 +47,7 @@ async function hold(): Promise<readonly [port: number, server: Server]> {
 /**
  * Returns ports that are currently free. Never returns the same port twice within one process. @throws UP_NO_FREE_PORT
  */
-export async function freePorts(count: number): Promise<readonly number[]> {
+export async function findFreePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = []
   while (ports.length < count) {
     const [port, server] = await hold()

@@ -4,9 +4,9 @@
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { localError } from './errors.ts'
-import { freePorts, requireFreePort } from './free-ports.ts'
+import { findFreePorts, requireFreePort } from './free-ports.ts'
 
 /** A server's TCP ports, all on loopback. The Serf ports also use UDP. */
 export interface ServerPorts {
@@ -65,7 +65,7 @@ export interface LocalSecuritySettings {
   readonly gossipEncryption: boolean
 }
 
-export interface LocalPlan extends LocalSecuritySettings {
+export interface LocalFederationPlan extends LocalSecuritySettings {
   /** The federation's datacenters. The first entry is the primary. */
   readonly datacenters: readonly DatacenterPlan[]
 }
@@ -89,7 +89,7 @@ export const DATACENTER_PORT_NAMES: readonly (keyof DatacenterPorts)[] = [
 /** Maximum number of datacenters on one host. */
 export const MAX_DATACENTERS = 16
 /** Maximum number of servers per datacenter on one host. */
-export const MAX_SERVERS = 7
+export const MAX_SERVERS_PER_DATACENTER = 7
 /** With -base-port, the distance between two datacenters' first ports is a multiple of this number. */
 const BASE_PORT_STEP = 20
 const PLAN_FILE = 'plan.json'
@@ -109,7 +109,7 @@ export function parseDatacenters(text: string): readonly string[] {
  * Returns the datacenter that the demo service of `plan` calls. Each datacenter calls the next one, and the last calls
  * the first.
  */
-export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: DatacenterPlan): DatacenterPlan {
+export function demoUpstreamDatacenter({ datacenters }: LocalFederationPlan, plan: DatacenterPlan): DatacenterPlan {
   const next = datacenters[(datacenters.indexOf(plan) + 1) % datacenters.length]
   return next ?? plan
 }
@@ -121,12 +121,12 @@ export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: Datacente
 const MAX_GATEWAYS = 2
 
 /** Returns the servers that have a mesh gateway. */
-export function gatewayServersOf(plan: DatacenterPlan): readonly ServerPlan[] {
-  return serversOf(plan).slice(0, MAX_GATEWAYS)
+export function serversWithMeshGateway(plan: DatacenterPlan): readonly ServerPlan[] {
+  return datacenterServers(plan).slice(0, MAX_GATEWAYS)
 }
 
 /** Returns all servers of a datacenter, in order. */
-export function serversOf({ node, ports, others }: DatacenterPlan): readonly ServerPlan[] {
+export function datacenterServers({ node, ports, others }: DatacenterPlan): readonly ServerPlan[] {
   return [{ node, ports }, ...others]
 }
 
@@ -148,7 +148,7 @@ function portsFrom(numbers: readonly number[]): DatacenterPorts {
  * @param size.envoy - whether Envoy is the data plane
  * @throws UP_NO_FREE_PORT, UP_SERVERS
  */
-export async function makePlan(
+export async function createFederationPlan(
   root: string,
   names: readonly string[],
   {
@@ -157,14 +157,14 @@ export async function makePlan(
     envoy = false,
   }: { readonly servers: number; readonly basePort: number | undefined; readonly envoy?: boolean },
   safeguards: LocalSecuritySettings,
-): Promise<LocalPlan> {
-  if (!Number.isInteger(servers) || servers < 1 || servers > MAX_SERVERS) {
-    throw localError('UP_SERVERS', { value: servers, limit: MAX_SERVERS })
+): Promise<LocalFederationPlan> {
+  if (!Number.isInteger(servers) || servers < 1 || servers > MAX_SERVERS_PER_DATACENTER) {
+    throw localError('UP_SERVERS', { value: servers, limit: MAX_SERVERS_PER_DATACENTER })
   }
   const ofServers = DATACENTER_PORT_NAMES.length + (servers - 1) * SERVER_PORT_USES.length
   const uses = ofServers + (envoy ? servers + 1 + MAX_GATEWAYS : 0)
   const step = Math.ceil(uses / BASE_PORT_STEP) * BASE_PORT_STEP
-  const free = basePort === undefined ? await freePorts(names.length * uses) : undefined
+  const free = basePort === undefined ? await findFreePorts(names.length * uses) : undefined
   const datacenters = names.map((name, index) => {
     const numbers = Array.from(
       { length: uses },
@@ -202,7 +202,7 @@ function nodeName(datacenter: string, position: number, servers: number): string
  *
  * @throws UP_PORT_TAKEN for the first port that is in use
  */
-export async function requirePortsFree(plan: LocalPlan): Promise<void> {
+export async function requirePortsFree(plan: LocalFederationPlan): Promise<void> {
   for (const { name, ports, others, envoy } of plan.datacenters) {
     for (const port of [...(envoy?.grpc ?? []), ...(envoy?.admin ?? [])])
       await requireFreePort(port, `envoy of ${name}`)
@@ -214,7 +214,7 @@ export async function requirePortsFree(plan: LocalPlan): Promise<void> {
 }
 
 /** Saves a plan in the data directory, so that the federation can be resumed. */
-export function savePlan(root: string, plan: LocalPlan): void {
+export function saveFederationPlan(root: string, plan: LocalFederationPlan): void {
   mkdirSync(root, { recursive: true, mode: 0o700 })
   for (const { directory } of plan.datacenters) mkdirSync(directory, { recursive: true, mode: 0o700 })
   const path = join(root, PLAN_FILE)
@@ -225,7 +225,7 @@ export function savePlan(root: string, plan: LocalPlan): void {
 const isEnvoyPorts = ({ grpc, admin }: EnvoyPorts): boolean =>
   [grpc, admin].every((ports) => Array.isArray(ports) && ports.every(Number.isInteger))
 
-function isPlan(value: unknown): value is LocalPlan {
+function isPlan(value: unknown): value is LocalFederationPlan {
   if (typeof value !== 'object' || value === null || !('datacenters' in value)) return false
   if (!('acls' in value) || !('gossipEncryption' in value)) return false
   const { datacenters, acls, gossipEncryption } = value
@@ -254,14 +254,14 @@ function isPlan(value: unknown): value is LocalPlan {
  *
  * @throws UP_PLAN_UNREADABLE
  */
-export function readPlan(root: string): LocalPlan | undefined {
+export function readFederationPlan(root: string): LocalFederationPlan | undefined {
   const path = join(root, PLAN_FILE)
   let parsed: unknown
   try {
     parsed = JSON.parse(readFileSync(path, 'utf8'))
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
-    throw localError('UP_PLAN_UNREADABLE', { path, reason: messageOf(error) }, error)
+    if (errorCodeOf(error) === 'ENOENT') return undefined
+    throw localError('UP_PLAN_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
   }
   if (!isPlan(parsed)) throw localError('UP_PLAN_UNREADABLE', { path, reason: 'not a valid federation plan' })
   return {

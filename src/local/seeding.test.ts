@@ -7,19 +7,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { datacenterFilePaths } from './datacenter-files.ts'
-import { makePlan } from './plan.ts'
-import { markSeeded, seededDatacenters } from './seeding.ts'
+import { createFederationPlan } from './plan.ts'
+import { markDatacenterSeeded, seededDatacenters } from './seeding.ts'
 
 test('a federation is seeded again only if all of its data is currently gone', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-seeding-'))
   t.after(() => rmSync(root, { recursive: true }))
   const safeguards = { acls: true, gossipEncryption: true }
-  const { datacenters } = await makePlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
+  const { datacenters } = await createFederationPlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
   const [first = '', second = ''] = datacenters.map((plan) => datacenterFilePaths(plan).server(0).data)
   const seeded = () => seededDatacenters(datacenters).map(({ name }) => name)
   for (const plan of datacenters) {
     mkdirSync(plan.directory, { recursive: true })
-    markSeeded(plan)
+    markDatacenterSeeded(plan)
   }
   mkdirSync(second)
   assert.throws(seeded, { code: 'UP_PRIMARY_EMPTIED' })

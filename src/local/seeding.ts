@@ -5,7 +5,7 @@
 import { existsSync, lstatSync, readFileSync, writeFileSync } from 'node:fs'
 import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
-import { type DatacenterPlan, serversOf } from './plan.ts'
+import { type DatacenterPlan, datacenterServers } from './plan.ts'
 
 function isMarked(plan: DatacenterPlan): boolean {
   const files = datacenterFilePaths(plan)
@@ -15,7 +15,7 @@ function isMarked(plan: DatacenterPlan): boolean {
 }
 
 /** Records that the datacenter has been seeded. */
-export function markSeeded(plan: DatacenterPlan): void {
+export function markDatacenterSeeded(plan: DatacenterPlan): void {
   writeFileSync(datacenterFilePaths(plan).seeded, '')
 }
 
@@ -23,8 +23,8 @@ export function markSeeded(plan: DatacenterPlan): void {
  * Whether the data of all servers in a datacenter has been deleted. Data behind a symlink or in a custom location never
  * counts as deleted, because it may be only temporarily unavailable.
  */
-export function isDataDeleted(plan: DatacenterPlan): boolean {
-  return serversOf(plan).every((_, position) => {
+export function isAllServerDataDeleted(plan: DatacenterPlan): boolean {
+  return datacenterServers(plan).every((_, position) => {
     const { config, data } = datacenterFilePaths(plan).server(position)
     if (lstatSync(data, { throwIfNoEntry: false })) return false
     return !existsSync(config) || readFileSync(config, 'utf8').includes(JSON.stringify(data))
@@ -41,8 +41,9 @@ export function isDataDeleted(plan: DatacenterPlan): boolean {
  */
 export function seededDatacenters(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
   const [primary] = datacenters
-  if (primary === undefined || !isMarked(primary) || !isDataDeleted(primary)) return datacenters.filter(isMarked)
-  const other = datacenters.find((plan) => !isDataDeleted(plan))
+  if (primary === undefined || !isMarked(primary) || !isAllServerDataDeleted(primary))
+    return datacenters.filter(isMarked)
+  const other = datacenters.find((plan) => !isAllServerDataDeleted(plan))
   if (other) throw localError('UP_PRIMARY_EMPTIED', { path: primary.directory, other: other.name })
   return []
 }

@@ -11,10 +11,18 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { systemClock, waitForAbort } from '#base'
 import { inspectEtcdBinary } from '#store'
-import { datacenterFilePaths, etcdBinary, isSetUp, relocateConfigs } from './datacenter-files.ts'
+import { datacenterFilePaths, etcdBinary, isDatacenterSetUp, rewriteServerConfigPaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
-import { FederationRun } from './federation-run.ts'
-import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
+import { LocalFederationRunner } from './federation-run.ts'
+import {
+  createFederationPlan,
+  datacenterServers,
+  type LocalFederationPlan,
+  parseDatacenters,
+  readFederationPlan,
+  requirePortsFree,
+  saveFederationPlan,
+} from './plan.ts'
 import { HANSE_EXECUTABLE } from './processes.ts'
 import { verifyFederation } from './verification.ts'
 
@@ -25,7 +33,7 @@ const DEFAULT_DATACENTERS = 'dc1,dc2'
  */
 const MAX_PLANS = 5
 
-export interface UpOptions {
+export interface UpCommandOptions {
   /**
    * The datacenter names, such as "dc1,dc2". Defaults to those saved in the data directory, or else two datacenters.
    */
@@ -60,7 +68,7 @@ export interface UpOptions {
  * @returns the exit status: 0 if the verification succeeded, otherwise 1
  * @throws UP_ codes
  */
-export async function up(options: UpOptions): Promise<number> {
+export async function runLocalFederation(options: UpCommandOptions): Promise<number> {
   const root = options.dataDir === undefined ? mkdtempSync(join(tmpdir(), 'hanse-up-')) : resolve(options.dataDir)
   try {
     return await run(root, options)
@@ -69,13 +77,13 @@ export async function up(options: UpOptions): Promise<number> {
   }
 }
 
-async function run(root: string, options: UpOptions): Promise<number> {
+async function run(root: string, options: UpCommandOptions): Promise<number> {
   const { print, signal } = options
   const plan = await planFor(root, options)
   if (plan.datacenters.some((each) => each.others.length > 0)) await inspectEtcdBinary(etcdBinary(options.env))
   const startedMs = systemClock.nowMs()
   const seconds = () => ((systemClock.nowMs() - startedMs) / 1000).toFixed(1).padStart(5)
-  const federation = new FederationRun({
+  const federation = new LocalFederationRunner({
     plan,
     env: options.env,
     progress: (line) => print(`[${seconds()} s] ${line}`),
@@ -110,15 +118,15 @@ async function run(root: string, options: UpOptions): Promise<number> {
   }
 }
 
-async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
-  const held = readPlan(root)
+async function planFor(root: string, options: UpCommandOptions): Promise<LocalFederationPlan> {
+  const held = readFederationPlan(root)
   if (held) {
     const names = held.datacenters.map((entry) => entry.name).join(',')
     if (options.datacenters !== undefined && parseDatacenters(options.datacenters).join(',') !== names) {
       throw localError('UP_RESUME_DIFFERS', { path: root, held: names, asked: options.datacenters })
     }
     for (const [flag, has, asked] of [
-      ['servers', held.datacenters[0] ? serversOf(held.datacenters[0]).length : 1, options.servers],
+      ['servers', held.datacenters[0] ? datacenterServers(held.datacenters[0]).length : 1, options.servers],
       ['envoy', held.datacenters[0]?.envoy !== undefined, options.envoy],
       ['acls', held.acls, options.acls],
       ['gossip-encryption', held.gossipEncryption, options.gossipEncryption],
@@ -133,13 +141,19 @@ async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
   const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
   const size = { servers: options.servers ?? 1, basePort: options.basePort, envoy: options.envoy ?? false }
-  const plan = await planWithFreePorts(() => makePlan(root, names, size, safeguards), options.basePort !== undefined)
-  savePlan(root, plan)
+  const plan = await planWithFreePorts(
+    () => createFederationPlan(root, names, size, safeguards),
+    options.basePort !== undefined,
+  )
+  saveFederationPlan(root, plan)
   return plan
 }
 
 /** Retries with a new plan if a port is in use, unless the user chose the ports. @throws UP_PORT_TAKEN */
-async function planWithFreePorts(make: () => Promise<LocalPlan>, fixed: boolean): Promise<LocalPlan> {
+async function planWithFreePorts(
+  make: () => Promise<LocalFederationPlan>,
+  fixed: boolean,
+): Promise<LocalFederationPlan> {
   for (let attempt = 1; ; attempt++) {
     const plan = await make()
     try {
@@ -152,11 +166,11 @@ async function planWithFreePorts(make: () => Promise<LocalPlan>, fixed: boolean)
 }
 
 /** Returns the path of the management token file, for the user. */
-function tokenFileOf({ acls, datacenters: [primary] }: LocalPlan): string | undefined {
+function tokenFileOf({ acls, datacenters: [primary] }: LocalFederationPlan): string | undefined {
   return acls && primary ? datacenterFilePaths(primary).token('bootstrap') : undefined
 }
 
-function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
+function showNext(plan: LocalFederationPlan, root: string, options: UpCommandOptions): void {
   options.print('\nAddresses')
   for (const { name, ports, primary } of plan.datacenters) {
     const role = primary ? 'primary  ' : 'secondary'
@@ -170,7 +184,7 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   options.print('\nIn a second terminal')
   for (const datacenter of plan.datacenters) {
     const { name, ports } = datacenter
-    for (const { node, ports: own } of serversOf(datacenter).slice(1)) {
+    for (const { node, ports: own } of datacenterServers(datacenter).slice(1)) {
       options.print(`  # ${node} of ${name} listens on 127.0.0.1:${own.http}`)
     }
     options.print(`  export CONSUL_HTTP_ADDR=127.0.0.1:${ports.http}   # ${name}`)
@@ -195,11 +209,12 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
 }
 
 /** Updates the plan and the server configurations if the directory was moved or copied. */
-function movedTo(root: string, held: LocalPlan): LocalPlan {
+function movedTo(root: string, held: LocalFederationPlan): LocalFederationPlan {
   const moved = held.datacenters.map((former) => ({ former, plan: { ...former, directory: join(root, former.name) } }))
   if (moved.every(({ former, plan }) => former.directory === plan.directory)) return held
-  for (const { former, plan } of moved) if (isSetUp(plan)) relocateConfigs(plan, dirname(former.directory), root)
+  for (const { former, plan } of moved)
+    if (isDatacenterSetUp(plan)) rewriteServerConfigPaths(plan, dirname(former.directory), root)
   const plan = { ...held, datacenters: moved.map((each) => each.plan) }
-  savePlan(root, plan)
+  saveFederationPlan(root, plan)
   return plan
 }

@@ -9,14 +9,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { datacenterFilePaths } from './datacenter-files.ts'
-import { makePlan } from './plan.ts'
-import { verifyCall } from './verification.ts'
+import { createFederationPlan } from './plan.ts'
+import { verifyCrossDatacenterCall } from './verification.ts'
 
 for (const [when, status, words] of [
   ['it cannot be looked up', 500, 'rpc error'],
   ['it was written after the look-up', 404, 'Intention not found'],
 ] as const) {
-  test(`verifyCall() does not delete the user's intention when ${when}`, async (t) => {
+  test(`verifyCrossDatacenterCall() does not delete the user's intention when ${when}`, async (t) => {
     const methods: unknown[] = []
     const agent = createServer(({ method, url }, response) => {
       methods.push(method)
@@ -32,12 +32,12 @@ for (const [when, status, words] of [
     })
     const address = agent.address()
     const safeguards = { acls: false, gossipEncryption: false }
-    const plan = await makePlan(directory, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
+    const plan = await createFederationPlan(directory, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
     const [first] = plan.datacenters
     assert.ok(first && typeof address === 'object' && address)
     const at = { ...first, directory, ports: { ...first.ports, http: address.port, upstream: address.port } }
     const options = { env: process.env, print() {}, tokenFile: undefined, signal: t.signal }
-    assert.equal(await verifyCall(plan, at, options), false)
+    assert.equal(await verifyCrossDatacenterCall(plan, at, options), false)
     assert.equal(methods.includes('DELETE'), false)
     assert.equal(methods.includes('POST'), status === 404)
     assert.equal(existsSync(datacenterFilePaths(at).denial), false, 'a later run would delete it')

@@ -3,10 +3,10 @@
  * checks from the federation guide, then a cross-datacenter service call with and without a deny intention.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { messageOf, runProgram, sleep, systemClock, TruncatingOutputBuffer } from '#base'
+import { errorMessageOf, runChildProcess, sleep, systemClock, TruncatingOutputBuffer } from '#base'
 import { HttpClient } from '#client'
 import { datacenterFilePaths } from './datacenter-files.ts'
-import { type DatacenterPlan, type LocalPlan, serversOf, upstreamDatacenterOf } from './plan.ts'
+import { type DatacenterPlan, datacenterServers, demoUpstreamDatacenter, type LocalFederationPlan } from './plan.ts'
 import { envWithTokenFile, HANSE_EXECUTABLE } from './processes.ts'
 
 /** How long an intention change may take to be enforced in the other datacenter. */
@@ -34,13 +34,13 @@ interface CommandResult {
   readonly output: string
 }
 
-const wanNames = (plan: DatacenterPlan) => serversOf(plan).map(({ node }) => `${node}.${plan.name}`)
+const wanNames = (plan: DatacenterPlan) => datacenterServers(plan).map(({ node }) => `${node}.${plan.name}`)
 
 /** Runs a `hanse` command and returns its output. A command that times out is killed and counts as failed. */
 async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandResult> {
   const printed = new TruncatingOutputBuffer(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
-  const end = await runProgram({
+  const end = await runChildProcess({
     words: [HANSE_EXECUTABLE, ...args],
     env: { ...envWithTokenFile(options.env, options.tokenFile), CONSUL_HTTP_ADDR: `127.0.0.1:${plan.ports.http}` },
     stdout: printed,
@@ -58,7 +58,7 @@ async function command(plan: DatacenterPlan, args: readonly string[], options: V
  * Runs the verification from the federation guide: `members -wan`, and a cross-datacenter listing of each datacenter's
  * services.
  */
-export async function verifyFederation(plan: LocalPlan, options: VerifyOptions): Promise<boolean> {
+export async function verifyFederation(plan: LocalFederationPlan, options: VerifyOptions): Promise<boolean> {
   const [primary, ...others] = plan.datacenters
   if (!primary) return false
   const steps: { readonly at: DatacenterPlan; readonly args: readonly string[]; readonly expect: readonly string[] }[] =
@@ -81,7 +81,7 @@ export async function verifyFederation(plan: LocalPlan, options: VerifyOptions):
     if (!complete) options.print(`NOT AS EXPECTED: wanted ${expect.join(', ')} (exit status ${code})`)
     verified &&= complete
   }
-  verified = (await verifyCall(plan, primary, options)) && verified
+  verified = (await verifyCrossDatacenterCall(plan, primary, options)) && verified
   options.print(
     verified
       ? '\nVerified: every datacenter can query the others and call their services through the mesh gateways, as intentions allow.'
@@ -98,7 +98,7 @@ async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered:
     const { status, body } = await client.request('GET', '/', { signal })
     return { answered: status === 200, text: body.toString('utf8').trimEnd() }
   } catch (error) {
-    return { answered: false, text: messageOf(error) }
+    return { answered: false, text: errorMessageOf(error) }
   } finally {
     client.close()
   }
@@ -134,8 +134,12 @@ async function runAndPrint(
  * Verifies a cross-datacenter call: the call succeeds, is denied after a deny intention is added, and succeeds again
  * after the intention is removed.
  */
-export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
-  const pair = [`hello-${at.name}`, `hello-${upstreamDatacenterOf(plan, at).name}`]
+export async function verifyCrossDatacenterCall(
+  plan: LocalFederationPlan,
+  at: DatacenterPlan,
+  options: VerifyOptions,
+): Promise<boolean> {
+  const pair = [`hello-${at.name}`, `hello-${demoUpstreamDatacenter(plan, at).name}`]
   const { denial } = datacenterFilePaths(at)
   const known = await command(at, ['intention', 'get', ...pair], options)
   if (known.code !== 0 && !NO_INTENTION.test(known.output)) {

@@ -3,54 +3,64 @@
  */
 
 export { type AuthorizationConfig, authorizeConnection, authorizeRequest } from './calls/authorize.ts'
-export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
-export { type DialAttempt, dialPlan, pickWeighted } from './calls/dial-plan.ts'
+export {
+  deniesPreviouslyAllowedCaller,
+  type InboundIntentionPolicy,
+  IntentionDecisionTable,
+  UNLISTED_SOURCE_PLACEHOLDER,
+} from './calls/caller-matrix.ts'
+export { type DialAttempt, pickWeighted, planDialAttempts } from './calls/dial-plan.ts'
 export { MAX_HEADER_VALUES, type MatchableRequest, routeHeaderValues } from './calls/request-headers.ts'
-export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } from './calls/request-normalization.ts'
-export { MAX_PERCENT_DECODE_PASSES, pathConditions } from './calls/request-path.ts'
+export {
+  type NormalizedRequest,
+  needsRequestNormalization,
+  normalizeRequest,
+  XFCC_HEADER,
+} from './calls/request-normalization.ts'
+export { buildPathMatchers, MAX_PERCENT_DECODE_PASSES } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
-export { isFullRegexMatch, type TextCondition } from './calls/text-match.ts'
-export { compileChain } from './chains/compile.ts'
+export { isFullRegexMatch, type StringMatchCondition } from './calls/text-match.ts'
+export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
-export { BINDING_KINDS, bindApiGateway, hostnameCovers } from './entries/bind-api-gateways.ts'
-export { checkDelete, checkWrite } from './entries/check-write.ts'
-export { decodeEntryJson, entryFromValue } from './entries/decode.ts'
-export { type EntryChange, EntrySet, type EntrySource } from './entries/entry-source.ts'
+export { bindApiGateway, GATEWAY_BINDING_ENTRY_KINDS, hostnamePatternMatches } from './entries/bind-api-gateways.ts'
+export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
+export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
+export { type ConfigEntryChange, ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
-export { serviceNameProblem } from './entries/envoy/values.ts'
+export { findServiceNameForSniProblem } from './entries/envoy/values.ts'
 export {
-  headerNameProblem,
-  headerValueProblem,
-  hostNameProblem,
-  methodProblem,
-  modifiedHeaderProblem,
-  regexProblem,
+  findEnvoyHeaderValueProblem,
+  findHostNameProblem,
+  findHttpMethodProblem,
+  findMatchedHeaderNameProblem,
+  findModifiedHeaderNameProblem,
+  findRegexProblem,
 } from './entries/field-checks.ts'
-export { disableSecretVariables, formatStringProblem } from './entries/format-string.ts'
+export { escapeUnsafeFormatVariables, findEnvoyFormatStringProblem } from './entries/format-string.ts'
 export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
-export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
+export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export {
-  LAMBDA_ARN,
+  LAMBDA_ARN_PATTERN,
   type ParsedExtension,
   parseExtension,
   targetsOutboundListeners,
 } from './extensions/parse-extension.ts'
 export {
   estimateRouteBytesPerHost,
-  kubernetesGatewayEnvoyProblem,
-  kubernetesRouteEnvoyProblem,
+  findGatewayForEnvoyProblem,
+  findRouteForEnvoyProblem,
 } from './gateway-api/envoy-problems.ts'
-export { isConfiguredByKubernetesGateway, kubernetesGatewayPlan } from './gateway-api/gateway-plan.ts'
+export { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-api/gateway-plan.ts'
 export {
+  findGatewayApiRecordKeyProblem,
+  findKubernetesGatewayProblem,
+  findKubernetesRouteProblem,
   GATEWAY_API_LIMITS,
-  gatewayApiKeyProblem,
-  kubernetesGatewayProblem,
-  kubernetesRouteProblem,
 } from './gateway-api/record-problems.ts'
 export {
   createRouteSizeEstimator,
@@ -59,9 +69,9 @@ export {
 } from './gateway-api/route-budget.ts'
 export * from './gateway-api/route-table.ts'
 export {
+  createRouteTargetResolver,
   isMissingBackend,
-  type RouteTargetSource,
-  routeTargetResolver,
+  type RouteBackendStateReader,
   withRouteTable,
 } from './gateway-api/route-targets.ts'
 export * from './gateway-api/service-routes.ts'
@@ -75,16 +85,16 @@ export {
 export {
   type IntentionSuggestion,
   type ServiceCall,
-  type SuggestedEntry,
-  type SuggestedSource,
+  type SuggestedIntentionSource,
+  type SuggestedIntentionsEntry,
   suggestIntentions,
 } from './intentions/suggest.ts'
 export {
   allowedDestinationPredicate,
-  byPrecedence,
   checkIntention,
+  compareIntentionPrecedence,
   evaluateIntentions,
-  exactIntention,
+  findExactIntention,
   type IntentionSource,
   intentionById,
   listIntentions,
@@ -93,47 +103,47 @@ export {
 export * from './kubernetes-services.ts'
 export {
   CLUSTER_SET_DOMAIN,
-  clusterIdOf,
   clusterSetVirtualIpKey,
-  exportIdOf,
-  isEndpointAddress,
-  isExportId,
+  datacenterToClusterId,
+  findServiceExportProblem,
+  isServiceExportId,
+  isValidEndpointAddress,
   SERVICE_EXPORT_LIMITS,
-  serviceExportProblem,
+  serviceExportId,
 } from './multi-cluster/exports.ts'
-export { type ExportWithDatacenter, mergeExports } from './multi-cluster/merge.ts'
-export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
+export { type ExportWithDatacenter, mergeExportsIntoServiceImport } from './multi-cluster/merge.ts'
+export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,
-  destinationSni,
-  type EndpointSelection,
-  endpointSelectionSni,
+  type EndpointSelector,
+  externalDestinationSni,
   isL7Protocol,
+  joinServiceAndPodHostName,
+  joinServiceAndPortName,
+  namedPortSni,
   PREPARED_QUERY_PREFIX,
   parseServiceSpiffeId,
   parseUpstreamId,
-  portSni,
   SIDECAR_RULES_CHECK_PREFIX,
   serverSni,
-  serviceHostName,
-  servicePortName,
   serviceSni,
   serviceSpiffeId,
+  sniForEndpointSelector,
   upstreamId,
 } from './names.ts'
 export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
 export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
-export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
-export { backendEntryNode } from './proxy-config/api-gateway-chain.ts'
+export { planApiGateway, readApiGatewayListeners } from './proxy-config/api-gateway.ts'
+export { firstChainNodeAfterRouter } from './proxy-config/api-gateway-chain.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
 export {
-  buildGatewayService,
   buildMeshGatewayConfig,
+  buildMeshGatewayService,
   type MeshGatewayServiceInputs,
 } from './proxy-config/build-mesh-gateway.ts'
-export { buildQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
+export { buildPreparedQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
   type AdditionalServiceInputs,
   buildSidecarConfig,
@@ -143,30 +153,34 @@ export {
 } from './proxy-config/build-sidecar.ts'
 export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
 export {
-  type BuiltUpstream,
   buildChainClusters,
   buildUpstream,
   buildUpstreamWithoutClusters,
-  type ChainClusters,
-  chainQuery,
-  isWholeService,
+  type DiscoveryChainClusters,
+  targetsWholeService,
+  toDiscoveryChainQuery,
+  type UpstreamWithClusters,
 } from './proxy-config/build-upstream.ts'
-export { clusterSetPolicyOf } from './proxy-config/cluster-set.ts'
+export { getClusterSetLbPolicy } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
-export { allInstancesTarget, type EndpointSources, meshGatewayModeOf } from './proxy-config/endpoints.ts'
-export { applicationId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
-export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
+export { allInstancesTarget, type EndpointSources, effectiveMeshGatewayMode } from './proxy-config/endpoints.ts'
+export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
+export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
 export {
+  buildImplicitUpstreamRoutes,
+  buildServiceImportRoutes,
   clusterIpsOf,
-  clusterSetRoutes,
   explicitUpstreamPortSettings,
-  type ImplicitRoute,
-  implicitRoutes,
+  type ImplicitUpstreamRoute,
 } from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-ports.ts'
-export { ingressPlan } from './proxy-config/ingress-gateway.ts'
-export { ALIAS_SOURCE_DESCRIPTION, intentionRules, MALFORMED_QUALIFIED_NAME } from './proxy-config/intention-rules.ts'
+export { planIngressGateway } from './proxy-config/ingress-gateway.ts'
+export {
+  buildIntentionRules,
+  MALFORMED_QUALIFIED_NAME_REGEX,
+  MIGRATION_ALIAS_DESCRIPTION,
+} from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
 export {
   instanceLocality,
@@ -176,26 +190,26 @@ export {
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
 export { podHostName } from './proxy-config/pods.ts'
-export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
+export { type ProxyConfig, proxyConfigToJson } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
-export { withDistinctServerNames } from './proxy-config/server-names.ts'
+export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
 export {
   implicitUpstreamQuery,
-  isTransparent,
-  type TransparentInputs,
-  transparentMemoKey,
+  isTransparentProxy,
+  type TransparentProxyInputs,
+  transparentProxyRulesCacheKey,
 } from './proxy-config/transparent.ts'
 export type * from './proxy-config/types.ts'
 export {
+  compileUpstreamChain,
   hasSessionAffinity,
   isPlaceholderChain,
   placeholderChain,
-  upstreamChain,
 } from './proxy-config/upstream-chain.ts'
 export {
-  gatewayDatacenters,
+  buildUpstreamQueries,
+  requiredGatewayDatacenters,
   type UpstreamContext,
   type UpstreamQuery,
-  upstreamQueries,
 } from './proxy-config/upstreams.ts'

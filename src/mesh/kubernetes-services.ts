@@ -28,7 +28,7 @@ const isHostName = isPortName
 const quoted = (text: string): string => JSON.stringify(text.slice(0, KUBERNETES_SERVICE_LIMITS.nameLength))
 
 /** Returns why a string cannot be a record's ID, or undefined if it can. */
-export function kubernetesServiceIdProblem(id: string): string | undefined {
+export function findKubernetesServiceIdProblem(id: string): string | undefined {
   return nameProblem('ID', id)
 }
 
@@ -40,10 +40,10 @@ function nameProblem(field: string, name: string): string | undefined {
 }
 
 /** Returns the first reason why a record is invalid, or undefined if it is valid. */
-export function kubernetesServiceProblem(record: KubernetesService): string | undefined {
+export function findKubernetesServiceProblem(record: KubernetesService): string | undefined {
   const { clusterIps, hosts } = KUBERNETES_SERVICE_LIMITS
   return (
-    kubernetesServiceIdProblem(record.ID) ??
+    findKubernetesServiceIdProblem(record.ID) ??
     labelProblem('Namespace', record.Namespace) ??
     labelProblem('Name', record.Name) ??
     nameProblem('Service', record.Service) ??

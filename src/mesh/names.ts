@@ -7,7 +7,7 @@
  */
 
 /** Identifies a target: a service, with an optional subset, in a datacenter or peer. */
-export interface TargetName {
+export interface DiscoveryTargetRef {
   readonly service: string
   readonly subset: string
   readonly datacenter: string
@@ -15,18 +15,21 @@ export interface TargetName {
 }
 
 /** Returns a target's ID: `[<subset>.]<service>.default.default.<dc>`, or `….external.<peer>` for a peer. */
-export function targetId({ service, subset, datacenter, peer }: TargetName): string {
+export function discoveryTargetId({ service, subset, datacenter, peer }: DiscoveryTargetRef): string {
   const where = peer === '' ? datacenter : `external.${peer}`
   return `${subset === '' ? '' : `${subset}.`}${service}.default.default.${where}`
 }
 
 /** The SNI for a service. Proxies send it to sidecars, and gateways route by it. */
-export function serviceSni(trustDomain: string, { service, subset, datacenter }: Omit<TargetName, 'peer'>): string {
+export function serviceSni(
+  trustDomain: string,
+  { service, subset, datacenter }: Omit<DiscoveryTargetRef, 'peer'>,
+): string {
   return `${subset === '' ? '' : `${subset}.`}${service}.default.${datacenter}.internal.${trustDomain}`
 }
 
 /** The SNI for a named port of a service. */
-export function portSni(trustDomain: string, port: string, { service, datacenter }: DestinationService): string {
+export function namedPortSni(trustDomain: string, port: string, { service, datacenter }: DestinationService): string {
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
@@ -34,7 +37,7 @@ export function portSni(trustDomain: string, port: string, { service, datacenter
  * Selects endpoints of a service. An empty `subset` and `host` select all instances, and an empty `port` selects the
  * default port.
  */
-export interface EndpointSelection extends DestinationService {
+export interface EndpointSelector extends DestinationService {
   readonly subset: string
   /** A pod's host name. It takes precedence over `subset`. */
   readonly host: string
@@ -42,14 +45,19 @@ export interface EndpointSelection extends DestinationService {
 }
 
 /** The SNI `[<port>.port.][<host>.pod. | <subset>.]<service SNI>`. */
-export function endpointSelectionSni(trustDomain: string, { host, port, ...target }: EndpointSelection): string {
+export function sniForEndpointSelector(trustDomain: string, { host, port, ...target }: EndpointSelector): string {
   const instances =
     host === '' ? serviceSni(trustDomain, target) : `${host}.pod.${serviceSni(trustDomain, { ...target, subset: '' })}`
   return port === '' ? instances : `${port}.port.${instances}`
 }
 
 /** The SNI that a proxy sends to a terminating gateway to reach an external destination address. */
-export function destinationSni(trustDomain: string, service: string, datacenter: string, address: string): string {
+export function externalDestinationSni(
+  trustDomain: string,
+  service: string,
+  datacenter: string,
+  address: string,
+): string {
   return `destination.${address.replaceAll(/[.:]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
@@ -57,7 +65,7 @@ export function destinationSni(trustDomain: string, service: string, datacenter:
 export const PREPARED_QUERY_PREFIX = 'prepared_query:'
 
 /** The SNI for a prepared query upstream. */
-export function querySni(trustDomain: string, query: string, datacenter: string): string {
+export function preparedQuerySni(trustDomain: string, query: string, datacenter: string): string {
   return `${query}.default.${datacenter}.query.${trustDomain}`
 }
 
@@ -93,11 +101,11 @@ const PORT_MARK = '?port='
 const DATACENTER_MARK = '?dc='
 
 /** Joins a service name and an optional port name. */
-export const servicePortName = (service: string, port: string): string =>
+export const joinServiceAndPortName = (service: string, port: string): string =>
   port === '' ? service : `${service}${PORT_MARK}${port}`
 
 /** Joins a service name and an optional pod host name. */
-export const serviceHostName = (service: string, host: string): string =>
+export const joinServiceAndPodHostName = (service: string, host: string): string =>
   host === '' ? service : `${service}${HOST_MARK}${host}`
 
 /** Returns an upstream's ID: the destination, plus its datacenter if that differs from the local one. */
@@ -106,7 +114,7 @@ export function upstreamId(called: string, datacenter: string, here: string): st
 }
 
 /** Parses an upstream ID relative to the local datacenter `here`. `host` and `port` are empty if the ID has none. */
-export function parseUpstreamId(id: string, here: string): Omit<EndpointSelection, 'subset'> {
+export function parseUpstreamId(id: string, here: string): Omit<EndpointSelector, 'subset'> {
   const [called, datacenter = here] = splitLast(id, DATACENTER_MARK)
   const [instances, port = ''] = splitLast(called, PORT_MARK)
   const [service, host = ''] = splitLast(instances, HOST_MARK)

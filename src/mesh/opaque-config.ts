@@ -4,7 +4,7 @@
 import type { MsgpackValue } from '#codec'
 
 /** Converts msgpack values to JSON values: large integers become numbers, and bytes become base64. */
-export function plainObject(config: Readonly<Record<string, MsgpackValue>>): Readonly<Record<string, unknown>> {
+export function msgpackToJsonObject(config: Readonly<Record<string, MsgpackValue>>): Readonly<Record<string, unknown>> {
   return Object.fromEntries(Object.entries(config).map(([key, value]) => [key, plain(value)]))
 }
 
@@ -12,7 +12,7 @@ function plain(value: MsgpackValue): unknown {
   if (typeof value === 'bigint') return Number(value)
   if (value === null || typeof value !== 'object') return value
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
-  return isList(value) ? value.map(plain) : plainObject(value)
+  return isList(value) ? value.map(plain) : msgpackToJsonObject(value)
 }
 
 const isList = (value: object): value is readonly MsgpackValue[] => Array.isArray(value)

@@ -5,7 +5,7 @@
 import { type Infer, int, list, string, struct } from '#codec'
 
 /** `Proxy.Config` key with a list of PodListener. A listener replaces an exposed path on the same port. */
-export const POD_LISTENERS_CONFIG = 'pod_listeners'
+export const POD_LISTENERS_CONFIG_KEY = 'pod_listeners'
 
 const KINDS: readonly string[] = ['request', 'connect', 'scrape']
 const MAX_LISTENERS = 256

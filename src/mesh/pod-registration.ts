@@ -3,37 +3,37 @@
  */
 
 /** Service meta key with the pod's host name, if the pod can be called individually. */
-export const POD_HOSTNAME_META = 'k8s-hostname'
+export const POD_HOSTNAME_META_KEY = 'k8s-hostname'
 /** Service meta key with the pod's namespace. */
-export const POD_NAMESPACE_META = 'k8s-namespace'
+export const POD_NAMESPACE_META_KEY = 'k8s-namespace'
 /** Service meta key with the pod's UID. */
-export const POD_UID_META = 'pod-uid'
+export const POD_UID_META_KEY = 'pod-uid'
 /**
  * `Proxy.Config` key with the IDs of additional sidecar registrations on the same node. The same Envoy serves their
  * inbound traffic on the same port, each with its own certificate and intentions.
  */
-export const ADDITIONAL_PROXIES_CONFIG = 'additional_proxy_ids'
+export const ADDITIONAL_PROXIES_CONFIG_KEY = 'additional_proxy_ids'
 /**
  * `Proxy.Config` key that enables faster stats tag extraction in a gateway's Envoy, as used by the sidecars of pods
  * with namespace-qualified service names.
  */
-export const FAST_STATS_TAGS_CONFIG = 'envoy_fast_stats_tags'
+export const FAST_STATS_TAGS_CONFIG_KEY = 'envoy_fast_stats_tags'
 /** `Proxy.Config` key that, when false, disables traffic reports in Envoy's bootstrap configuration. */
-export const TRAFFIC_REPORTS_CONFIG = 'envoy_traffic_reports'
+export const TRAFFIC_REPORTS_CONFIG_KEY = 'envoy_traffic_reports'
 /**
  * `Proxy.Config` key with a fallback address for the application, used if connections to `LocalServiceAddress` are
  * refused.
  */
-export const LOCAL_FALLBACK_ADDRESS_CONFIG = 'local_fallback_address'
+export const LOCAL_FALLBACK_ADDRESS_CONFIG_KEY = 'local_fallback_address'
 /**
  * `Proxy.Config` key that keeps a transparent proxy's calls to its own service out of the mesh. It is set for pods that
  * have an unqualified (flat) service name and excluded inbound ports, because replicas call each other on those ports
  * in plaintext.
  */
-export const BYPASS_OWN_SERVICE_CONFIG = 'bypass_own_service'
+export const BYPASS_OWN_SERVICE_CONFIG_KEY = 'bypass_own_service'
 /** `Proxy.Config` key that is true if the service represents a headless Kubernetes Service. */
-export const HEADLESS_SERVICE_CONFIG = 'headless_service'
+export const HEADLESS_SERVICE_CONFIG_KEY = 'headless_service'
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
-export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
+export const POD_MANAGED_BY_META_VALUE = 'consul-k8s-endpoints-controller'
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */
-export const POD_NODE_SUFFIX = '-virtual'
+export const VIRTUAL_NODE_NAME_SUFFIX = '-virtual'

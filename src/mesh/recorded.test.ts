@@ -19,7 +19,14 @@ import {
   parseGoJson,
 } from '#codec'
 import * as mesh from './index.ts'
-import { checkDelete, checkWrite, compileChain, decodeEntryJson, EntrySet, meshError } from './index.ts'
+import {
+  ConfigEntrySet,
+  compileDiscoveryChain,
+  decodeEntryJson,
+  meshError,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
+} from './index.ts'
 
 interface Exchange {
   readonly n: number
@@ -61,7 +68,7 @@ const ELSEWHERE: Readonly<Record<number, string>> = {
 const TRUST_DOMAIN = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
 
 class Replay {
-  entries = new EntrySet()
+  entries = new ConfigEntrySet()
   #index = 100
 
   answer(exchange: Exchange): Answer {
@@ -88,7 +95,7 @@ class Replay {
   #config({ method, body }: Exchange, url: URL, [kind, name]: string[]): Answer {
     const cas = url.searchParams.get('cas')
     if (method === 'PUT') {
-      const entry = checkWrite(this.entries, decodeEntryJson(body ?? ''), 'dc1')
+      const entry = validateConfigEntryWrite(this.entries, decodeEntryJson(body ?? ''), 'dc1')
       const before = this.entries.get(entry.Kind, configEntryName(entry))
       // cas=0 fails for an existing entry; all other recorded cas indexes were stale.
       if (cas !== null && (before !== undefined || cas !== '0')) return ok(false)
@@ -99,7 +106,7 @@ class Replay {
     if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
     if (method === 'DELETE') {
       if (cas === '1') return ok(false)
-      checkDelete(this.entries, kind, name ?? '', 'dc1')
+      validateConfigEntryDelete(this.entries, kind, name ?? '', 'dc1')
       this.entries = this.entries.with({ kind, name: name ?? '', entry: undefined })
       return ok(cas === null ? {} : true)
     }
@@ -120,7 +127,7 @@ class Replay {
     const overrides = body === undefined ? {} : JSON.parse(body)
     const recorded: { Chain: { AutoVirtualIPs: string[] | null; ManualVirtualIPs: string[] | null } } =
       JSON.parse(response)
-    const chain = compileChain(this.entries, {
+    const chain = compileDiscoveryChain(this.entries, {
       service,
       datacenter: url.searchParams.get('compile-dc') ?? 'dc1',
       trustDomain: TRUST_DOMAIN,
@@ -149,7 +156,7 @@ class Replay {
       return ok({ Allowed: allowed })
     }
     if (what === 'exact') {
-      if (method === 'GET') return one(mesh.exactIntention(this.entries, from, destination))
+      if (method === 'GET') return one(mesh.findExactIntention(this.entries, from, destination))
       if (method === 'PUT') {
         const intention = intentionOf(body ?? '{}')
         this.#keep(mesh.upsertIntention(this.entries, { source, destination, intention }))
@@ -189,7 +196,7 @@ class Replay {
   }
 
   #keep(entry: Entry): void {
-    this.#store(checkWrite(this.entries, entry, 'dc1'))
+    this.#store(validateConfigEntryWrite(this.entries, entry, 'dc1'))
   }
 
   #keepRest(destination: string, rest: Entry | null | undefined): void {

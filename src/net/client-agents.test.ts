@@ -9,13 +9,13 @@ import { after, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { ManualClock, Metrics } from '#base'
 import {
+  type CertificateSigner,
   createCertificate,
   createCertificateAuthority,
-  EMPTY_NAME,
+  EMPTY_DISTINGUISHED_NAME,
   encodeMeshSubject,
   issueMeshCertificate,
-  issueSelfSigned,
-  type Signer,
+  issueSelfSignedCertificate,
   signerFromPem,
 } from '#codec'
 import { extractCaSubjectNames, isSignedByMeshCa } from './client-ca.ts'
@@ -44,17 +44,23 @@ const root = {
   uris: ['spiffe://t.consul'],
   urisCritical: false,
 }
-const rootPem = issueSelfSigned(root, rootKey.privateKey)
+const rootPem = issueSelfSignedCertificate(root, rootKey.privateKey)
 const mesh = signerFromPem(rootPem, pemOf(rootKey.privateKey), 'mesh')
 
-function leaf(uri: string, signer: Signer = mesh) {
+function leaf(uri: string, signer: CertificateSigner = mesh) {
   const { publicKey, privateKey } = newKey()
   const names = { uris: [uri], urisCritical: true, dnsNames: ['server.dc1.consul'] }
-  const template = { serial: 2n, subject: EMPTY_NAME, publicKey, ...lifetime, use: { authority: false } as const }
+  const template = {
+    serial: 2n,
+    subject: EMPTY_DISTINGUISHED_NAME,
+    publicKey,
+    ...lifetime,
+    use: { authority: false } as const,
+  }
   return { cert: issueMeshCertificate({ ...template, ...names }, signer), key: pemOf(privateKey) }
 }
 
-function intermediate(subject: Buffer, signer: Signer): Signer {
+function intermediate(subject: Buffer, signer: CertificateSigner): CertificateSigner {
   const { publicKey, privateKey } = newKey()
   const use = { authority: true, maxPathLength: 0 } as const
   return signerFromPem(issueMeshCertificate({ ...root, subject, publicKey, use }, signer), pemOf(privateKey), 'between')
@@ -115,7 +121,7 @@ test('ServerPort accepts a client agent from the mesh CA, and never treats it as
 
 test('ServerPort refuses all other mesh identities, and recognizes the mesh CA through intermediates', async () => {
   const { heard, refused, dial } = await port()
-  const between = intermediate(EMPTY_NAME, mesh)
+  const between = intermediate(EMPTY_DISTINGUISHED_NAME, mesh)
   const agent = leaf(AGENT, between)
   const stream = dial(3, { ...agent, cert: agent.cert + between.certPem })
   assert.equal(String((await once(stream, 'data'))[0]), 'heard')

@@ -8,7 +8,7 @@
  */
 import { connect as connectTcp, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
-import { type Clock, codeOf, formatHostPort, HanseError, type HostPort, messageOf, systemClock } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, formatHostPort, HanseError, type HostPort, systemClock } from '#base'
 import { netError } from './errors.ts'
 import { cachedSecureContext, type TlsIdentity } from './tls-identity.ts'
 
@@ -183,7 +183,7 @@ function startTls(socket: Socket, { identity, servername, verifyName, alpn }: Di
     return tls
   } catch (error) {
     socket.destroy()
-    throw netError('DIAL_IDENTITY', { reason: messageOf(error) }, error)
+    throw netError('DIAL_IDENTITY', { reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -237,7 +237,7 @@ function awaitConnected<S extends Socket, R>(
 }
 
 function requestFailure(error: Error, where: DialTarget): HanseError {
-  const code = codeOf(error) ?? ''
+  const code = errorCodeOf(error) ?? ''
   if (code === 'ECONNREFUSED') return netError('DIAL_REFUSED', where, error)
   if (EXHAUSTION_CODES.has(code)) return netError('DIAL_EXHAUSTED', { ...where, reason: code }, error)
   return netError('DIAL_UNREACHABLE', { ...where, reason: reachability(error) }, error)
@@ -245,7 +245,7 @@ function requestFailure(error: Error, where: DialTarget): HanseError {
 
 /** Maps a socket error to the matching DIAL_… error. */
 function toDialError(error: Error, step: string, where: DialTarget, socket: Socket): HanseError {
-  const code = codeOf(error) ?? ''
+  const code = errorCodeOf(error) ?? ''
   if (step === 'connection request' || EXHAUSTION_CODES.has(code)) return requestFailure(error, where)
   if (UNKNOWN_CA_CODES.has(code))
     return netError('DIAL_UNKNOWN_CA', { ...where, issuer: issuers.get(socket) ?? 'unknown' }, error)
@@ -265,16 +265,16 @@ function toDialError(error: Error, step: string, where: DialTarget, socket: Sock
   if (CLOSED_CODES.has(code)) return netError('DIAL_CLOSED', where, error)
   return netError(
     'DIAL_TLS',
-    { ...where, reason: messageOf(error).split(':').at(-2)?.trim() || messageOf(error) },
+    { ...where, reason: errorMessageOf(error).split(':').at(-2)?.trim() || errorMessageOf(error) },
     error,
   )
 }
 
 function reachability(error: Error): string {
-  const code = codeOf(error)
+  const code = errorCodeOf(error)
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'the host name is not known'
   if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return 'no route to host'
-  return messageOf(error)
+  return errorMessageOf(error)
 }
 
 /**
@@ -282,7 +282,7 @@ function reachability(error: Error): string {
  * 1.3, a rejected client certificate surfaces only on the first read after an apparently successful handshake.
  */
 export function tlsAlertFromError(error: unknown): string | undefined {
-  const code = codeOf(error)
+  const code = errorCodeOf(error)
   const match = code ? /^ERR_SSL_(?:TLSV1|TLSV13|SSLV3|SSL\/TLS)_ALERT_(.+)$/.exec(code) : null
   return match?.[1]?.toLowerCase().replaceAll('_', ' ')
 }

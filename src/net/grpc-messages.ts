@@ -6,7 +6,7 @@ import type { ByteAccumulator } from './chunks.ts'
 import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
 
 /** Each message's prefix holds a compression flag and the length. */
-export const PREFIX_BYTES = 5
+export const GRPC_PREFIX_BYTES = 5
 
 /**
  * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
@@ -36,7 +36,7 @@ export async function* readGrpcMessages(
  * Handles one message of a streamed request. Returns false to stop reading the stream. The handler must not retain
  * `message`, whose memory may be freed as soon as the handler returns.
  */
-export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
+export type GrpcMessageHandler = (message: Buffer) => boolean | Promise<boolean>
 
 /**
  * Calls `handle` for each message of a streamed request. This uses less memory than `readGrpcMessages()`, whose stream
@@ -45,12 +45,12 @@ export type MessageHandler = (message: Buffer) => boolean | Promise<boolean>
  *
  * @returns a promise that resolves when the request ends or the handler returns false
  */
-export function forEachMessage(
+export function forEachGrpcMessage(
   stream: ServerHttp2Stream,
   received: ByteAccumulator,
   maxBytes: number,
   onLength: (bytes: number) => void,
-  handle: MessageHandler,
+  handle: GrpcMessageHandler,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>()
   let state: 'reading' | 'waiting' | 'over' = 'reading'
@@ -91,8 +91,8 @@ export function forEachMessage(
   const onData = (chunk: Buffer) => {
     // Preallocate from the length prefix only in the 'reading' state, where hasMessage() has already checked that
     // length against the size limit.
-    const isKnown = state === 'reading' && received.length >= PREFIX_BYTES
-    received.add(chunk, isKnown ? PREFIX_BYTES + lengthOf(received) : 0)
+    const isKnown = state === 'reading' && received.length >= GRPC_PREFIX_BYTES
+    received.add(chunk, isKnown ? GRPC_PREFIX_BYTES + lengthOf(received) : 0)
     deliver()
   }
   stream.on('data', onData).once('end', deliver).once('close', deliver)
@@ -111,28 +111,28 @@ async function receive(chunks: AsyncIterator<Buffer>, received: ByteAccumulator)
 const lengthOf = (received: ByteAccumulator): number => received.bytes().readUInt32BE(1)
 
 function hasMessage(received: ByteAccumulator, maxBytes: number, onLength: (bytes: number) => void): boolean {
-  if (received.length < PREFIX_BYTES) return false
+  if (received.length < GRPC_PREFIX_BYTES) return false
   const length = lengthOf(received)
   if (length > maxBytes) {
     throw new GrpcError(GRPC_STATUS.resourceExhausted, `Message is above the limit of ${maxBytes} bytes`)
   }
   onLength(length)
-  return received.length >= PREFIX_BYTES + length
+  return received.length >= GRPC_PREFIX_BYTES + length
 }
 
 /** Removes and returns the first buffered message. */
 function takeMessage(received: ByteAccumulator): Buffer {
   const bytes = received.bytes()
-  const end = PREFIX_BYTES + lengthOf(received)
+  const end = GRPC_PREFIX_BYTES + lengthOf(received)
   received.drop(end)
-  return unframeSingleMessage(bytes.subarray(0, end))
+  return unframeGrpcMessage(bytes.subarray(0, end))
 }
 
 /** Strips the gRPC length prefix. @throws GrpcError unless `bytes` is exactly one uncompressed message */
-export function unframeSingleMessage(bytes: Buffer): Buffer {
-  if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
+export function unframeGrpcMessage(bytes: Buffer): Buffer {
+  if (bytes.length < GRPC_PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - GRPC_PREFIX_BYTES) {
     throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)
   }
   if (bytes[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not supported')
-  return bytes.subarray(PREFIX_BYTES)
+  return bytes.subarray(GRPC_PREFIX_BYTES)
 }

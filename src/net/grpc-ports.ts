@@ -14,11 +14,11 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import {
   type Clock,
   clientNetworkKey,
-  FairSlots,
+  errorMessageOf,
+  FairEvictionSet,
   formatHostPort,
   type Logger,
   type Metrics,
-  messageOf,
   sleep,
 } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
@@ -26,7 +26,7 @@ import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'
 import { type TlsIdentity, toClientAuthContextOptions, toSecureContextOptions } from './tls-identity.ts'
-import { listenOnSocket, type SocketFile } from './unix-socket.ts'
+import { listenOnUnixSocket, type SocketFile } from './unix-socket.ts'
 
 /** Timeout for a connection's first call. */
 const FIRST_CALL_TIMEOUT_MS = 15_000
@@ -67,7 +67,7 @@ export interface GrpcTls {
   readonly verifyIncoming: boolean
 }
 
-export interface GrpcPortsOptions {
+export interface GrpcListenersOptions {
   /** 0 means no limit. */
   readonly connectionsPerClient: number
   readonly handshakeTimeoutMs: number
@@ -92,8 +92,8 @@ interface RunningCall {
 }
 
 /** Serves gRPC at any number of addresses. */
-export class GrpcPorts {
-  readonly #options: GrpcPortsOptions
+export class GrpcListeners {
+  readonly #options: GrpcListenersOptions
   readonly #log: RateLimitedLog
   readonly #servers = new Set<Server>()
   readonly #sockets = new Set<Socket>()
@@ -102,13 +102,13 @@ export class GrpcPorts {
   readonly #pending: PendingConnections
   /** The number of connections that have made a call, by client. */
   readonly #connections = new Map<string, number>()
-  readonly #calls = new FairSlots<RunningCall>(MAX_CALLS)
-  readonly #backgroundCalls = new FairSlots<RunningCall>(MAX_BACKGROUND_CALLS)
+  readonly #calls = new FairEvictionSet<RunningCall>(MAX_CALLS)
+  readonly #backgroundCalls = new FairEvictionSet<RunningCall>(MAX_BACKGROUND_CALLS)
   #services: GrpcServices | undefined
   #secure: (GrpcTls & { readonly server: TlsServer }) | undefined
   #isDraining = false
 
-  constructor(options: GrpcPortsOptions) {
+  constructor(options: GrpcListenersOptions) {
     this.#options = options
     this.#log = new RateLimitedLog(options.log, options.clock)
     this.#pending = new PendingConnections({
@@ -126,8 +126,8 @@ export class GrpcPorts {
    */
   async listen(address: GrpcAddress): Promise<{ readonly port: number }> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#accept(socket, address.secure))
-    await (address.socket ? listenOnSocket(server, address.socket) : listenOn(server, address))
-    server.on('error', (error) => this.#log.error('server', 'gRPC server failed', { error: messageOf(error) }))
+    await (address.socket ? listenOnUnixSocket(server, address.socket) : listenOn(server, address))
+    server.on('error', (error) => this.#log.error('server', 'gRPC server failed', { error: errorMessageOf(error) }))
     this.#servers.add(server)
     return listeningAddress(server) ?? address
   }
@@ -192,7 +192,7 @@ export class GrpcPorts {
     })
     server.on('tlsClientError', (error, socket) => {
       socket.on('error', () => {})
-      this.#refused(socket, 'TLS handshake failed', messageOf(error))
+      this.#refused(socket, 'TLS handshake failed', errorMessageOf(error))
       socket.destroy()
     })
     this.#secure = { identity, verifyIncoming, server }

@@ -17,18 +17,18 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2'
 import type { Duplex } from 'node:stream'
-import { type Clock, type Logger, type Metrics, messageOf, silentLogger, systemClock } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics, silentLogger, systemClock } from '#base'
 import { ByteAccumulator } from './chunks.ts'
 import { netError } from './errors.ts'
 import {
-  forEachMessage,
-  type MessageHandler,
-  PREFIX_BYTES,
+  forEachGrpcMessage,
+  GRPC_PREFIX_BYTES,
+  type GrpcMessageHandler,
   readGrpcMessages,
-  unframeSingleMessage,
+  unframeGrpcMessage,
 } from './grpc-messages.ts'
 import { GRPC_STATUS, GrpcError, type GrpcStatus } from './grpc-status.ts'
-import type { RpcRemote } from './rpc-server.ts'
+import type { RpcRemoteAddress } from './rpc-server.ts'
 
 export { GRPC_STATUS, GrpcError, type GrpcStatus }
 
@@ -44,7 +44,7 @@ export interface GrpcCall {
    * Calls `handle` for each message of a streamed request. Uses less memory than iterating over `messages`.
    * @throws GrpcError, or the handler's error
    */
-  forEachMessage?(handle: MessageHandler): Promise<void>
+  forEachMessage?(handle: GrpcMessageHandler): Promise<void>
   /**
    * Registers `check`, which is called with each message's length before the message is received. If `check` throws,
    * the request stream ends.
@@ -60,7 +60,7 @@ export interface GrpcCall {
   metadata(name: string): string
   /** Aborted when the client cancels or disconnects. */
   readonly signal: AbortSignal
-  readonly remote: RpcRemote
+  readonly remote: RpcRemoteAddress
 }
 
 /**
@@ -106,7 +106,7 @@ const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/
 
 /** The client's address, and the server's logging, metrics and limits. */
 export interface GrpcServerOptions {
-  readonly remote: RpcRemote
+  readonly remote: RpcRemoteAddress
   readonly clock?: Clock
   readonly log?: Logger
   readonly metrics?: Metrics
@@ -146,7 +146,7 @@ class GrpcConnection {
     })
     this.#session = session
     const from = options.remote.address
-    session.on('error', (error) => this.#log.debug('gRPC connection failed', { from, error: messageOf(error) }))
+    session.on('error', (error) => this.#log.debug('gRPC connection failed', { from, error: errorMessageOf(error) }))
     session.on('stream', (call, headers) => void this.#serve(call, headers))
     // Destroy the session when the client half-closes, because such a client reads no more responses. The port allows
     // half-open connections, so the socket would otherwise stay open.
@@ -207,7 +207,7 @@ class GrpcConnection {
           ? readGrpcMessages(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes))
           : only(message),
         forEachMessage: (handle) =>
-          forEachMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
+          forEachGrpcMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
         onMessageLength: (given) => {
           check = given
         },
@@ -231,8 +231,8 @@ class GrpcConnection {
     } catch (error) {
       if (stream.destroyed) return
       const status = error instanceof GrpcError ? error.status : GRPC_STATUS.internal
-      this.#log.debug('gRPC call failed', { path, from: this.#options.remote.address, error: messageOf(error) })
-      finish(stream, status, messageOf(error))
+      this.#log.debug('gRPC call failed', { path, from: this.#options.remote.address, error: errorMessageOf(error) })
+      finish(stream, status, errorMessageOf(error))
     } finally {
       // Discard buffered and future request data, which no longer counts against any memory limit. A client can keep
       // the stream open indefinitely by not reading the final status.
@@ -260,7 +260,7 @@ class GrpcConnection {
       hold(Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0))
       for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
         received.add(chunk)
-        if (received.length > PREFIX_BYTES + requestBytes) {
+        if (received.length > GRPC_PREFIX_BYTES + requestBytes) {
           throw new GrpcError(GRPC_STATUS.resourceExhausted, `Request is above the limit of ${requestBytes} bytes`)
         }
         hold(chunk.length)
@@ -269,7 +269,7 @@ class GrpcConnection {
       timer.cancel()
       this.#incompleteBytes -= held
     }
-    return unframeSingleMessage(received.bytes())
+    return unframeGrpcMessage(received.bytes())
   }
 }
 
@@ -307,7 +307,7 @@ async function sendNext(
 /** Writes a message and waits for the stream to drain. @returns false if the client has disconnected */
 async function writeMessage(stream: ServerHttp2Stream, message: Buffer, signal: AbortSignal): Promise<boolean> {
   if (stream.destroyed || !stream.writable) return false
-  const prefix = Buffer.alloc(PREFIX_BYTES)
+  const prefix = Buffer.alloc(GRPC_PREFIX_BYTES)
   prefix.writeUInt32BE(message.length, 1)
   if (stream.write(Buffer.concat([prefix, message]))) return true
   try {

@@ -11,7 +11,7 @@ import { pipeline } from 'node:stream/promises'
 import { netError } from './errors.ts'
 import { MsgpackValueScanner } from './rpc-framing.ts'
 
-export const MAX_HEADER_BYTES = 65_536
+export const MAX_STREAM_HEADER_BYTES = 65_536
 
 /** A stream whose header has been read and whose body is still arriving. */
 export interface HeaderAndBody {
@@ -26,7 +26,7 @@ export interface HeaderAndBody {
  *
  * @throws RPC_MALFORMED, RPC_TOO_LARGE; stream errors
  */
-export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
+export async function readStreamHeader(stream: Duplex): Promise<HeaderAndBody> {
   const chunks = stream.iterator({ destroyOnReturn: false })
   const scanner = new MsgpackValueScanner()
   const parts: Buffer[] = []
@@ -39,7 +39,7 @@ export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
     parts.push(end === -1 ? chunk : chunk.subarray(0, end))
     length += chunk.length
     if (end !== -1) return { header: Buffer.concat(parts), rest: restOf(chunk.subarray(end), chunks) }
-    if (length > MAX_HEADER_BYTES) throw netError('RPC_TOO_LARGE', { limitBytes: MAX_HEADER_BYTES })
+    if (length > MAX_STREAM_HEADER_BYTES) throw netError('RPC_TOO_LARGE', { limitBytes: MAX_STREAM_HEADER_BYTES })
   }
 }
 
@@ -62,14 +62,18 @@ export function discardRemainingInput(stream: Duplex): void {
 }
 
 /** Writes only a header and leaves the stream open for writing. @throws stream errors */
-export function writeHeader(stream: Duplex, header: Buffer): Promise<void> {
+export function writeStreamHeader(stream: Duplex, header: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(header, (error) => (error ? reject(error) : resolve()))
   })
 }
 
 /** Writes a header and a body with backpressure, then half-closes the stream. */
-export async function writeWithHeader(stream: Duplex, header: Buffer, body?: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeHeaderAndBody(
+  stream: Duplex,
+  header: Buffer,
+  body?: AsyncIterable<Uint8Array>,
+): Promise<void> {
   await pipeline(withHeader(header, body), stream)
 }
 

@@ -5,6 +5,7 @@
 
 export { ByteAccumulator } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
+export { markConnectionDraining } from './connection-drain.ts'
 export {
   DIAL_TIMEOUT_MS,
   type DialOptions,
@@ -17,34 +18,33 @@ export {
   toTcpDialError,
 } from './dial.ts'
 export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
-export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
+export { GrpcListeners, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
-export { discardRemainingInput, readHeader, writeHeader, writeWithHeader } from './header-and-body.ts'
+export { discardRemainingInput, readStreamHeader, writeHeaderAndBody, writeStreamHeader } from './header-and-body.ts'
 export { RateLimitedLog, rateLimitedLogger } from './limited-log.ts'
-export { listenError, listeningAddress, listenOn } from './listen.ts'
-export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
+export { listeningAddress, listenOn, toListenError } from './listen.ts'
+export { encodePacketFrame, GOSSIP_PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
 export { MAX_PENDING_CONNECTIONS, PendingConnectionLimiter } from './pending-slots.ts'
 export { RequestMemoryBudget } from './request-memory.ts'
-export { retireConnection } from './retirement.ts'
-export { RpcCaller } from './rpc-caller.ts'
+export { RpcStreamClient } from './rpc-caller.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'
-export { FIRST_BYTE, ServerPort } from './server-port.ts'
+export { PROTOCOL_BYTE, ServerPort } from './server-port.ts'
 export {
   type AutoEncryptClientOptions,
   type ConnectionInfo,
-  JOIN_ALPN,
+  FEDERATION_JOIN_ALPN,
   SERVER_PORT_LIMITS,
   type WanTls,
 } from './server-port-options.ts'
 export {
   CIPHER_SUITES,
   cachedSecureContext,
-  sameIdentity,
+  isSameTlsIdentity,
   type TlsIdentity,
   toClientAuthContextOptions,
   toSecureContextOptions,
 } from './tls-identity.ts'
 export { type UdpRequestOptions, udpRequest } from './udp-request.ts'
-export { listenOnSocket, type SocketFile } from './unix-socket.ts'
+export { listenOnUnixSocket, type SocketFile } from './unix-socket.ts'

@@ -4,7 +4,7 @@
  */
 import { type Clock, type LogFields, type Logger, systemClock } from '#base'
 
-export const LOG_INTERVAL_MS = 10_000
+export const LOG_RATE_LIMIT_INTERVAL_MS = 10_000
 /**
  * If a rate-limit key is logged again within this time, the problem counts as ongoing. After a longer gap, it counts as
  * a new problem.
@@ -66,7 +66,7 @@ export class RateLimitedLog {
     }
     const suppressed = known?.suppressed
     const isOngoing = known !== undefined && nowMs < known.untilMs + RECURRENCE_WINDOW_MS
-    this.#subjects.set(key, { untilMs: nowMs + LOG_INTERVAL_MS, suppressed: 0 })
+    this.#subjects.set(key, { untilMs: nowMs + LOG_RATE_LIMIT_INTERVAL_MS, suppressed: 0 })
     this.#log[level(isOngoing)](message, suppressed ? { ...fields, suppressed } : fields)
   }
 

@@ -3,7 +3,7 @@
  */
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
-import { codeOf, formatHostPort, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf, formatHostPort } from '#base'
 import { netError } from './errors.ts'
 
 /** The address to listen on, and the setting to name in errors. */
@@ -40,10 +40,10 @@ export async function listenOn(server: Server, options: ListenOptions): Promise<
   try {
     await once(server, 'listening')
   } catch (error) {
-    if (host === '::' && NO_IPV6.has(codeOf(error))) return await listenOn(server, { ...options, host: '0.0.0.0' })
+    if (host === '::' && NO_IPV6.has(errorCodeOf(error))) return await listenOn(server, { ...options, host: '0.0.0.0' })
     // Not every OS supports SO_REUSEPORT.
     if (isShared) return await listenOn(server, { ...options, isShared: false })
-    throw listenError(error, options)
+    throw toListenError(error, options)
   }
 }
 
@@ -57,10 +57,10 @@ async function freePort(options: ListenOptions): Promise<number> {
 }
 
 /** Converts a listen error from any kind of socket to a coded error. */
-export function listenError(error: unknown, { host, port, setting }: ListenOptions): Error {
+export function toListenError(error: unknown, { host, port, setting }: ListenOptions): Error {
   const address = formatHostPort(host, port)
-  if (codeOf(error) === 'EADDRINUSE') return netError('LISTEN_IN_USE', { address, setting }, error)
-  return netError('LISTEN_FAILED', { address, setting, reason: messageOf(error) }, error)
+  if (errorCodeOf(error) === 'EADDRINUSE') return netError('LISTEN_IN_USE', { address, setting }, error)
+  return netError('LISTEN_FAILED', { address, setting, reason: errorMessageOf(error) }, error)
 }
 
 /** Returns a server's bound address, including an OS-assigned port, or undefined if it is not listening on a port. */

@@ -5,7 +5,13 @@ import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { HanseError, ManualClock, seededRandom } from '#base'
-import { encodePacketFrame, MAX_PACKET_BYTES, PACKET_IDLE_MS, PacketFrameDecoder, receivePackets } from './packets.ts'
+import {
+  encodePacketFrame,
+  MAX_PACKET_BYTES,
+  PACKET_IDLE_TIMEOUT_MS,
+  PacketFrameDecoder,
+  receivePackets,
+} from './packets.ts'
 
 const packets = [Buffer.from('one'), Buffer.alloc(0), Buffer.alloc(70_000, 'x'), Buffer.from('four')]
 
@@ -56,7 +62,7 @@ test('receivePackets() delivers packets, and closes an idle stream and a stream 
   const idle = streamOf()
   idle.stream.write(encodePacketFrame(Buffer.from('hello')))
   await new Promise((resolve) => setImmediate(resolve))
-  clock.advance(PACKET_IDLE_MS)
+  clock.advance(PACKET_IDLE_TIMEOUT_MS)
   assert.equal(await idle.closed, undefined)
   const bad = streamOf()
   bad.stream.write(Buffer.from('ffffffff', 'hex'))

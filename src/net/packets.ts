@@ -13,8 +13,8 @@ import { netError } from './errors.ts'
 
 export const MAX_PACKET_BYTES = 4 * 1024 * 1024
 /** Idle timeout of a packet connection. */
-export const PACKET_IDLE_MS = 120_000
-export const PACKET_ALPN = 'consul/wan-gossip/packet'
+export const PACKET_IDLE_TIMEOUT_MS = 120_000
+export const GOSSIP_PACKET_ALPN = 'consul/wan-gossip/packet'
 const LENGTH_BYTES = 4
 
 /** Prefixes a datagram with its length, for writing to a stream. @throws PACKET_TOO_LARGE */
@@ -95,7 +95,7 @@ export function receivePackets(
   let failure: HanseError | undefined
   const rearm = () => {
     idle?.cancel()
-    idle = clock.after(PACKET_IDLE_MS, () => stream.destroy())
+    idle = clock.after(PACKET_IDLE_TIMEOUT_MS, () => stream.destroy())
   }
   stream.on('data', (chunk: Buffer) => {
     if (failure) return

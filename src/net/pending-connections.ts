@@ -9,7 +9,7 @@ import { type Clock, clientNetworkKey, type Timer } from '#base'
 import { type PendingConnectionInfo, PendingConnectionLimiter } from './pending-slots.ts'
 
 /** The reason for closing a connection, as it appears in logs and metrics. */
-export type PendingCloseReason = 'no handshake in time' | 'too many connections without a handshake'
+export type PendingConnectionCloseReason = 'no handshake in time' | 'too many connections without a handshake'
 
 /** The limit and timeout for pending connections, and a callback for those that are closed. */
 export interface PendingConnectionsOptions {
@@ -18,7 +18,7 @@ export interface PendingConnectionsOptions {
   readonly timeoutMs: number
   readonly clock: Clock
   /** Called for logging and metrics, just before the connection is closed. */
-  readonly onRefused: (socket: Socket, reason: PendingCloseReason) => void
+  readonly onRefused: (socket: Socket, reason: PendingConnectionCloseReason) => void
 }
 
 interface PendingConnection extends PendingConnectionInfo {
@@ -75,7 +75,7 @@ export class PendingConnections {
     return connection !== undefined
   }
 
-  #refuse(connection: PendingConnection, reason: PendingCloseReason): void {
+  #refuse(connection: PendingConnection, reason: PendingConnectionCloseReason): void {
     const { socket } = connection
     this.#forget(connection)
     if (socket === undefined) return

@@ -7,7 +7,7 @@
  * exceed the limit for a short grace period, so that a burst of thousands of connections, such as after a restart, is
  * absorbed.
  */
-import { FairSlots } from '#base'
+import { FairEvictionSet } from '#base'
 
 /** Maximum pending connections per port, excluding those within the grace period. */
 export const MAX_PENDING_CONNECTIONS = 1024
@@ -24,11 +24,11 @@ export interface PendingConnectionInfo {
 /** Counts pending connections and selects one to evict when there are too many. */
 export class PendingConnectionLimiter<T extends PendingConnectionInfo> {
   readonly #limit: number
-  readonly #slots: FairSlots<T>
+  readonly #slots: FairEvictionSet<T>
 
   constructor(limit = MAX_PENDING_CONNECTIONS) {
     this.#limit = limit
-    this.#slots = new FairSlots(BURST_FACTOR * limit)
+    this.#slots = new FairEvictionSet(BURST_FACTOR * limit)
   }
 
   get taken(): number {

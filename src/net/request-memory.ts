@@ -2,7 +2,7 @@
  * A server-wide memory budget for requests that are incomplete, unread or still being handled. One request may be
  * large, but the total across all connections is bounded.
  */
-import { type HanseError, type Metrics, SharedMemoryBudget } from '#base'
+import { FairMemoryBudget, type HanseError, type Metrics } from '#base'
 import { netError } from './errors.ts'
 
 /** The default budget: twice the maximum size of an RPC message. */
@@ -22,11 +22,11 @@ export interface RequestMemoryOwner {
  * memory.
  */
 export class RequestMemoryBudget {
-  readonly #bytes: SharedMemoryBudget<RequestMemoryOwner>
+  readonly #bytes: FairMemoryBudget<RequestMemoryOwner>
   readonly #metrics: Metrics | undefined
 
   constructor(options: { readonly limitBytes?: number; readonly metrics?: Metrics } = {}) {
-    this.#bytes = new SharedMemoryBudget(options.limitBytes ?? MAX_REQUEST_MEMORY_BYTES)
+    this.#bytes = new FairMemoryBudget(options.limitBytes ?? MAX_REQUEST_MEMORY_BYTES)
     this.#metrics = options.metrics
   }
 

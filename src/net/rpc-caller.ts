@@ -10,7 +10,7 @@ import { netError } from './errors.ts'
 import { decodeRpcHeader, encodeRequestHeader, MAX_RPC_BODY_BYTES, RpcMessageReader } from './rpc-framing.ts'
 
 /** The stream's target, the maximum reply size, and a callback for when an idle stream closes. */
-export interface CallerOptions {
+export interface RpcStreamClientOptions {
   /** The target's name for error messages, such as "s1.dc1". */
   readonly target: string
   readonly maxBodyBytes?: number
@@ -25,14 +25,14 @@ interface PendingCall {
 }
 
 /** Makes sequential calls on one stream. A call may start only after the previous one has finished. */
-export class RpcCaller {
+export class RpcStreamClient {
   readonly #stream: Duplex
-  readonly #options: CallerOptions
+  readonly #options: RpcStreamClientOptions
   readonly #reader: RpcMessageReader
   #waiting: PendingCall | undefined
   #usable = true
 
-  constructor(stream: Duplex, options: CallerOptions) {
+  constructor(stream: Duplex, options: RpcStreamClientOptions) {
     this.#stream = stream
     this.#options = options
     this.#reader = new RpcMessageReader(options.maxBodyBytes ?? MAX_RPC_BODY_BYTES)

@@ -3,7 +3,7 @@
  * calls and idle streams.
  */
 import { netError } from './errors.ts'
-import type { RpcCaller } from './rpc-caller.ts'
+import type { RpcStreamClient } from './rpc-caller.ts'
 import type { YamuxSession } from './yamux-session.ts'
 
 export class RpcConnection {
@@ -12,7 +12,7 @@ export class RpcConnection {
   readonly label: string
   readonly ready: Promise<YamuxSession>
   readonly dialling = new AbortController()
-  readonly idle: RpcCaller[] = []
+  readonly idle: RpcStreamClient[] = []
   session: YamuxSession | undefined
   calls = 0
   lastUsedMs: number

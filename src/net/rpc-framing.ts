@@ -7,7 +7,7 @@
  *
  * Source: docs/protocol/rpc.md §5; the msgpack specification for sizes of values.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { MsgpackReader, MsgpackWriter } from '#codec'
 import { appendChunk } from './chunks.ts'
 import { netError } from './errors.ts'
@@ -176,20 +176,20 @@ export class RpcMessageReader {
 }
 
 /** A request header: the call's sequence number on this stream, and the method as "Service.Method". */
-export interface RequestHeader {
+export interface RpcRequestHeader {
   /** Echoed unchanged in the response. 64 bits on the wire. */
   readonly seq: number | bigint
   readonly method: string
 }
 
 /** A response header, which echoes the request header. */
-export interface ResponseHeader extends RequestHeader {
+export interface RpcResponseHeader extends RpcRequestHeader {
   /** The error message, or an empty string on success. */
   readonly error: string
 }
 
 /** Decodes a request or response header (a request has no Error). Unknown keys are skipped. */
-export function decodeRpcHeader(bytes: Buffer): ResponseHeader {
+export function decodeRpcHeader(bytes: Buffer): RpcResponseHeader {
   let seq: number | bigint = 0
   let method = ''
   let error = ''
@@ -204,13 +204,13 @@ export function decodeRpcHeader(bytes: Buffer): ResponseHeader {
       else reader.skip()
     }
   } catch (cause) {
-    throw netError('RPC_MALFORMED', { reason: messageOf(cause) }, cause)
+    throw netError('RPC_MALFORMED', { reason: errorMessageOf(cause) }, cause)
   }
   return { seq, method, error }
 }
 
 /** Encodes the header that precedes a request body. */
-export function encodeRequestHeader({ seq, method }: RequestHeader): Buffer {
+export function encodeRequestHeader({ seq, method }: RpcRequestHeader): Buffer {
   const writer = new MsgpackWriter()
   writer.mapHeader(2)
   writer.string('Seq')
@@ -221,7 +221,7 @@ export function encodeRequestHeader({ seq, method }: RequestHeader): Buffer {
 }
 
 /** Encodes the header that precedes a response body. After an error, the body is an empty map. */
-export function encodeResponseHeader({ error, seq, method }: ResponseHeader): Buffer {
+export function encodeResponseHeader({ error, seq, method }: RpcResponseHeader): Buffer {
   const writer = new MsgpackWriter()
   writer.mapHeader(3)
   writer.string('Error')

@@ -14,12 +14,12 @@
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, type Metrics, raceWithAbort, systemClock, type Timer } from '#base'
+import { onConnectionDraining } from './connection-drain.ts'
 import { netError } from './errors.ts'
-import { onConnectionRetired } from './retirement.ts'
-import { RpcCaller } from './rpc-caller.ts'
+import { RpcStreamClient } from './rpc-caller.ts'
 import { RpcConnection as Connection } from './rpc-connection.ts'
 import { YamuxSession } from './yamux-session.ts'
-import { MAX_STREAMS } from './yamux-state.ts'
+import { MAX_STREAMS_PER_SESSION } from './yamux-state.ts'
 
 /**
  * The ALPN protocol of pooled connections. Without ALPN, the dialer selects the protocol by writing the protocol byte
@@ -39,7 +39,7 @@ export interface RpcTarget {
  * Opens a connection to a target with the given ALPN protocol. The pool destroys a connection that arrives after the
  * timeout.
  */
-export type RpcDial = (target: RpcTarget, alpn: string, signal: AbortSignal) => Promise<Duplex>
+export type RpcDialer = (target: RpcTarget, alpn: string, signal: AbortSignal) => Promise<Duplex>
 
 /** The pool's size limits, and its dial, call and idle timeouts. */
 export interface RpcPoolLimits {
@@ -61,7 +61,7 @@ export interface RpcPoolLimits {
 export const RPC_POOL_LIMITS: RpcPoolLimits = {
   connections: 8192,
   connectionsPerTarget: 8,
-  callsPerConnection: MAX_STREAMS / 2,
+  callsPerConnection: MAX_STREAMS_PER_SESSION / 2,
   idleStreamsPerConnection: 64,
   dialTimeoutMs: 10_000,
   callTimeoutMs: 60_000,
@@ -71,14 +71,14 @@ const SWEEP_INTERVAL_MS = 15_000
 
 /** The pool's dial function, and overrides for RPC_POOL_LIMITS. */
 export interface RpcPoolOptions {
-  readonly dial: RpcDial
+  readonly dial: RpcDialer
   readonly clock?: Clock
   readonly limits?: Partial<RpcPoolLimits>
   readonly metrics?: Metrics
 }
 
 /** One RPC call: its target server, method and argument. */
-export interface PoolCall {
+export interface PooledRpcCall {
   readonly target: RpcTarget
   readonly method: string
   /** The argument as raw msgpack. */
@@ -118,7 +118,7 @@ export class RpcConnectionPool {
    * @throws RPC_REMOTE with the peer's message; RPC_TIMEOUT, RPC_ABORTED, RPC_CLOSED, RPC_POOL_FULL, RPC_CALLS_FULL,
    *   RPC_POOL_CLOSED, RPC_MALFORMED, RPC_TOO_LARGE, YAMUX_…; errors from `dial`
    */
-  async call(call: PoolCall): Promise<Buffer> {
+  async call(call: PooledRpcCall): Promise<Buffer> {
     const target = `${call.target.node}.${call.target.datacenter}`
     const timeoutMs = call.timeoutMs ?? this.#limits.callTimeoutMs
     const controller = new AbortController()
@@ -157,7 +157,7 @@ export class RpcConnectionPool {
     for (const connection of [...this.#connections.values()]) this.#remove(connection)
   }
 
-  async #callOn(connection: Connection, call: PoolCall, target: string, signal: AbortSignal): Promise<Buffer> {
+  async #callOn(connection: Connection, call: PooledRpcCall, target: string, signal: AbortSignal): Promise<Buffer> {
     connection.calls++
     try {
       const session = await raceWithAbort(connection.ready, signal)
@@ -176,7 +176,7 @@ export class RpcConnectionPool {
   }
 
   /** Returns the target's first connection that is below its call limit, or opens a new connection. */
-  #connectionFor({ target, own = false }: PoolCall, label: string): Connection {
+  #connectionFor({ target, own = false }: PooledRpcCall, label: string): Connection {
     if (this.#closed) throw netError('RPC_POOL_CLOSED', { target: label })
     const { connectionsPerTarget, callsPerConnection } = this.#limits
     for (let number = 0; number < connectionsPerTarget + (own ? 1 : 0); number++) {
@@ -234,7 +234,7 @@ export class RpcConnectionPool {
       )
       const stream = await raceWithAbort(dialled, either)
       this.#options.metrics?.count('hanse.rpc.pool.dialled')
-      onConnectionRetired(stream, () =>
+      onConnectionDraining(stream, () =>
         connection().calls === 0 ? this.#remove(connection()) : this.#forget(connection()),
       )
       return new YamuxSession(stream, {
@@ -251,8 +251,8 @@ export class RpcConnectionPool {
     }
   }
 
-  #newCaller(connection: Connection, stream: Duplex, target: string): RpcCaller {
-    const caller: RpcCaller = new RpcCaller(stream, {
+  #newCaller(connection: Connection, stream: Duplex, target: string): RpcStreamClient {
+    const caller: RpcStreamClient = new RpcStreamClient(stream, {
       target,
       onClosed: () => {
         const at = connection.idle.indexOf(caller)
@@ -262,7 +262,7 @@ export class RpcConnectionPool {
     return caller
   }
 
-  #release(connection: Connection, caller: RpcCaller): void {
+  #release(connection: Connection, caller: RpcStreamClient): void {
     const keep = caller.usable && connection.idle.length < this.#limits.idleStreamsPerConnection
     if (keep && this.#connections.get(connection.key) === connection) connection.idle.push(caller)
     else caller.close()
@@ -293,7 +293,7 @@ function keyOf({ datacenter, node, address }: RpcTarget, number: number): string
   return JSON.stringify([datacenter, node, address ?? '', number])
 }
 
-function idleCaller(connection: Connection): RpcCaller | undefined {
+function idleCaller(connection: Connection): RpcStreamClient | undefined {
   for (let caller = connection.idle.pop(); caller; caller = connection.idle.pop()) if (caller.usable) return caller
   return undefined
 }

@@ -9,7 +9,7 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { type HanseError, messageOf, silentLogger } from '#base'
+import { errorMessageOf, type HanseError, silentLogger } from '#base'
 import { codecError } from '#codec'
 import { netError, UnknownMethodError } from './errors.ts'
 import { RateLimitedLog } from './limited-log.ts'
@@ -18,9 +18,9 @@ import {
   decodeRpcHeader,
   encodeResponseHeader,
   MAX_RPC_BODY_BYTES,
-  type RequestHeader,
   type RpcMessage,
   RpcMessageReader,
+  type RpcRequestHeader,
 } from './rpc-framing.ts'
 
 /**
@@ -33,7 +33,7 @@ const MIN_BUDGETED_REQUEST_BYTES = 4096
 /** The body of an error response, which the client reads and discards. */
 const EMPTY_MAP = Buffer.from([0x80])
 
-export interface RpcRemote {
+export interface RpcRemoteAddress {
   readonly address: string
   readonly port: number
 }
@@ -45,7 +45,7 @@ export interface RpcCall {
   readonly body: Buffer
   /** Aborted when the client closes its side or disconnects. */
   readonly signal: AbortSignal
-  readonly remote: RpcRemote
+  readonly remote: RpcRemoteAddress
 }
 
 /**
@@ -56,7 +56,7 @@ export type RpcHandler = (call: RpcCall) => Promise<Buffer>
 
 /** The client's address, and the log and request memory budget that all of a server's streams share. */
 export interface RpcServerOptions {
-  readonly remote: RpcRemote
+  readonly remote: RpcRemoteAddress
   /**
    * The rate-limited log. All streams of a server share it, because unauthenticated clients can trigger log messages.
    */
@@ -74,7 +74,7 @@ export function serveRpcStream(stream: Duplex, handler: RpcHandler, options: Rpc
 class RpcStreamServer implements RequestMemoryOwner {
   readonly #stream: Duplex
   readonly #handler: RpcHandler
-  readonly #remote: RpcRemote
+  readonly #remote: RpcRemoteAddress
   readonly #log: RateLimitedLog
   #reader: RpcMessageReader
   readonly #memory: RequestMemoryBudget | undefined
@@ -155,11 +155,11 @@ class RpcStreamServer implements RequestMemoryOwner {
    * sent first.
    */
   async #reject(error: unknown): Promise<void> {
-    this.#log.warn('message', 'rpc message rejected', { from: this.#remote.address, error: messageOf(error) })
+    this.#log.warn('message', 'rpc message rejected', { from: this.#remote.address, error: errorMessageOf(error) })
     const header = this.#reader.pendingHeader
     if (header) {
       try {
-        await this.#write(encodeResponseHeader({ ...decodeRpcHeader(header), error: messageOf(error) }), EMPTY_MAP)
+        await this.#write(encodeResponseHeader({ ...decodeRpcHeader(header), error: errorMessageOf(error) }), EMPTY_MAP)
       } catch {
         // The header is invalid too, or the client has disconnected, so no response can be sent.
       }
@@ -176,12 +176,12 @@ class RpcStreamServer implements RequestMemoryOwner {
   async #run(message: RpcMessage): Promise<void> {
     const controller = new AbortController()
     this.#running = controller
-    let header: RequestHeader
+    let header: RpcRequestHeader
     try {
       header = decodeRpcHeader(message.header)
     } catch (error) {
       this.#running = undefined
-      this.#log.warn('header', 'rpc header rejected', { from: this.#remote.address, error: messageOf(error) })
+      this.#log.warn('header', 'rpc header rejected', { from: this.#remote.address, error: errorMessageOf(error) })
       this.#closeStream()
       return
     }
@@ -196,7 +196,7 @@ class RpcStreamServer implements RequestMemoryOwner {
   }
 
   /** Runs the handler and writes its response. @returns whether the stream must be closed after this response */
-  async #respond(header: RequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
+  async #respond(header: RpcRequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
     let error = ''
     let last = false
     let reply: Buffer = EMPTY_MAP
@@ -204,7 +204,7 @@ class RpcStreamServer implements RequestMemoryOwner {
       if (!header.method.includes('.')) throw new IllFormedMethodError(header.method)
       reply = await this.#handler({ method: header.method, body, signal, remote: this.#remote })
     } catch (thrown) {
-      error = messageOf(thrown) || 'unknown error'
+      error = errorMessageOf(thrown) || 'unknown error'
       last =
         thrown instanceof UnknownMethodError ||
         thrown instanceof IllFormedMethodError ||

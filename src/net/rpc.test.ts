@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { codeOf, HanseError, ManualClock } from '#base'
+import { errorCodeOf, HanseError, ManualClock } from '#base'
 import { netError, UnknownMethodError } from './errors.ts'
 import { encodeRequestHeader, RpcMessageReader } from './rpc-framing.ts'
 import { RPC_MULTI_ALPN, RpcConnectionPool, type RpcPoolOptions } from './rpc-pool.ts'
@@ -123,7 +123,7 @@ test('serveRpcStream() aborts the running call when the client disconnects', asy
   await arrived.promise
   controller.abort()
   await refused
-  assert.equal(codeOf(await aborted.promise), 'RPC_CLIENT_GONE')
+  assert.equal(errorCodeOf(await aborted.promise), 'RPC_CLIENT_GONE')
 })
 
 test('serveRpcStream() responds to an oversized body with an error and closes', async () => {

@@ -6,12 +6,12 @@ import type { TLSSocket } from 'node:tls'
 import type { Clock, Logger, Metrics } from '#base'
 import { MAX_PENDING_CONNECTIONS } from './pending-slots.ts'
 import type { RequestMemoryBudget } from './request-memory.ts'
-import type { RpcRemote } from './rpc-server.ts'
+import type { RpcRemoteAddress } from './rpc-server.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
 /** The peer's address and TLS details. */
 export interface ConnectionInfo {
-  readonly remote: RpcRemote
+  readonly remote: RpcRemoteAddress
   readonly tls: boolean
   readonly alpn: string | undefined
   /** The DNS SANs of the client's certificate. Empty unless our CA signed the certificate. */
@@ -54,7 +54,7 @@ export interface AutoEncryptClientOptions {
 }
 
 /** The ALPN protocol for redeeming a federation invitation. The joining datacenter has no client certificate yet. */
-export const JOIN_ALPN = 'hanse/join'
+export const FEDERATION_JOIN_ALPN = 'hanse/join'
 
 /**
  * TLS settings for connections from servers in other datacenters. These connections can use a different certificate and
@@ -78,9 +78,9 @@ export interface WanTls {
    * ignored.
    */
   isLocalName(name: string): boolean
-  /** Returns the identity to present for JOIN_ALPN, or undefined if this server accepts no invitations. */
+  /** Returns the identity to present for FEDERATION_JOIN_ALPN, or undefined if this server accepts no invitations. */
   joinIdentity(): TlsIdentity | undefined
-  /** Serves a JOIN_ALPN client. The stream is closed after a fixed timeout, even if it is active. */
+  /** Serves a FEDERATION_JOIN_ALPN client. The stream is closed after a fixed timeout, even if it is active. */
   serveJoin(stream: Duplex, info: ConnectionInfo): void
 }
 

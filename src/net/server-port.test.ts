@@ -14,7 +14,7 @@ import { dialTcp, dialTls } from './dial.ts'
 import { encodePacketFrame, receivePackets } from './packets.ts'
 import { RpcConnectionPool } from './rpc-pool.ts'
 import { serveRpcStream } from './rpc-server.ts'
-import { FIRST_BYTE, ServerPort } from './server-port.ts'
+import { PROTOCOL_BYTE, ServerPort } from './server-port.ts'
 import type { ConnectionInfo, ServerPortOptions } from './server-port-options.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
@@ -250,7 +250,7 @@ test('ServerPort re-evaluates verifyIncoming for every connection', async () => 
   }
   const anonymous = () => {
     const raw = connect(at)
-    raw.write(Buffer.from([FIRST_BYTE.tls]))
+    raw.write(Buffer.from([PROTOCOL_BYTE.tls]))
     return connectTls({ socket: raw, ca: ca.certPem, servername: 's1.server.dc1.consul' })
   }
   for (verify of [false, true, false]) {
@@ -420,7 +420,7 @@ test('ServerPort.goAway() also reaches connections that are still handshaking, a
   await eventually('one client has acknowledged', () => made.unacknowledgedCount <= 1)
   // Calls sent before the go-away arrives are served. The pool then redials, and the port is closed.
   const late = pool(async () => {
-    if (!connecting.destroyed && connecting.bytesWritten === 0) connecting.write(Buffer.from([FIRST_BYTE.multiplex]))
+    if (!connecting.destroyed && connecting.bytesWritten === 0) connecting.write(Buffer.from([PROTOCOL_BYTE.multiplex]))
     else return dialTcp(at)
     return connecting
   })

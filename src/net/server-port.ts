@@ -13,37 +13,37 @@ import { createServer as createTlsServer, type TLSSocket, type TlsOptions, type 
 import {
   type Clock,
   clientNetworkKey,
-  codeOf,
-  FairSlots,
+  errorCodeOf,
+  errorMessageOf,
+  FairEvictionSet,
   formatHostPort,
-  messageOf,
+  PerTickTaskLimiter,
   silentLogger,
   systemClock,
-  TickBudget,
 } from '#base'
 import { summarizeCertificate } from '#codec'
 import { type CaSubjectNames, extractCaSubjectNames, isSignedByMeshCa } from './client-ca.ts'
+import { onConnectionDraining } from './connection-drain.ts'
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { peekOfferedProtocols } from './offered-protocols.ts'
 import { PendingConnections } from './pending-connections.ts'
-import { onConnectionRetired } from './retirement.ts'
 import {
   type ConnectionInfo,
-  JOIN_ALPN,
+  FEDERATION_JOIN_ALPN,
   SERVER_PORT_LIMITS,
   type ServerPortLimits,
   type ServerPortOptions,
   type WanTls,
 } from './server-port-options.ts'
-import { sameIdentity, type TlsIdentity, toClientAuthContextOptions } from './tls-identity.ts'
+import { isSameTlsIdentity, type TlsIdentity, toClientAuthContextOptions } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
 
 /**
  * The values of a connection's first byte, which selects the protocol. A value of `firstNativeTls` or higher is the
  * start of a TLS record.
  */
-export const FIRST_BYTE = {
+export const PROTOCOL_BYTE = {
   rpc: 0,
   tls: 3,
   multiplex: 4,
@@ -57,10 +57,10 @@ export const FIRST_BYTE = {
 type Protocol = 'rpc' | 'multiplex' | 'snapshot' | 'grpc' | 'packets' | 'gossipStream'
 
 const PROTOCOL_OF_BYTE = new Map<number, Protocol>([
-  [FIRST_BYTE.rpc, 'rpc'],
-  [FIRST_BYTE.multiplex, 'multiplex'],
-  [FIRST_BYTE.snapshot, 'snapshot'],
-  [FIRST_BYTE.grpc, 'grpc'],
+  [PROTOCOL_BYTE.rpc, 'rpc'],
+  [PROTOCOL_BYTE.multiplex, 'multiplex'],
+  [PROTOCOL_BYTE.snapshot, 'snapshot'],
+  [PROTOCOL_BYTE.grpc, 'grpc'],
 ])
 
 const PROTOCOL_OF_ALPN = new Map<string, Protocol>([
@@ -111,9 +111,9 @@ export class ServerPort {
   readonly #autoEncrypt: PendingConnections
   readonly #joining: PendingConnections
   readonly #wanServers = new WeakMap<TlsIdentity, TlsServer>()
-  readonly #scheduler = new TickBudget(BATCHES_PER_TICK)
+  readonly #scheduler = new PerTickTaskLimiter(BATCHES_PER_TICK)
   /** Established connections, by client. */
-  readonly #established: FairSlots<Socket>
+  readonly #established: FairEvictionSet<Socket>
   /** Sessions whose peer has not yet acknowledged this server's GoAway. */
   readonly #unacknowledged = new Set<YamuxSession>()
   #leaving = false
@@ -124,7 +124,7 @@ export class ServerPort {
     this.#limits = { ...SERVER_PORT_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
     this.#log = new RateLimitedLog(options.log ?? silentLogger, this.#clock)
-    this.#established = new FairSlots(this.#limits.connections)
+    this.#established = new FairEvictionSet(this.#limits.connections)
     this.#pending = new PendingConnections({
       limit: this.#limits.pendingConnections,
       timeoutMs: this.#limits.handshakeTimeoutMs,
@@ -240,13 +240,13 @@ export class ServerPort {
   }
 
   #onFirstByte(socket: Socket, byte: number) {
-    const native = byte >= FIRST_BYTE.firstNativeTls
+    const native = byte >= PROTOCOL_BYTE.firstNativeTls
     if (native && this.#options.wan) return this.#acceptWan(socket, byte, this.#options.wan)
-    const isAutoEncrypt = byte === FIRST_BYTE.tlsWithoutCertificate
+    const isAutoEncrypt = byte === PROTOCOL_BYTE.tlsWithoutCertificate
     if (isAutoEncrypt && !this.#options.clientAgents) {
       return this.#refuse(socket, `first byte ${byte} is not served`, 'auto_encrypt.allow_tls is off')
     }
-    if (native || isAutoEncrypt || byte === FIRST_BYTE.tls) {
+    if (native || isAutoEncrypt || byte === PROTOCOL_BYTE.tls) {
       const servers = this.#tlsServers()
       if (!servers) return this.#refuse(socket, 'TLS is not configured')
       // Client verification requires a configured CA. Without one, Node would trust all public CAs.
@@ -273,7 +273,7 @@ export class ServerPort {
         this.#wanServers.set(identity, server)
         server.emit('connection', socket)
       } catch (error) {
-        this.#refuse(socket, 'cannot use certificate, key or CA', messageOf(error))
+        this.#refuse(socket, 'cannot use certificate, key or CA', errorMessageOf(error))
       }
     }
     const asServer = () =>
@@ -286,8 +286,8 @@ export class ServerPort {
     const joinIdentity = wan.joinIdentity()
     if (!joinIdentity) return void asServer()
     peekOfferedProtocols(socket, (alpn) => {
-      if (!alpn.includes(JOIN_ALPN)) return asServer()
-      start(joinIdentity, { requestCert: false, ALPNProtocols: [JOIN_ALPN] }, (tls) => {
+      if (!alpn.includes(FEDERATION_JOIN_ALPN)) return asServer()
+      start(joinIdentity, { requestCert: false, ALPNProtocols: [FEDERATION_JOIN_ALPN] }, (tls) => {
         tls.on('error', () => {})
         this.#pending.markEstablished(tls)
         this.#joining.add(tls)
@@ -330,7 +330,7 @@ export class ServerPort {
     })
     this.#sessions.add(session)
     if (this.#leaving) this.#goAway(session)
-    onConnectionRetired(stream, () => session.goAway())
+    onConnectionDraining(stream, () => session.goAway())
   }
 
   #refuse(socket: Socket, reason: string, detail = ''): void {
@@ -348,7 +348,7 @@ export class ServerPort {
     const agentsCaPem = this.#options.clientAgents?.caPem() ?? ''
     const known = this.#tls
     const same = known?.verifyIncoming === verifyIncoming && known.agentsCaPem === agentsCaPem
-    if (same && sameIdentity(known.identity, identity)) return known
+    if (same && isSameTlsIdentity(known.identity, identity)) return known
     try {
       const trustsAgents = { ...identity, caPem: `${identity.caPem}\n${agentsCaPem}`.trim() }
       const meshRoots = extractCaSubjectNames(agentsCaPem, identity.caPem)
@@ -364,7 +364,7 @@ export class ServerPort {
       }
     } catch (error) {
       // Keep serving with the last valid identity. If there is none, TLS is unavailable.
-      this.#log.warn('identity', 'cannot use certificate, key or CA', { error: messageOf(error) })
+      this.#log.warn('identity', 'cannot use certificate, key or CA', { error: errorMessageOf(error) })
     }
     return this.#tls
   }
@@ -383,7 +383,8 @@ export class ServerPort {
       socket.on('error', () => {})
       const foreign = socket.authorizationError
       const reason = foreign ? 'client certificate not accepted' : 'TLS handshake failed'
-      const detail = codeOf(error) === 'ECONNRESET' ? 'the other side closed the connection' : messageOf(error)
+      const detail =
+        errorCodeOf(error) === 'ECONNRESET' ? 'the other side closed the connection' : errorMessageOf(error)
       this.#refuse(socket, reason, foreign ? String(foreign) : detail)
     })
     return server

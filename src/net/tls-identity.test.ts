@@ -15,7 +15,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { isResumed } from '../../test/support/resumption.ts'
 import { dialTls } from './dial.ts'
 import { ServerPort } from './server-port.ts'
-import { CIPHER_SUITES, sameIdentity, type TlsIdentity, toSecureContextOptions } from './tls-identity.ts'
+import { CIPHER_SUITES, isSameTlsIdentity, type TlsIdentity, toSecureContextOptions } from './tls-identity.ts'
 
 const NAME = 'server.dc1.consul'
 const ca = createCertificateAuthority({})
@@ -124,10 +124,10 @@ test('the server port disables session resumption, since a once valid certificat
   }
 })
 
-test('sameIdentity() compares every field, and treats explicit defaults as equal to omitted fields', () => {
-  assert.ok(sameIdentity(ec, { ...ec, minVersion: 'TLSv1.2', cipherSuites: [] }))
+test('isSameTlsIdentity() compares every field, and treats explicit defaults as equal to omitted fields', () => {
+  assert.ok(isSameTlsIdentity(ec, { ...ec, minVersion: 'TLSv1.2', cipherSuites: [] }))
   for (const other of [{ certPem: 'x' }, { keyPem: 'x' }, { caPem: 'x' }, { minVersion: 'TLSv1.3' as const }]) {
-    assert.ok(!sameIdentity(ec, { ...ec, ...other }))
+    assert.ok(!isSameTlsIdentity(ec, { ...ec, ...other }))
   }
-  assert.ok(!sameIdentity(ec, { ...ec, cipherSuites: ['TLS_RSA_WITH_AES_128_CBC_SHA'] }))
+  assert.ok(!isSameTlsIdentity(ec, { ...ec, cipherSuites: ['TLS_RSA_WITH_AES_128_CBC_SHA'] }))
 })

@@ -89,7 +89,7 @@ export function cachedSecureContext(identity: TlsIdentity): SecureContext {
 }
 
 /** Whether two identities produce the same secure context. */
-export function sameIdentity(a: TlsIdentity, b: TlsIdentity): boolean {
+export function isSameTlsIdentity(a: TlsIdentity, b: TlsIdentity): boolean {
   const fields = ({ caPem, certPem, keyPem, minVersion = 'TLSv1.2', cipherSuites = [] }: TlsIdentity) =>
     JSON.stringify([caPem, certPem, keyPem, minVersion, cipherSuites])
   return a === b || fields(a) === fields(b)

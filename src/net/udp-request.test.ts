@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import { udpRequest } from './udp-request.ts'
 
 const bytes = Buffer.from('?')
@@ -32,5 +32,5 @@ test('udpRequest() rejects when the address cannot be resolved', async () => {
   const { signal } = new AbortController()
   // A label this long is invalid, so resolution fails without any DNS query.
   const nowhere = { host: 'x'.repeat(64), port: 53 }
-  await assert.rejects(udpRequest(nowhere, { bytes, signal }), (error) => codeOf(error) === 'ENOTFOUND')
+  await assert.rejects(udpRequest(nowhere, { bytes, signal }), (error) => errorCodeOf(error) === 'ENOTFOUND')
 })

@@ -8,7 +8,7 @@
 import { once } from 'node:events'
 import { chmodSync, chownSync, lstatSync, rmSync } from 'node:fs'
 import { connect, type Server } from 'node:net'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { netError } from './errors.ts'
 
 /** The accept backlog. */
@@ -28,20 +28,20 @@ function failure(path: string, reason: string, cause?: unknown): Error {
 }
 
 /** Resolves when `server` is listening and the file has its owner and mode. @throws SOCKET_FAILED */
-export async function listenOnSocket(server: Server, file: SocketFile): Promise<void> {
+export async function listenOnUnixSocket(server: Server, file: SocketFile): Promise<void> {
   const { path } = file
   await removeStaleSocket(path)
   try {
     server.listen({ path, backlog: BACKLOG })
     await once(server, 'listening')
   } catch (error) {
-    throw failure(path, messageOf(error), error)
+    throw failure(path, errorMessageOf(error), error)
   }
   try {
     setOwnership(file)
   } catch (error) {
     server.close()
-    throw failure(path, messageOf(error), error)
+    throw failure(path, errorMessageOf(error), error)
   }
 }
 
@@ -63,7 +63,7 @@ function isInUse(path: string): Promise<boolean> {
     }
     socket.once('connect', () => settle(true))
     // A socket that this user cannot open, or whose backlog is full, counts as in use.
-    socket.once('error', (error) => settle(!['ECONNREFUSED', 'ENOENT'].includes(codeOf(error) ?? '')))
+    socket.once('error', (error) => settle(!['ECONNREFUSED', 'ENOENT'].includes(errorCodeOf(error) ?? '')))
   })
 }
 

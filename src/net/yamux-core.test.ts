@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { stepYamux } from './yamux-core.ts'
-import { encodeFrameHeader, FLAG, FRAME, type FrameHeader, FrameParser } from './yamux-frame.ts'
+import { applyYamuxInput } from './yamux-core.ts'
+import { encodeFrameHeader, FRAME_FLAG, FRAME_TYPE, type FrameHeader, FrameParser } from './yamux-frame.ts'
 import {
   ACCEPT_BACKLOG,
   INITIAL_WINDOW_BYTES,
   KEEPALIVE_TIMEOUT_MS,
-  MAX_STREAMS,
+  MAX_STREAMS_PER_SESSION,
   newYamuxState,
   STREAM_OPEN_TIMEOUT_MS,
   type YamuxEffect,
@@ -52,8 +52,9 @@ function parse(bytes: Buffer, pieceBytes: number): Frame[] {
 function feed(state: YamuxState, bytes: Buffer, nowMs = 0): YamuxEffect[] {
   const out: YamuxEffect[] = []
   const parser = new FrameParser({
-    onHeader: (header) => out.push(...stepYamux(state, { type: 'header', header }, nowMs)),
-    onPayload: (header, piece, last) => out.push(...stepYamux(state, { type: 'payload', header, piece, last }, nowMs)),
+    onHeader: (header) => out.push(...applyYamuxInput(state, { type: 'header', header }, nowMs)),
+    onPayload: (header, piece, last) =>
+      out.push(...applyYamuxInput(state, { type: 'payload', header, piece, last }, nowMs)),
   })
   parser.push(bytes)
   return out
@@ -94,27 +95,29 @@ test('FrameParser reads both directions of the recorded session, split anywhere,
   }
 })
 
-test('stepYamux() as server acknowledges and delivers what the recorded client sent', () => {
+test('applyYamuxInput() as server acknowledges and delivers what the recorded client sent', () => {
   const effects = feed(newYamuxState('server'), clientBytes)
-  const opened = session.client_frames.filter((each) => each.flags === FLAG.syn && each.type === FRAME.windowUpdate)
+  const opened = session.client_frames.filter(
+    (each) => each.flags === FRAME_FLAG.syn && each.type === FRAME_TYPE.windowUpdate,
+  )
   const accepted = effects.flatMap((effect) => (effect.type === 'accepted' ? [effect.stream] : []))
   assert.deepEqual(
     accepted,
     opened.map((each) => each.stream),
   )
   for (const stream of accepted) assert.ok(received(effects, stream).equals(payloads(parse(clientBytes, 9999), stream)))
-  const pongs = effects.filter((effect) => effect.type === 'send' && effect.header.type === FRAME.ping)
+  const pongs = effects.filter((effect) => effect.type === 'send' && effect.header.type === FRAME_TYPE.ping)
   assert.equal(
     pongs.length,
-    session.client_frames.filter((each) => each.type === FRAME.ping && each.flags === FLAG.syn).length,
+    session.client_frames.filter((each) => each.type === FRAME_TYPE.ping && each.flags === FRAME_FLAG.syn).length,
   )
   assert.equal(fatalCode(effects), undefined)
 })
 
-test('stepYamux() as client receives the recorded server responses on the streams it opened', () => {
+test('applyYamuxInput() as client receives the recorded server responses on the streams it opened', () => {
   const state = newYamuxState('client')
   const ids = [...new Set(session.client_frames.filter((each) => each.stream > 0).map((each) => each.stream))]
-  const sent = ids.flatMap(() => stepYamux(state, { type: 'open' }, 0))
+  const sent = ids.flatMap(() => applyYamuxInput(state, { type: 'open' }, 0))
   assert.deepEqual(
     sent.flatMap((effect) => (effect.type === 'opened' ? [effect.stream] : [])),
     ids,
@@ -125,9 +128,9 @@ test('stepYamux() as client receives the recorded server responses on the stream
   assert.equal(fatalCode(effects), undefined)
 })
 
-test('stepYamux() accepts data that comes in the opening frame, and a FIN with it', () => {
+test('applyYamuxInput() accepts data that comes in the opening frame, and a FIN with it', () => {
   const state = newYamuxState('server')
-  const bytes = Buffer.concat([frame(FRAME.data, FLAG.syn | FLAG.fin, 1, 3), Buffer.from('abc')])
+  const bytes = Buffer.concat([frame(FRAME_TYPE.data, FRAME_FLAG.syn | FRAME_FLAG.fin, 1, 3), Buffer.from('abc')])
   const effects = feed(state, bytes)
   assert.deepEqual(
     effects.map((effect) => effect.type),
@@ -136,143 +139,149 @@ test('stepYamux() accepts data that comes in the opening frame, and a FIN with i
   assert.equal(received(effects, 1).toString(), 'abc')
 })
 
-test('stepYamux() sends no more than the window, and resumes after a window update', () => {
+test('applyYamuxInput() sends no more than the window, and resumes after a window update', () => {
   const state = newYamuxState('client')
-  stepYamux(state, { type: 'open' }, 0)
+  applyYamuxInput(state, { type: 'open' }, 0)
   const bytes = Buffer.alloc(INITIAL_WINDOW_BYTES + 1000, 'x')
-  const first = stepYamux(state, { type: 'write', stream: 1, bytes }, 0)
+  const first = applyYamuxInput(state, { type: 'write', stream: 1, bytes }, 0)
   const sentBytes = (effects: YamuxEffect[]) =>
     effects.reduce((sum, effect) => sum + (effect.type === 'send' ? (effect.payload?.length ?? 0) : 0), 0)
   assert.equal(sentBytes(first), INITIAL_WINDOW_BYTES)
   assert.ok(!first.some((effect) => effect.type === 'written'))
-  const second = feed(state, frame(FRAME.windowUpdate, FLAG.ack, 1, 600))
+  const second = feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.ack, 1, 600))
   assert.equal(sentBytes(second), 600)
-  const third = feed(state, frame(FRAME.windowUpdate, 0, 1, 600))
+  const third = feed(state, frame(FRAME_TYPE.windowUpdate, 0, 1, 600))
   assert.equal(sentBytes(third), 400)
   assert.equal(third.at(-1)?.type, 'written')
 })
 
-test('stepYamux() grants more only when half of the window was read', () => {
+test('applyYamuxInput() grants more only when half of the window was read', () => {
   const state = newYamuxState('server')
-  feed(state, frame(FRAME.windowUpdate, FLAG.syn, 1, 0))
-  feed(state, Buffer.concat([frame(FRAME.data, 0, 1, INITIAL_WINDOW_BYTES), Buffer.alloc(INITIAL_WINDOW_BYTES)]))
+  feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 1, 0))
+  feed(state, Buffer.concat([frame(FRAME_TYPE.data, 0, 1, INITIAL_WINDOW_BYTES), Buffer.alloc(INITIAL_WINDOW_BYTES)]))
   const half = INITIAL_WINDOW_BYTES / 2
-  assert.deepEqual(stepYamux(state, { type: 'consumed', stream: 1, bytes: half - 1 }, 0), [])
-  const update = stepYamux(state, { type: 'consumed', stream: 1, bytes: 1 }, 0)[0]
-  assert.deepEqual(update, { type: 'send', header: { type: FRAME.windowUpdate, flags: 0, stream: 1, length: half } })
+  assert.deepEqual(applyYamuxInput(state, { type: 'consumed', stream: 1, bytes: half - 1 }, 0), [])
+  const update = applyYamuxInput(state, { type: 'consumed', stream: 1, bytes: 1 }, 0)[0]
+  assert.deepEqual(update, {
+    type: 'send',
+    header: { type: FRAME_TYPE.windowUpdate, flags: 0, stream: 1, length: half },
+  })
 })
 
-test('stepYamux() closes the session on a window overrun, a duplicate open, an invalid stream ID and data after FIN', () => {
+test('applyYamuxInput() closes the session on a window overrun, a duplicate open, an invalid stream ID and data after FIN', () => {
   const opened = () => {
     const state = newYamuxState('server')
-    feed(state, frame(FRAME.windowUpdate, FLAG.syn, 1, 0))
+    feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 1, 0))
     return state
   }
-  assert.equal(fatalCode(feed(opened(), frame(FRAME.data, 0, 1, INITIAL_WINDOW_BYTES + 1))), 'YAMUX_WINDOW')
-  assert.equal(fatalCode(feed(opened(), frame(FRAME.windowUpdate, FLAG.syn, 1, 0))), 'YAMUX_PROTOCOL')
-  assert.equal(fatalCode(feed(opened(), frame(FRAME.windowUpdate, FLAG.syn, 2, 0))), 'YAMUX_PROTOCOL')
-  assert.equal(fatalCode(feed(opened(), frame(FRAME.data, 0, 0, 0))), 'YAMUX_PROTOCOL')
-  assert.equal(fatalCode(feed(opened(), frame(FRAME.goAway, 0, 0, 1))), 'YAMUX_PROTOCOL')
+  assert.equal(fatalCode(feed(opened(), frame(FRAME_TYPE.data, 0, 1, INITIAL_WINDOW_BYTES + 1))), 'YAMUX_WINDOW')
+  assert.equal(fatalCode(feed(opened(), frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 1, 0))), 'YAMUX_PROTOCOL')
+  assert.equal(fatalCode(feed(opened(), frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 2, 0))), 'YAMUX_PROTOCOL')
+  assert.equal(fatalCode(feed(opened(), frame(FRAME_TYPE.data, 0, 0, 0))), 'YAMUX_PROTOCOL')
+  assert.equal(fatalCode(feed(opened(), frame(FRAME_TYPE.goAway, 0, 0, 1))), 'YAMUX_PROTOCOL')
   const state = opened()
-  feed(state, frame(FRAME.windowUpdate, FLAG.fin, 1, 0))
-  assert.equal(fatalCode(feed(state, frame(FRAME.data, 0, 1, 5))), 'YAMUX_PROTOCOL')
+  feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.fin, 1, 0))
+  assert.equal(fatalCode(feed(state, frame(FRAME_TYPE.data, 0, 1, 5))), 'YAMUX_PROTOCOL')
 })
 
-test('stepYamux() discards data for unknown streams', () => {
+test('applyYamuxInput() discards data for unknown streams', () => {
   const state = newYamuxState('server')
   const effects = feed(
     state,
-    Buffer.concat([frame(FRAME.data, 0, 7, 4), Buffer.from('gone'), frame(FRAME.ping, 1, 0, 9)]),
+    Buffer.concat([frame(FRAME_TYPE.data, 0, 7, 4), Buffer.from('gone'), frame(FRAME_TYPE.ping, 1, 0, 9)]),
   )
-  assert.deepEqual(effects, [{ type: 'send', header: { type: FRAME.ping, flags: FLAG.ack, stream: 0, length: 9 } }])
+  assert.deepEqual(effects, [
+    { type: 'send', header: { type: FRAME_TYPE.ping, flags: FRAME_FLAG.ack, stream: 0, length: 9 } },
+  ])
 })
 
-test('stepYamux() forgets a stream when both ends have closed, and at a reset', () => {
+test('applyYamuxInput() forgets a stream when both ends have closed, and at a reset', () => {
   const state = newYamuxState('client')
-  stepYamux(state, { type: 'open' }, 0)
-  stepYamux(state, { type: 'end', stream: 1 }, 0)
-  const effects = feed(state, frame(FRAME.windowUpdate, FLAG.fin | FLAG.ack, 1, 0))
+  applyYamuxInput(state, { type: 'open' }, 0)
+  applyYamuxInput(state, { type: 'end', stream: 1 }, 0)
+  const effects = feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.fin | FRAME_FLAG.ack, 1, 0))
   assert.deepEqual(
     effects.map((effect) => effect.type),
     ['acknowledged', 'remoteEnd', 'finished'],
   )
-  stepYamux(state, { type: 'open' }, 0)
-  assert.equal(feed(state, frame(FRAME.windowUpdate, FLAG.rst, 3, 0))[0]?.type, 'remoteReset')
+  applyYamuxInput(state, { type: 'open' }, 0)
+  assert.equal(feed(state, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.rst, 3, 0))[0]?.type, 'remoteReset')
   assert.equal(state.streams.size, 0)
   assert.equal(state.unacked, 0)
 })
 
-test('stepYamux() refuses streams above the limits, and after go away', () => {
+test('applyYamuxInput() refuses streams above the limits, and after go away', () => {
   const server = newYamuxState('server')
-  for (let n = 0; n < MAX_STREAMS + 1; n++) feed(server, frame(FRAME.windowUpdate, FLAG.syn, 2 * n + 1, 0))
-  assert.equal(server.streams.size, MAX_STREAMS)
+  for (let n = 0; n < MAX_STREAMS_PER_SESSION + 1; n++)
+    feed(server, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 2 * n + 1, 0))
+  assert.equal(server.streams.size, MAX_STREAMS_PER_SESSION)
   assert.equal(server.refused, 1)
   const client = newYamuxState('client')
-  for (let n = 0; n < ACCEPT_BACKLOG; n++) stepYamux(client, { type: 'open' }, 0)
-  assert.equal(stepYamux(client, { type: 'open' }, 0)[0]?.type, 'openRefused')
+  for (let n = 0; n < ACCEPT_BACKLOG; n++) applyYamuxInput(client, { type: 'open' }, 0)
+  assert.equal(applyYamuxInput(client, { type: 'open' }, 0)[0]?.type, 'openRefused')
   const leaving = newYamuxState('client')
-  feed(leaving, frame(FRAME.goAway, 0, 0, 0))
-  assert.equal(stepYamux(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
+  feed(leaving, frame(FRAME_TYPE.goAway, 0, 0, 0))
+  assert.equal(applyYamuxInput(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
 })
 
-test('stepYamux() accepts a stream that was opened before the peer received the go away', () => {
+test('applyYamuxInput() accepts a stream that was opened before the peer received the go away', () => {
   const leaving = newYamuxState('server')
-  stepYamux(leaving, { type: 'goAway' }, 0)
-  const effects = feed(leaving, frame(FRAME.windowUpdate, FLAG.syn, 1, 0))
+  applyYamuxInput(leaving, { type: 'goAway' }, 0)
+  const effects = feed(leaving, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, 1, 0))
   assert.deepEqual(
     effects.filter(({ type }) => type === 'accepted'),
     [{ type: 'accepted', stream: 1 }],
   )
-  assert.equal(stepYamux(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
+  assert.equal(applyYamuxInput(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
 })
 
-test('stepYamux() confirms a go away with a ping, and distinguishes its ACK from a keep-alive ACK', () => {
+test('applyYamuxInput() confirms a go away with a ping, and distinguishes its ACK from a keep-alive ACK', () => {
   const leaving = newYamuxState('server')
-  const [keepAlive] = stepYamux(leaving, { type: 'keepAlive' }, 0)
-  const [away, ping] = stepYamux(leaving, { type: 'confirmGoAway' }, 0)
+  const [keepAlive] = applyYamuxInput(leaving, { type: 'keepAlive' }, 0)
+  const [away, ping] = applyYamuxInput(leaving, { type: 'confirmGoAway' }, 0)
   assert.ok(keepAlive?.type === 'send' && away?.type === 'send' && ping?.type === 'send')
-  assert.deepEqual([away.header.type, ping.header.type], [FRAME.goAway, FRAME.ping])
+  assert.deepEqual([away.header.type, ping.header.type], [FRAME_TYPE.goAway, FRAME_TYPE.ping])
   assert.notEqual(ping.header.length, keepAlive.header.length)
-  const answer = (id: number) => feed(leaving, frame(FRAME.ping, FLAG.ack, 0, id)).map(({ type }) => type)
+  const answer = (id: number) => feed(leaving, frame(FRAME_TYPE.ping, FRAME_FLAG.ack, 0, id)).map(({ type }) => type)
   assert.deepEqual(answer(keepAlive.header.length), ['pong'])
   assert.deepEqual(answer(ping.header.length), ['goAwayHeard'])
-  assert.deepEqual(stepYamux(leaving, { type: 'goAway' }, 0), [])
+  assert.deepEqual(applyYamuxInput(leaving, { type: 'goAway' }, 0), [])
 })
 
-test('stepYamux() refuses streams unread while not accepting, and distinguishes such a refusal from a reset', () => {
+test('applyYamuxInput() refuses streams unread while not accepting, and distinguishes such a refusal from a reset', () => {
   const server = newYamuxState('server')
   const client = newYamuxState('client')
   const answerTo = (stream: number) =>
-    feed(server, frame(FRAME.windowUpdate, FLAG.syn, stream, 0)).flatMap((effect) => {
+    feed(server, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, stream, 0)).flatMap((effect) => {
       if (effect.type !== 'send') return []
       const { type, flags, length } = effect.header
       return feed(client, frame(type, flags, effect.header.stream, length))
     })
-  for (let n = 0; n < 2; n++) stepYamux(client, { type: 'open' }, 0)
+  for (let n = 0; n < 2; n++) applyYamuxInput(client, { type: 'open' }, 0)
   server.accepting = false
   assert.deepEqual(answerTo(1), [{ type: 'remoteReset', stream: 1, refused: true }])
   server.accepting = true
   answerTo(3)
-  assert.deepEqual(feed(client, frame(FRAME.windowUpdate, FLAG.rst, 3, 0)), [
+  assert.deepEqual(feed(client, frame(FRAME_TYPE.windowUpdate, FRAME_FLAG.rst, 3, 0)), [
     { type: 'remoteReset', stream: 3, refused: false },
   ])
 })
 
-test('stepYamux() closes the session when a ping or an open is never acknowledged', () => {
+test('applyYamuxInput() closes the session when a ping or an open is never acknowledged', () => {
   const state = newYamuxState('client')
-  const ping = stepYamux(state, { type: 'keepAlive' }, 0)[0]
-  assert.ok(ping?.type === 'send' && ping.header.type === FRAME.ping && ping.header.flags === FLAG.syn)
-  assert.deepEqual(feed(state, frame(FRAME.ping, FLAG.ack, 0, ping.header.length), 25), [
+  const ping = applyYamuxInput(state, { type: 'keepAlive' }, 0)[0]
+  assert.ok(ping?.type === 'send' && ping.header.type === FRAME_TYPE.ping && ping.header.flags === FRAME_FLAG.syn)
+  assert.deepEqual(feed(state, frame(FRAME_TYPE.ping, FRAME_FLAG.ack, 0, ping.header.length), 25), [
     { type: 'pong', roundTripMs: 25 },
   ])
-  stepYamux(state, { type: 'keepAlive' }, 100)
-  assert.equal(fatalCode(stepYamux(state, { type: 'keepAlive' }, 100 + KEEPALIVE_TIMEOUT_MS)), 'YAMUX_KEEPALIVE')
+  applyYamuxInput(state, { type: 'keepAlive' }, 100)
+  assert.equal(fatalCode(applyYamuxInput(state, { type: 'keepAlive' }, 100 + KEEPALIVE_TIMEOUT_MS)), 'YAMUX_KEEPALIVE')
   const opening = newYamuxState('client')
-  stepYamux(opening, { type: 'open' }, 0)
-  assert.equal(fatalCode(stepYamux(opening, { type: 'keepAlive' }, STREAM_OPEN_TIMEOUT_MS)), 'YAMUX_OPEN_TIMEOUT')
+  applyYamuxInput(opening, { type: 'open' }, 0)
+  assert.equal(fatalCode(applyYamuxInput(opening, { type: 'keepAlive' }, STREAM_OPEN_TIMEOUT_MS)), 'YAMUX_OPEN_TIMEOUT')
 })
 
-test('FrameParser and stepYamux() report only YAMUX_ errors on corrupted bytes', () => {
+test('FrameParser and applyYamuxInput() report only YAMUX_ errors on corrupted bytes', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 1500; round++) {
     const source = round % 2 === 0 ? clientBytes : serverBytes
@@ -287,6 +296,6 @@ test('FrameParser and stepYamux() report only YAMUX_ errors on corrupted bytes',
     } catch (error) {
       assert.ok(error instanceof HanseError && error.code === 'YAMUX_PROTOCOL', String(error))
     }
-    assert.ok(state.streams.size <= MAX_STREAMS)
+    assert.ok(state.streams.size <= MAX_STREAMS_PER_SESSION)
   }
 })

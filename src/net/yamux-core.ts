@@ -1,21 +1,21 @@
 /**
  * The yamux session state machine: how each frame and each local operation changes the state, and which frames to send.
  *
- * `stepYamux(state, input, nowMs)` mutates `state` and returns effects. It uses no socket, clock or Duplex;
+ * `applyYamuxInput(state, input, nowMs)` mutates `state` and returns effects. It uses no socket, clock or Duplex;
  * yamux-session.ts drives it. It implements flow-control windows, half-close, resets, GoAway and keepalive.
  *
  * Source: yamux specification, version 0; docs/protocol/rpc.md §3.
  */
 import type { HanseError } from '#base'
 import { netError } from './errors.ts'
-import { FLAG, FRAME, type FrameHeader, GO_AWAY } from './yamux-frame.ts'
+import { FRAME_FLAG, FRAME_TYPE, type FrameHeader, GO_AWAY_CODE } from './yamux-frame.ts'
 import {
   ACCEPT_BACKLOG,
   INITIAL_WINDOW_BYTES,
   KEEPALIVE_TIMEOUT_MS,
   MAX_FRAME_PAYLOAD_BYTES,
   MAX_STREAM_ID,
-  MAX_STREAMS,
+  MAX_STREAMS_PER_SESSION,
   MAX_WINDOW_BYTES,
   STREAM_OPEN_TIMEOUT_MS,
   type StreamState,
@@ -25,7 +25,7 @@ import {
 } from './yamux-state.ts'
 
 /** Applies one input to the state in place, and returns the effects for the caller to perform in order. */
-export function stepYamux(state: YamuxState, input: YamuxInput, nowMs: number): YamuxEffect[] {
+export function applyYamuxInput(state: YamuxState, input: YamuxInput, nowMs: number): YamuxEffect[] {
   const out: YamuxEffect[] = []
   switch (input.type) {
     case 'header':
@@ -48,7 +48,7 @@ export function stepYamux(state: YamuxState, input: YamuxInput, nowMs: number): 
       break
     case 'reset':
       if (!forget(state, input.stream)) break
-      out.push(control(FRAME.windowUpdate, FLAG.rst, input.stream))
+      out.push(control(FRAME_TYPE.windowUpdate, FRAME_FLAG.rst, input.stream))
       break
     case 'goAway':
       onLocalGoAway(state, out)
@@ -57,7 +57,7 @@ export function stepYamux(state: YamuxState, input: YamuxInput, nowMs: number): 
       onLocalGoAway(state, out)
       if (state.goAwayPing !== undefined) break
       state.goAwayPing = nextPing(state)
-      out.push(control(FRAME.ping, FLAG.syn, 0, state.goAwayPing))
+      out.push(control(FRAME_TYPE.ping, FRAME_FLAG.syn, 0, state.goAwayPing))
       break
     case 'keepAlive':
       onKeepAlive(state, nowMs, out)
@@ -94,24 +94,24 @@ function fatal(out: YamuxEffect[], reason: string): void {
 }
 
 function onHeader(state: YamuxState, header: FrameHeader, nowMs: number, out: YamuxEffect[]) {
-  if (header.type === FRAME.ping) return onPing(state, header, nowMs, out)
-  if (header.type === FRAME.goAway) return onGoAway(state, header, out)
+  if (header.type === FRAME_TYPE.ping) return onPing(state, header, nowMs, out)
+  if (header.type === FRAME_TYPE.goAway) return onGoAway(state, header, out)
   if (header.stream === 0) return fatal(out, 'data on stream 0')
-  if ((header.flags & FLAG.syn) !== 0 && !onSyn(state, header, out)) return
+  if ((header.flags & FRAME_FLAG.syn) !== 0 && !onSyn(state, header, out)) return
   const stream = state.streams.get(header.stream)
   if (!stream) return
-  if ((header.flags & FLAG.ack) !== 0 && stream.unackedSinceMs !== undefined) {
+  if ((header.flags & FRAME_FLAG.ack) !== 0 && stream.unackedSinceMs !== undefined) {
     stream.unackedSinceMs = undefined
     state.unacked--
     out.push({ type: 'acknowledged', stream: header.stream })
   }
-  if ((header.flags & FLAG.rst) !== 0) {
+  if ((header.flags & FRAME_FLAG.rst) !== 0) {
     const refused = stream.unackedSinceMs !== undefined
     forget(state, header.stream)
     out.push({ type: 'remoteReset', stream: header.stream, refused })
     return
   }
-  if (header.type === FRAME.windowUpdate) {
+  if (header.type === FRAME_TYPE.windowUpdate) {
     stream.sendWindow = Math.min(stream.sendWindow + header.length, MAX_WINDOW_BYTES)
     flush(header.stream, stream, out)
   } else if (header.length > stream.recvWindow) {
@@ -122,8 +122,8 @@ function onHeader(state: YamuxState, header: FrameHeader, nowMs: number, out: Ya
     if (header.length > 0 && stream.finReceived) return fatal(out, `data after the end of stream ${header.stream}`)
     stream.recvWindow -= header.length
   }
-  const complete = header.type !== FRAME.data || header.length === 0
-  if ((header.flags & FLAG.fin) !== 0 && complete) onRemoteFin(state, header.stream, stream, out)
+  const complete = header.type !== FRAME_TYPE.data || header.length === 0
+  if ((header.flags & FRAME_FLAG.fin) !== 0 && complete) onRemoteFin(state, header.stream, stream, out)
 }
 
 /** Accepts or rejects a stream that the peer opens. @returns false if the rest of the frame must be ignored */
@@ -139,13 +139,13 @@ function onSyn(state: YamuxState, header: FrameHeader, out: YamuxEffect[]): bool
   }
   // A stream that the peer opened before it received our GoAway is still accepted, because its request may not be safe
   // to retry.
-  if (!state.accepting || state.streams.size >= MAX_STREAMS) {
+  if (!state.accepting || state.streams.size >= MAX_STREAMS_PER_SESSION) {
     state.refused++
-    out.push(control(FRAME.windowUpdate, FLAG.rst, header.stream))
+    out.push(control(FRAME_TYPE.windowUpdate, FRAME_FLAG.rst, header.stream))
     return false
   }
   state.streams.set(header.stream, newStream(undefined))
-  out.push(control(FRAME.windowUpdate, FLAG.ack, header.stream))
+  out.push(control(FRAME_TYPE.windowUpdate, FRAME_FLAG.ack, header.stream))
   out.push({ type: 'accepted', stream: header.stream })
   return true
 }
@@ -158,7 +158,7 @@ function onPayload(
   const stream = state.streams.get(header.stream)
   if (!stream) return
   out.push({ type: 'data', stream: header.stream, bytes: piece })
-  if (last && (header.flags & FLAG.fin) !== 0) onRemoteFin(state, header.stream, stream, out)
+  if (last && (header.flags & FRAME_FLAG.fin) !== 0) onRemoteFin(state, header.stream, stream, out)
 }
 
 function onRemoteFin(state: YamuxState, id: number, stream: StreamState, out: YamuxEffect[]) {
@@ -175,12 +175,12 @@ function finishIfDone(state: YamuxState, id: number, stream: StreamState, out: Y
 }
 
 function onPing(state: YamuxState, header: FrameHeader, nowMs: number, out: YamuxEffect[]) {
-  if ((header.flags & FLAG.syn) !== 0) {
-    out.push(control(FRAME.ping, FLAG.ack, 0, header.length))
-  } else if ((header.flags & FLAG.ack) !== 0 && state.ping?.id === header.length) {
+  if ((header.flags & FRAME_FLAG.syn) !== 0) {
+    out.push(control(FRAME_TYPE.ping, FRAME_FLAG.ack, 0, header.length))
+  } else if ((header.flags & FRAME_FLAG.ack) !== 0 && state.ping?.id === header.length) {
     out.push({ type: 'pong', roundTripMs: nowMs - state.ping.sentAtMs })
     state.ping = undefined
-  } else if ((header.flags & FLAG.ack) !== 0 && state.goAwayPing === header.length) {
+  } else if ((header.flags & FRAME_FLAG.ack) !== 0 && state.goAwayPing === header.length) {
     out.push({ type: 'goAwayHeard' })
   }
 }
@@ -188,7 +188,7 @@ function onPing(state: YamuxState, header: FrameHeader, nowMs: number, out: Yamu
 function onLocalGoAway(state: YamuxState, out: YamuxEffect[]) {
   if (state.localGoAway) return
   state.localGoAway = true
-  out.push(control(FRAME.goAway, 0, 0, GO_AWAY.normal))
+  out.push(control(FRAME_TYPE.goAway, 0, 0, GO_AWAY_CODE.normal))
 }
 
 function nextPing(state: YamuxState): number {
@@ -198,8 +198,8 @@ function nextPing(state: YamuxState): number {
 }
 
 function onGoAway(state: YamuxState, header: FrameHeader, out: YamuxEffect[]) {
-  if (header.length !== GO_AWAY.normal) {
-    const reason = header.length === GO_AWAY.protocolError ? 'a protocol error' : `error ${header.length}`
+  if (header.length !== GO_AWAY_CODE.normal) {
+    const reason = header.length === GO_AWAY_CODE.protocolError ? 'a protocol error' : `error ${header.length}`
     return fatal(out, `the peer reports ${reason}`)
   }
   state.remoteGoAway = true
@@ -210,13 +210,14 @@ function onOpen(state: YamuxState, nowMs: number, out: YamuxEffect[]) {
   const refuse = (error: HanseError) => out.push({ type: 'openRefused', error })
   if (state.remoteGoAway) return void refuse(netError('YAMUX_GO_AWAY', { by: 'remote' }))
   if (state.localGoAway || state.nextId > MAX_STREAM_ID) return void refuse(netError('YAMUX_GO_AWAY', { by: 'this' }))
-  if (state.streams.size >= MAX_STREAMS) return void refuse(netError('YAMUX_STREAMS', { limit: MAX_STREAMS }))
+  if (state.streams.size >= MAX_STREAMS_PER_SESSION)
+    return void refuse(netError('YAMUX_STREAMS', { limit: MAX_STREAMS_PER_SESSION }))
   if (state.unacked >= ACCEPT_BACKLOG) return void refuse(netError('YAMUX_STREAMS', { limit: ACCEPT_BACKLOG }))
   const id = state.nextId
   state.nextId += 2
   state.unacked++
   state.streams.set(id, newStream(nowMs))
-  out.push(control(FRAME.windowUpdate, FLAG.syn, id), { type: 'opened', stream: id })
+  out.push(control(FRAME_TYPE.windowUpdate, FRAME_FLAG.syn, id), { type: 'opened', stream: id })
 }
 
 function onWrite(state: YamuxState, id: number, bytes: Buffer, out: YamuxEffect[]) {
@@ -233,7 +234,7 @@ function flush(id: number, stream: StreamState, out: YamuxEffect[]): void {
     const payload = stream.pending.subarray(0, Math.min(stream.sendWindow, MAX_FRAME_PAYLOAD_BYTES))
     stream.sendWindow -= payload.length
     stream.pending = stream.pending.subarray(payload.length)
-    out.push({ type: 'send', header: { type: FRAME.data, flags: 0, stream: id, length: payload.length }, payload })
+    out.push({ type: 'send', header: { type: FRAME_TYPE.data, flags: 0, stream: id, length: payload.length }, payload })
   }
   if (stream.pending.length > 0) return
   stream.pending = undefined
@@ -247,7 +248,7 @@ function onConsumed(state: YamuxState, id: number, bytes: number, out: YamuxEffe
   stream.consumed += bytes
   if (stream.consumed < INITIAL_WINDOW_BYTES / 2 || stream.finReceived) return
   stream.recvWindow += stream.consumed
-  out.push(control(FRAME.windowUpdate, 0, id, stream.consumed))
+  out.push(control(FRAME_TYPE.windowUpdate, 0, id, stream.consumed))
   stream.consumed = 0
 }
 
@@ -260,7 +261,7 @@ function onEnd(state: YamuxState, id: number, out: YamuxEffect[]) {
   if (!stream || stream.finSent) return
   stream.ending = true
   stream.finSent = true
-  out.push(control(FRAME.windowUpdate, FLAG.fin, id))
+  out.push(control(FRAME_TYPE.windowUpdate, FRAME_FLAG.fin, id))
   finishIfDone(state, id, stream, out)
 }
 
@@ -277,5 +278,5 @@ function onKeepAlive(state: YamuxState, nowMs: number, out: YamuxEffect[]) {
   }
   if (state.ping) return
   state.ping = { id: nextPing(state), sentAtMs: nowMs }
-  out.push(control(FRAME.ping, FLAG.syn, 0, state.ping.id))
+  out.push(control(FRAME_TYPE.ping, FRAME_FLAG.syn, 0, state.ping.id))
 }

@@ -11,11 +11,11 @@ import { netError } from './errors.ts'
 export const YAMUX_HEADER_BYTES = 12
 export const YAMUX_VERSION = 0
 
-export const FRAME = { data: 0, windowUpdate: 1, ping: 2, goAway: 3 } as const
+export const FRAME_TYPE = { data: 0, windowUpdate: 1, ping: 2, goAway: 3 } as const
 /** The type of a frame, one of the values of FRAME. */
-export type FrameType = (typeof FRAME)[keyof typeof FRAME]
-export const FLAG = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
-export const GO_AWAY = { normal: 0, protocolError: 1, internalError: 2 } as const
+export type FrameType = (typeof FRAME_TYPE)[keyof typeof FRAME_TYPE]
+export const FRAME_FLAG = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
+export const GO_AWAY_CODE = { normal: 0, protocolError: 1, internalError: 2 } as const
 
 /** A frame header. The meaning of `length` depends on the type. */
 export interface FrameHeader {
@@ -41,7 +41,7 @@ export function encodeFrameHeader({ type, flags, stream, length }: FrameHeader):
 }
 
 function isFrameType(value: number | undefined): value is FrameType {
-  return value !== undefined && value <= FRAME.goAway
+  return value !== undefined && value <= FRAME_TYPE.goAway
 }
 
 /** Decodes a 12-byte frame header. @throws YAMUX_PROTOCOL for an unsupported version or an unknown type */
@@ -109,7 +109,7 @@ export class FrameParser {
   #headerDone(): void {
     this.#partialBytes = 0
     const header = decodeFrameHeader(this.#partial)
-    if (header.type === FRAME.data && header.length > 0) {
+    if (header.type === FRAME_TYPE.data && header.length > 0) {
       this.#header = header
       this.#payloadLeft = header.length
     }

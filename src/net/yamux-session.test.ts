@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { after, test } from 'node:test'
-import { codeOf, ManualClock, seededRandom } from '#base'
+import { errorCodeOf, ManualClock, seededRandom } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import { MAX_QUEUED_CONTROL_BYTES, YamuxSession, type YamuxSessionOptions } from './yamux-session.ts'
-import { ACCEPT_BACKLOG, MAX_STREAMS } from './yamux-state.ts'
+import { ACCEPT_BACKLOG, MAX_STREAMS_PER_SESSION } from './yamux-state.ts'
 import { HALF_CLOSED_TIMEOUT_MS, type YamuxStream } from './yamux-stream.ts'
 
 const opened: (Server | Socket)[] = []
@@ -107,7 +107,7 @@ test('YamuxSession: destroying a stream resets it on the other side with YAMUX_R
   const stream = await client.openStream()
   stream.write('x')
   stream.destroy()
-  assert.equal(codeOf(await promise), 'YAMUX_RESET')
+  assert.equal(errorCodeOf(await promise), 'YAMUX_RESET')
   assert.equal(server.streamCount, 0)
   client.close()
 })
@@ -179,7 +179,7 @@ test('YamuxSession closes when a keep-alive ping is not acknowledged', async () 
   clock.advance(30_000)
   assert.ok(!session.closed)
   clock.advance(10_200)
-  assert.equal(codeOf(await closed.promise), 'YAMUX_KEEPALIVE')
+  assert.equal(errorCodeOf(await closed.promise), 'YAMUX_KEEPALIVE')
   assert.ok(stream.destroyed)
 })
 
@@ -210,16 +210,16 @@ test('YamuxSession resets a half-closed stream that the other side never closes'
   client.destroy()
 })
 
-test('YamuxSession refuses streams above MAX_STREAMS by a reset and stays alive', async () => {
+test('YamuxSession refuses streams above MAX_STREAMS_PER_SESSION by a reset and stays alive', async () => {
   const { client, server } = await pair((stream) => stream.resume())
   const streams = []
-  for (let n = 0; n < MAX_STREAMS; n++) streams.push(await client.openStream())
+  for (let n = 0; n < MAX_STREAMS_PER_SESSION; n++) streams.push(await client.openStream())
   await assert.rejects(client.openStream(), { code: 'YAMUX_STREAMS' })
   assert.ok(!client.closed && !server.closed)
   streams[0]?.destroy()
   const again = await client.openStream()
   again.write('x')
-  assert.ok(again.id > MAX_STREAMS)
+  assert.ok(again.id > MAX_STREAMS_PER_SESSION)
   client.close()
 })
 
@@ -229,7 +229,7 @@ test('YamuxSession closes the session on garbage, with the reason', async () => 
   new YamuxSession(near, { role: 'server', onClose: closed.resolve })
   far.on('error', () => {})
   far.write('GET / HTTP/1.1\r\n\r\n')
-  assert.equal(codeOf(await closed.promise), 'YAMUX_PROTOCOL')
+  assert.equal(errorCodeOf(await closed.promise), 'YAMUX_PROTOCOL')
 })
 
 test('YamuxSession closes when the peer floods pings and reads no responses', async () => {
@@ -239,7 +239,7 @@ test('YamuxSession closes when the peer floods pings and reads no responses', as
   const pings = Buffer.alloc(12 * 5000)
   for (let at = 0; at < pings.length; at += 12) pings.set([0, 2, 0, 1], at)
   for (let bytes = 0; bytes < MAX_QUEUED_CONTROL_BYTES * 2; bytes += pings.length) stuck.push(pings)
-  assert.equal(codeOf(await closed.promise), 'YAMUX_FLOOD')
+  assert.equal(errorCodeOf(await closed.promise), 'YAMUX_FLOOD')
   assert.ok(stuck.writableLength < MAX_QUEUED_CONTROL_BYTES * 2)
 })
 
@@ -247,6 +247,6 @@ test('YamuxSession fails a write that waits for the window when its stream is re
   const { client } = await pair((stream) => setImmediate(() => stream.destroy()))
   const stream = await client.openStream()
   const failed = new Promise((resolve) => stream.write(Buffer.alloc(1024 * 1024), resolve))
-  assert.equal(codeOf(await failed), 'YAMUX_RESET')
+  assert.equal(errorCodeOf(await failed), 'YAMUX_RESET')
   client.close()
 })

@@ -12,12 +12,19 @@ import type { Duplex } from 'node:stream'
 import { type Clock, type HanseError, systemClock, type Timer } from '#base'
 import { netError } from './errors.ts'
 import type { RequestMemoryBudget, RequestMemoryOwner } from './request-memory.ts'
-import { stepYamux } from './yamux-core.ts'
-import { encodeFrameHeader, FLAG, FRAME, type FrameHeader, FrameParser, GO_AWAY } from './yamux-frame.ts'
+import { applyYamuxInput } from './yamux-core.ts'
+import {
+  encodeFrameHeader,
+  FRAME_FLAG,
+  FRAME_TYPE,
+  type FrameHeader,
+  FrameParser,
+  GO_AWAY_CODE,
+} from './yamux-frame.ts'
 import {
   ACCEPT_BACKLOG,
   KEEPALIVE_TIMEOUT_MS,
-  MAX_STREAMS,
+  MAX_STREAMS_PER_SESSION,
   newYamuxState,
   type YamuxEffect,
   type YamuxInput,
@@ -97,7 +104,7 @@ export class YamuxSession implements RequestMemoryOwner {
     this.#state = newYamuxState(options.role)
     this.#parser = new FrameParser({
       onHeader: (header) => {
-        if ((header.flags & FLAG.syn) !== 0) this.#state.accepting = options.accepting?.() ?? true
+        if ((header.flags & FRAME_FLAG.syn) !== 0) this.#state.accepting = options.accepting?.() ?? true
         this.#step({ type: 'header', header })
       },
       onPayload: (header, piece, last) => this.#step({ type: 'payload', header, piece, last }),
@@ -142,7 +149,8 @@ export class YamuxSession implements RequestMemoryOwner {
 
   #acknowledgement(signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted()
-    if (this.#openWaiters.length >= MAX_STREAMS) throw netError('YAMUX_STREAMS', { limit: MAX_STREAMS })
+    if (this.#openWaiters.length >= MAX_STREAMS_PER_SESSION)
+      throw netError('YAMUX_STREAMS', { limit: MAX_STREAMS_PER_SESSION })
     return new Promise((resolve, reject) => {
       const onAbort = () => {
         const at = this.#openWaiters.indexOf(wake)
@@ -227,7 +235,7 @@ export class YamuxSession implements RequestMemoryOwner {
 
   #fail(error: Error): void {
     if (this.#closed) return
-    this.#send({ type: FRAME.goAway, flags: 0, stream: 0, length: GO_AWAY.protocolError }, undefined)
+    this.#send({ type: FRAME_TYPE.goAway, flags: 0, stream: 0, length: GO_AWAY_CODE.protocolError }, undefined)
     this.#uncork()
     this.#connection.end()
     this.destroy(error)
@@ -235,7 +243,7 @@ export class YamuxSession implements RequestMemoryOwner {
 
   #step(input: YamuxInput): void {
     if (this.#closed) return
-    for (const effect of stepYamux(this.#state, input, this.clock.nowMs())) this.#apply(effect)
+    for (const effect of applyYamuxInput(this.#state, input, this.clock.nowMs())) this.#apply(effect)
   }
 
   #apply(effect: YamuxEffect) {

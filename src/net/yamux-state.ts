@@ -13,7 +13,7 @@ export const MAX_FRAME_PAYLOAD_BYTES = 64 * 1024
 /** Maximum stream opens that the peer has not yet acknowledged. */
 export const ACCEPT_BACKLOG = 256
 /** Maximum streams per session, inbound and outbound combined. */
-export const MAX_STREAMS = 1024
+export const MAX_STREAMS_PER_SESSION = 1024
 /** The session is closed if a stream open is not acknowledged within this time. */
 export const STREAM_OPEN_TIMEOUT_MS = 75_000
 /** The session is closed if a ping is not acknowledged within this time. */
@@ -51,7 +51,7 @@ export interface YamuxState {
   accepting: boolean
   ping: { readonly id: number; readonly sentAtMs: number } | undefined
   nextPing: number
-  /** The number of inbound streams refused, because of MAX_STREAMS or while not accepting. */
+  /** The number of inbound streams refused, because of MAX_STREAMS_PER_SESSION or while not accepting. */
   refused: number
 }
 

@@ -13,7 +13,7 @@ import { appendChunk } from './chunks.ts'
 export const HALF_CLOSED_TIMEOUT_MS = 300_000
 
 /** The session interface that a stream depends on. */
-export interface StreamOwner {
+export interface YamuxStreamOwner {
   readonly clock: Clock
   writeStream(id: number, bytes: Buffer, done: (error?: Error | null) => void): void
   consumedStream(id: number, bytes: number): void
@@ -26,7 +26,7 @@ export interface StreamOwner {
 /** A stream of a session. Destroying an unfinished stream sends a reset to the peer. */
 export class YamuxStream extends Duplex {
   readonly id: number
-  readonly #owner: StreamOwner
+  readonly #owner: YamuxStreamOwner
   readonly #waiting: Buffer[] = []
   #unreadBytes = 0
   #reportedBytes = 0
@@ -34,7 +34,7 @@ export class YamuxStream extends Duplex {
   #remoteEnded = false
   #halfClosed: Timer | undefined
 
-  constructor(id: number, owner: StreamOwner) {
+  constructor(id: number, owner: YamuxStreamOwner) {
     super({ allowHalfOpen: true, readableHighWaterMark: 64 * 1024, writableHighWaterMark: 64 * 1024 })
     this.id = id
     this.#owner = owner

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
 import {
-  ADDITIONAL_PROXIES_CONFIG,
+  ADDITIONAL_PROXIES_CONFIG_KEY,
   inboundServices,
   MAX_ADDITIONAL_PROXIES,
-  POD_MANAGED_BY,
+  POD_MANAGED_BY_META_VALUE,
   type ProxyConfig,
 } from '#mesh'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -21,10 +21,10 @@ const PRIMARY = { id: 'primary', node: NODE }
 const sidecar = (ID: string, service: string, proxy: Partial<ConnectProxyConfig> = {}, uid = 'uid-1') =>
   NodeService.of({
     ...{ Kind: 'connect-proxy', ID, Service: `${service}-sidecar-proxy`, Address: '10.0.0.2', Port: 20_000 },
-    Meta: { 'managed-by': POD_MANAGED_BY, 'pod-uid': uid, 'k8s-namespace': 'default' },
+    Meta: { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': uid, 'k8s-namespace': 'default' },
     Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, LocalServicePort: 80, ...proxy }),
   })
-const listing = (...ids: readonly string[]) => ({ Config: { [ADDITIONAL_PROXIES_CONFIG]: [...ids] } })
+const listing = (...ids: readonly string[]) => ({ Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [...ids] } })
 
 function sidecarConfig(proxyConfig: ProxyConfig) {
   assert.ok(proxyConfig.Kind === 'connect-proxy')

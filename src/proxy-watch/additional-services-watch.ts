@@ -2,10 +2,10 @@
  * Watches the inbound inputs of a sidecar's additional registrations: defaults, intentions and leaf certificates.
  */
 import type { NodeService } from '#codec'
-import { entrySource } from '#endpoints'
-import { type AdditionalServiceInputs, matchIntentions, type ProxyLeaf, resolveServiceConfig } from '#mesh'
+import { configEntrySourceForReads } from '#endpoints'
+import { type AdditionalServiceInputs, matchIntentions, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
-import { LeafWatch } from './leaf-watch.ts'
+import { LeafCertWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { type StateWatch, type WatchHandle, WatchMap } from './watches.ts'
@@ -19,23 +19,23 @@ const LEAF_WAIT_MS = 2_000
  * Placeholder for a certificate that is not issued yet. The service's filter chains are still rendered, and Envoy keeps
  * using any certificate that it received from another Hanse server.
  */
-const NO_LEAF: ProxyLeaf = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
+const NO_LEAF: ProxyLeafCertificate = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
 
 type Entries = Omit<AdditionalServiceInputs, 'leaf'>
 
 /** The protocol in a service's own service-defaults entry; empty if there is none. */
-export const serviceProtocolOf = (tx: ReadTx, { Proxy: own }: NodeService): string =>
+export const readServiceDefaultsProtocol = (tx: ReadTx, { Proxy: own }: NodeService): string =>
   tx.configEntries.get('service-defaults', own.DestinationServiceName)?.Protocol ?? ''
 
 /** The watches for the additional registrations of one sidecar. */
 export class AdditionalServicesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #entries = new WatchMap<StateWatch<Entries>>()
-  readonly #leafs: LeafWatch
+  readonly #leafs: LeafCertWatch
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#leafs = new LeafWatch(factory)
+    this.#leafs = new LeafCertWatch(factory)
   }
 
   /**
@@ -66,11 +66,16 @@ export class AdditionalServicesWatch implements WatchHandle {
 
 function entriesOf(tx: ReadTx, proxy: NodeService): Entries {
   const service = proxy.Proxy.DestinationServiceName
-  const intentions = matchIntentions(entrySource(tx), { by: 'destination', name: service })
+  const intentions = matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: service })
   return {
     proxy,
-    defaults: resolveServiceConfig(entrySource(tx), { service, mode: '', meshGatewayMode: '', upstreams: [] }),
-    serviceProtocol: serviceProtocolOf(tx, proxy),
+    defaults: resolveServiceConfig(configEntrySourceForReads(tx), {
+      service,
+      mode: '',
+      meshGatewayMode: '',
+      upstreams: [],
+    }),
+    serviceProtocol: readServiceDefaultsProtocol(tx, proxy),
     intentions,
     jwtProviders: jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
   }

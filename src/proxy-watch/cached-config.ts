@@ -3,7 +3,7 @@
  * Rebuilds the config when an input changes.
  */
 import { createHash } from 'node:crypto'
-import { meshError, type ProxyConfig, type ProxyIssuerPolicy, proxyConfigJson, withIssuerPolicy } from '#mesh'
+import { meshError, type ProxyConfig, type ProxyIssuerPolicy, proxyConfigToJson, withIssuerPolicy } from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
@@ -27,7 +27,7 @@ export class ProxyConfigSnapshot {
 
   /** The config as a JSON value. */
   get json(): unknown {
-    this.#json ??= proxyConfigJson(this.proxyConfig)
+    this.#json ??= proxyConfigToJson(this.proxyConfig)
     return this.#json
   }
 

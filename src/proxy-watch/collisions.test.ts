@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ConfigEntryRequest, ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
 import { configEntry } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
@@ -45,14 +45,14 @@ async function datacenter(context: TestContext) {
         await dc1.state.write((tx) =>
           'ID' in record
             ? tx.putService(NODE, record)
-            : tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(record))),
+            : tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(record))),
         )
         while (await assignVirtualIps(dc1.state)) {}
       }
     },
     /** Writes an entry through the RPC endpoint, with validation. */
     write(body: object) {
-      const Entry = entryFromValue(body)
+      const Entry = decodeEntryValue(body)
       const args = { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Op: 'upsert', Datacenter: 'dc1', Entry }
       return dc1.endpoints.call(configEntry.apply, args, {})
     },

@@ -4,7 +4,7 @@
  */
 import type { Clock, Logger, Random } from '#base'
 import type { IssuedCert } from '#codec'
-import type { Endpoints } from '#endpoints'
+import type { RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** The server that builds proxy configs. */
@@ -19,7 +19,7 @@ export interface ProxyWatchServer {
 }
 
 /** Leaf certificates of services, issued and renewed by this server. */
-export interface LeafSource {
+export interface LeafCertSource {
   /**
    * Blocking query for a service's leaf certificate. Resolves when the certificate's index exceeds `minIndex`, or with
    * the current certificate on timeout.
@@ -45,8 +45,8 @@ export interface SidecarPresenceTracker {
 /** The sources that proxy config inputs are read from. */
 export interface ProxyWatchDependencies {
   readonly state: State
-  readonly endpoints: Endpoints
-  readonly leafs: LeafSource
+  readonly endpoints: RpcEndpoints
+  readonly leafs: LeafCertSource
   readonly presence: SidecarPresenceTracker
   readonly clock: Clock
   readonly random: Random

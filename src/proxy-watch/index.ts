@@ -5,7 +5,12 @@
 export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
-export { type NamedProxy, type ProxyConfigOptions, ProxyConfigWatcher, type ProxyName } from './proxy-config-watcher.ts'
+export {
+  type ProxyConfigOptions,
+  ProxyConfigWatcher,
+  type ProxyRef,
+  type RegisteredProxyRef,
+} from './proxy-config-watcher.ts'
 export type { ProxySubscriber } from './subscribers.ts'
 export type { TrustLedgerSession } from './trust-ledger.ts'
 export { ProxyTrustReporter } from './trust-report.ts'

@@ -9,29 +9,29 @@
  * - leaf certificate and roots: this server's certificates and the CA
  */
 import type { Authorizer } from '#acl'
-import { trustDomainOf } from '#ca'
-import type { Mesh, ServiceConfigResponse } from '#codec'
-import { clusterSetService, entrySource, gatewayLinks } from '#endpoints'
+import { trustDomainForClusterId } from '#ca'
+import type { MeshConfigEntry, ServiceConfigResponse } from '#codec'
+import { configEntrySourceForReads, findClusterSetService, listGatewayLinks } from '#endpoints'
 import {
-  apiGatewayListeners,
-  apiGatewayPlan,
   buildIngressConfig,
+  createRouteTargetResolver,
   type IngressConfig,
   type IngressPlan,
-  ingressPlan,
   instanceLocality,
   isConfiguredByKubernetesGateway,
   isMissingBackend,
-  kubernetesGatewayPlan,
   localityWarnings,
+  planApiGateway,
+  planIngressGateway,
+  planKubernetesGateway,
   rankEndpointsByLocality,
+  readApiGatewayListeners,
   resolveServiceConfig,
-  routeTargetResolver,
   type UpstreamContext,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
-import { LeafWatch } from './leaf-watch.ts'
+import { LeafCertWatch } from './leaf-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import type { StateWatch } from './watches.ts'
@@ -41,10 +41,10 @@ export class IngressWatch {
   readonly #factory: WatchFactory
   readonly #caRoots: StateWatch<StoredRoots | undefined>
   readonly #defaults: StateWatch<ServiceConfigResponse>
-  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #mesh: StateWatch<MeshConfigEntry | undefined>
   readonly #plan: StateWatch<IngressPlan>
   readonly #upstreams: UpstreamWatch
-  readonly #leafs: LeafWatch
+  readonly #leafs: LeafCertWatch
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -53,7 +53,7 @@ export class IngressWatch {
     this.#mesh = factory.stateWatch()
     this.#plan = factory.stateWatch()
     this.#upstreams = new UpstreamWatch(factory)
-    this.#leafs = new LeafWatch(factory)
+    this.#leafs = new LeafCertWatch(factory)
   }
 
   /**
@@ -65,9 +65,14 @@ export class IngressWatch {
     const { datacenter } = this.#factory.here
     const { allows, key } = await this.#factory.permissions()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
-    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
-      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+      resolveServiceConfig(configEntrySourceForReads(tx), {
+        service: proxy.Service,
+        mode: '',
+        meshGatewayMode: '',
+        upstreams: [],
+      }),
     )
     const context = { datacenter, trustDomain, proxy, defaults, node }
     const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) => planOf(tx, kind, context, allows))
@@ -101,16 +106,18 @@ function planOf(
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
-    const [entries, gateway] = [entrySource(tx), tx.kubernetesGateways.get(name)]
+    const [entries, gateway] = [configEntrySourceForReads(tx), tx.kubernetesGateways.get(name)]
     if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
-      return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entries, name) })
+      return planApiGateway({ ...context, listeners: readApiGatewayListeners(entries, name) })
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
-    const resolve = routeTargetResolver(context, tx, (service) => clusterSetService(tx, context.datacenter, service))
+    const resolve = createRouteTargetResolver(context, tx, (service) =>
+      findClusterSetService(tx, context.datacenter, service),
+    )
     const permitted = withoutUnauthorizedPrivateKeys(gateway, allows)
-    const plan = kubernetesGatewayPlan({ ...context, gateway: permitted.gateway, routes, entries, resolve })
+    const plan = planKubernetesGateway({ ...context, gateway: permitted.gateway, routes, entries, resolve })
     return { ...plan, unsupported: [...plan.unsupported, ...permitted.warnings] }
   }
-  const links = gatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
-  return ingressPlan({ ...context, entry: tx.configEntries.get(kind, name), links })
+  const links = listGatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
+  return planIngressGateway({ ...context, entry: tx.configEntries.get(kind, name), links })
 }

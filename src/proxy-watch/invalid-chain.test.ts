@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
@@ -24,7 +24,7 @@ test('an upstream whose chain becomes invalid keeps its last valid chain, and in
   await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   const told = async (...entries: readonly Record<string, unknown>[]) => {
     await dc1.state.write((tx) => {
-      for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+      for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
     })
     const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
     assert.ok(proxyConfig.Kind === 'connect-proxy')
@@ -51,7 +51,7 @@ test('an upstream whose chain is invalid from the start has no endpoints, and in
   await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   const told = async (...entries: readonly Record<string, unknown>[]) => {
     await dc1.state.write((tx) => {
-      for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+      for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
     })
     const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
     assert.ok(proxyConfig.Kind === 'connect-proxy')

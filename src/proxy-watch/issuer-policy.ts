@@ -2,13 +2,13 @@
  * Reads the issuer policy for proxies from the federation's trust record.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { IdentityMemo } from '#base'
-import { isFormerMember, issuerPolicyOf } from '#ca'
+import { ObjectIdentityMemo } from '#base'
+import { isFormerFederationMember, issuerPolicyFromTrustRecord } from '#ca'
 import type { FederationTrust } from '#codec'
 import type { ProxyIssuerPolicy } from '#mesh'
 import type { ReadTx, State } from '#state'
 
-const latest = new IdentityMemo<{ trust: FederationTrust | undefined; policy: ProxyIssuerPolicy | null }>()
+const latest = new ObjectIdentityMemo<{ trust: FederationTrust | undefined; policy: ProxyIssuerPolicy | null }>()
 
 /**
  * Reads the issuer policy, and returns the same object until the policy changes. Most changes of the trust record do
@@ -20,14 +20,14 @@ export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): 
   if (trust === known.trust) return known.policy
   // Apply no policy if this datacenter is no longer in the federation. The trust record then revokes this datacenter's
   // own issuers, but local services must still be able to call each other.
-  const policy = isFormerMember(trust, datacenter) ? null : proxyPolicyOf(trust)
+  const policy = isFormerFederationMember(trust, datacenter) ? null : proxyPolicyOf(trust)
   known.trust = trust
   if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy
   return known.policy
 }
 
 function proxyPolicyOf(trust: FederationTrust | undefined): ProxyIssuerPolicy | null {
-  const policy = issuerPolicyOf(trust)
+  const policy = issuerPolicyFromTrustRecord(trust)
   return (
     policy && {
       Enforced: policy.Enforced,

@@ -1,7 +1,7 @@
 /**
  * Watches the leaf certificates of the services that a proxy represents.
  */
-import type { ProxyLeaf } from '#mesh'
+import type { ProxyLeafCertificate } from '#mesh'
 import type { WatchFactory } from './watch-factory.ts'
 import { type QueryWatch, WatchMap } from './watches.ts'
 
@@ -11,10 +11,10 @@ const FIRST_LEAF_WAIT_MS = 10_000
 const NEXT_LEAF_WAIT_MS = 300_000
 
 /** The leaf certificate watches of one proxy. */
-export class LeafWatch {
+export class LeafCertWatch {
   readonly #factory: WatchFactory
   /** The leaf certificate watches, keyed by service name. */
-  readonly #leafs = new WatchMap<QueryWatch<ProxyLeaf>>()
+  readonly #leafs = new WatchMap<QueryWatch<ProxyLeafCertificate>>()
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -30,16 +30,16 @@ export class LeafWatch {
    *
    * @throws CA_NOT_READY until the CA is initialized
    */
-  get(service: string): Promise<ProxyLeaf> {
+  get(service: string): Promise<ProxyLeafCertificate> {
     return this.#watchOf(service).get()
   }
 
   /** Returns a service's leaf certificate, or undefined if it is not issued within `waitMs`. */
-  getWithTimeout(service: string, waitMs: number): Promise<ProxyLeaf | undefined> {
+  getWithTimeout(service: string, waitMs: number): Promise<ProxyLeafCertificate | undefined> {
     return this.#watchOf(service).getWithTimeout(waitMs)
   }
 
-  #watchOf(service: string): QueryWatch<ProxyLeaf> {
+  #watchOf(service: string): QueryWatch<ProxyLeafCertificate> {
     const { leafs } = this.#factory.dependencies
     return this.#leafs.of(service, () =>
       this.#factory.watchQuery('leaf', async (minIndex, signal) => {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AccessLogs, CheckServiceNode, FederationState, Node, NodeService, ServiceResolver } from '#codec'
-import { entryFromValue, type MeshGatewayProxyConfig, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, type MeshGatewayProxyConfig, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { type Datacenter, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
@@ -89,7 +89,7 @@ test('a mesh gateway config has servers, services, their subsets, and the gatewa
 
   const terminating = dc1.state.write((tx) => {
     const entry = { Kind: 'terminating-gateway', Name: 'exit', Services: [{ Name: 'mail' }] }
-    tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+    tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
     tx.putService(NODE, NodeService.of({ Kind: 'terminating-gateway', ID: 'exit-1', Service: 'exit', Port: 5 }))
   })
   const [seventh] = await Promise.all([gateway(unregistered, sixth.hash), terminating])

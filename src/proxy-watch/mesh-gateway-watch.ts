@@ -10,7 +10,7 @@
  *   the trust domain
  */
 import { foldCase } from '#base'
-import { trustDomainOf } from '#ca'
+import { trustDomainForClusterId } from '#ca'
 import {
   type CheckServiceNode,
   type DatacenterIndexedCheckServiceNodes,
@@ -23,20 +23,20 @@ import {
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, federationState, gatewayLinks, health, internal } from '#endpoints'
+import { configEntrySourceForReads, federationState, health, internal, listGatewayLinks } from '#endpoints'
 import {
-  buildGatewayService,
   buildMeshGatewayConfig,
-  type GatewayService,
+  buildMeshGatewayService,
+  filterToUniqueValidSnis,
   type MeshGatewayProxyConfig,
   type MeshGatewayServiceInputs,
+  type MeshGatewayServiceTarget,
   namedPorts,
   podHostName,
   resolveServiceConfig,
-  withDistinctServerNames,
 } from '#mesh'
 import type { ServiceInstance, StoredRoots } from '#state'
-import { subsetInstances } from './subset-instances.ts'
+import { filterInstancesBySubset } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
 
@@ -59,7 +59,7 @@ export class MeshGatewayWatch {
   readonly #links: StateWatch<readonly GatewayLink[]>
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
   /** The memoized config of each service, keyed by service name. */
-  readonly #services = new WatchMap<Memo<readonly GatewayService[]>>()
+  readonly #services = new WatchMap<Memo<readonly MeshGatewayServiceTarget[]>>()
 
   constructor(factory: WatchFactory) {
     const { datacenter: Datacenter } = factory.here
@@ -88,13 +88,18 @@ export class MeshGatewayWatch {
     const { datacenter, domain } = this.#factory.here
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
-      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+      resolveServiceConfig(configEntrySourceForReads(tx), {
+        service: proxy.Service,
+        mode: '',
+        meshGatewayMode: '',
+        upstreams: [],
+      }),
     )
     const resolvers = this.#resolvers.get([], (tx) => tx.configEntries.ofKind('service-resolver'))
     const links = this.#links.get([], (tx) =>
       tx.configEntries
         .ofKind(TERMINATING_GATEWAY)
-        .flatMap(({ Name }) => gatewayLinks(tx, Name).filter(isTerminatingLink)),
+        .flatMap(({ Name }) => listGatewayLinks(tx, Name).filter(isTerminatingLink)),
     )
     const [servers, sidecars, natives, terminatingGateways, gateways] = await Promise.all([
       this.#servers.get(),
@@ -110,7 +115,7 @@ export class MeshGatewayWatch {
       })),
       ...linkedInstances(terminatingGateways.Nodes ?? [], links),
     ]
-    const trustDomain = caRoots ? trustDomainOf(caRoots.ClusterID) : ''
+    const trustDomain = caRoots ? trustDomainForClusterId(caRoots.ClusterID) : ''
     return buildMeshGatewayConfig({
       datacenter,
       domain,
@@ -136,7 +141,7 @@ export class MeshGatewayWatch {
     inMesh: readonly MeshInstance[],
     resolvers: readonly ServiceResolver[],
     trustDomain: string,
-  ): readonly GatewayService[] {
+  ): readonly MeshGatewayServiceTarget[] {
     // Service names are case-insensitive, as in the catalog and in SNI.
     const spellings = new Map(inMesh.toReversed().map(({ service }) => [foldCase(service), service]))
     const byService = Map.groupBy(inMesh, ({ service }) => spellings.get(foldCase(service)) ?? service)
@@ -153,7 +158,7 @@ export class MeshGatewayWatch {
         .get([trustDomain, resolver, ...records], () => withSubsets(of, instances, resolver))
         .map((target) => ({ SNI: target.SNI, service, target }))
     })
-    return withDistinctServerNames(targets, ({ service }) => service).map(({ target }) => target)
+    return filterToUniqueValidSnis(targets, ({ service }) => service).map(({ target }) => target)
   }
 }
 
@@ -183,13 +188,13 @@ function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
   resolver: ServiceResolver | undefined,
-): readonly GatewayService[] {
+): readonly MeshGatewayServiceTarget[] {
   const all = resolver?.Subsets ?? {}
   // A request without a subset gets the resolver's default subset.
   const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
   const subsets = wanted.map(([subset, definition]) => ({
     ...{ ...of, subset, host: '', onlyPassing: definition?.OnlyPassing ?? false },
-    instances: definition ? subsetInstances(instances, definition.Filter) : instances,
+    instances: definition ? filterInstancesBySubset(instances, definition.Filter) : instances,
   }))
   const everything = { ...of, subset: '', host: '', onlyPassing: false, instances }
   const pods = [...Map.groupBy(instances, podHostName)]
@@ -199,5 +204,5 @@ function withSubsets(
   // A named port without a subset reaches all instances. A caller that wants the default subset includes the subset's
   // name in the SNI.
   const named = [everything, ...subsets.slice(1), ...pods].flatMap((each) => ports.map((port) => ({ ...each, port })))
-  return [...[...subsets, ...pods].map((each) => ({ ...each, port: '' })), ...named].map(buildGatewayService)
+  return [...[...subsets, ...pods].map((each) => ({ ...each, port: '' })), ...named].map(buildMeshGatewayService)
 }

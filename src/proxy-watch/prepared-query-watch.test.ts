@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { HealthCheck, PreparedQuery, PreparedQueryRequest, Upstream } from '#codec'
 import { preparedQuery } from '#endpoints'
-import { POD_UID_META } from '#mesh'
+import { POD_UID_META_KEY } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -69,7 +69,7 @@ test('a sidecar routes to the local or remote results of a prepared query, and t
   await isFound(1, 'dc1')
 
   await dc1.state.write((tx) => {
-    tx.putService(NODE, { ...tx.services.get(NODE, 'api-sidecar-proxy')!, Meta: { [POD_UID_META]: 'uid' } })
+    tx.putService(NODE, { ...tx.services.get(NODE, 'api-sidecar-proxy')!, Meta: { [POD_UID_META_KEY]: 'uid' } })
   })
   await eventually('the SNI selects the service on a pod', async () => {
     clock.advance(1_000)

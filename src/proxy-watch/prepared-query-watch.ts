@@ -4,9 +4,14 @@
 import { HanseError, sleep } from '#base'
 import { PreparedQueryExecuteRequest, type PreparedQueryExecuteResponse, QuerySource } from '#codec'
 import { preparedQuery } from '#endpoints'
-import { type BuiltUpstream, buildQueryUpstream, preparedQueryUpstreams, type UpstreamContext } from '#mesh'
+import {
+  buildPreparedQueryUpstream,
+  preparedQueryUpstreams,
+  type UpstreamContext,
+  type UpstreamWithClusters,
+} from '#mesh'
 import type { WatchFactory } from './watch-factory.ts'
-import { type QueryWatch, REMOTE_INITIAL_WAIT_MS, WatchMap } from './watches.ts'
+import { type QueryWatch, REMOTE_INITIAL_FETCH_TIMEOUT_MS, WatchMap } from './watches.ts'
 
 const POLL_INTERVAL_MS = 10_000
 /**
@@ -39,7 +44,7 @@ export class PreparedQueryWatch {
   }
 
   /** @param node - the sidecar's node, for queries that sort by proximity */
-  build(context: UpstreamContext, node: string): Promise<readonly BuiltUpstream[]> {
+  build(context: UpstreamContext, node: string): Promise<readonly UpstreamWithClusters[]> {
     const wanted = preparedQueryUpstreams(context).map((upstream) => {
       const datacenter = upstream.Datacenter || context.datacenter
       return { upstream, datacenter, key: `${datacenter}/${upstream.DestinationName}` }
@@ -49,8 +54,8 @@ export class PreparedQueryWatch {
       wanted.map(async ({ upstream, datacenter, key }) => {
         const query = this.#queries.of(key, () => this.#poll(upstream.DestinationName, datacenter, node))
         // Limit the wait, because even a local query may fail over to an unreachable datacenter.
-        const found = await query.part.getWithTimeout(REMOTE_INITIAL_WAIT_MS)
-        return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
+        const found = await query.part.getWithTimeout(REMOTE_INITIAL_FETCH_TIMEOUT_MS)
+        return buildPreparedQueryUpstream(context, upstream, found, !found && !query.isFinal)
       }),
     )
   }

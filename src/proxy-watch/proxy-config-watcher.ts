@@ -33,12 +33,12 @@ const PENDING_WAIT_MS = 3_000
 const MAX_IDLE_CONFIGS = 1_000
 
 /** A registered proxy. `node` defaults to this server's node. */
-export type NamedProxy = { readonly id: string; readonly node?: string | undefined }
+export type RegisteredProxyRef = { readonly id: string; readonly node?: string | undefined }
 /**
  * Identifies a proxy. A registered proxy is identified by its ID. A mesh gateway that is not registered yet is
  * identified by its service name.
  */
-export type ProxyName = NamedProxy | { readonly meshGateway: string }
+export type ProxyRef = RegisteredProxyRef | { readonly meshGateway: string }
 
 /** The client that requests a proxy config: its token and abort signal. */
 export interface ProxyConfigClient {
@@ -104,7 +104,7 @@ export class ProxyConfigWatcher {
    *   is not a proxy
    */
   async get(
-    name: ProxyName,
+    name: ProxyRef,
     { isKnown, waitMs, isFirst = false, checksIssuers = false, ...client }: ProxyConfigOptions,
   ): Promise<ProxyConfigSnapshot> {
     const { clock } = this.#dependencies
@@ -134,7 +134,7 @@ export class ProxyConfigWatcher {
    * @throws the same errors as get()
    */
   async *follow(
-    name: ProxyName,
+    name: ProxyRef,
     { signal, token, isEnvoy }: ProxyConfigClient,
     waitMs: () => number,
   ): AsyncGenerator<ProxyConfigSnapshot, void> {
@@ -191,7 +191,10 @@ export class ProxyConfigWatcher {
   }
 
   /** Resolves when the proxy is in the catalog, or when `signal` aborts. */
-  async waitUntilRegistered({ id, node = this.#here.nodeName }: NamedProxy, signal: AbortSignal): Promise<void> {
+  async waitUntilRegistered(
+    { id, node = this.#here.nodeName }: RegisteredProxyRef,
+    signal: AbortSignal,
+  ): Promise<void> {
     for (;;) {
       const changed = new AbortController()
       const { value: service, watch } = this.#dependencies.state.read((tx) => tx.services.get(node, id))
@@ -235,7 +238,7 @@ export class ProxyConfigWatcher {
   }
 
   /** Reads a proxy's registration from the catalog. Throws UNKNOWN_PROXY if it does not exist. */
-  #find(name: ProxyName): StateReadResult<RegisteredProxy> {
+  #find(name: ProxyRef): StateReadResult<RegisteredProxy> {
     return this.#dependencies.state.read((tx) => {
       if ('meshGateway' in name) {
         const service = NodeService.of({ Kind: 'mesh-gateway', Service: name.meshGateway })
@@ -258,7 +261,7 @@ export class ProxyConfigWatcher {
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND, UNKNOWN_PROXY
    */
   async #authorizeCurrent(
-    name: ProxyName,
+    name: ProxyRef,
     { service }: ServiceInstance,
     token: string,
   ): Promise<AclPermissions | undefined> {
@@ -297,7 +300,7 @@ export class ProxyConfigWatcher {
     return isOurs ? this.#dependencies.presence.trackRequest(service.ID) : () => {}
   }
 
-  #acquire(name: ProxyName, token: string, rightsKey: string): CacheEntry {
+  #acquire(name: ProxyRef, token: string, rightsKey: string): CacheEntry {
     const key = `${JSON.stringify(name)} ${token} ${rightsKey}`
     const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }), refCount: 0 }
     this.#cache.set(key, entry)

@@ -13,10 +13,10 @@ import {
   KubernetesServicePort,
   Node,
   NodeService,
-  ServiceParent,
+  ServiceParentRef,
   Upstream,
 } from '#codec'
-import { entryFromValue, POD_NAMESPACE_META, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import { decodeEntryValue, POD_NAMESPACE_META_KEY, type ResolvedUpstream, type SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -39,13 +39,13 @@ const record = (Service: string, address: string, more: Partial<KubernetesServic
 const sidecar = (service: string, namespace: string, proxy: Partial<ConnectProxyConfig> = {}) =>
   NodeService.of({
     ...{ Kind: 'connect-proxy', ID: `${service}-${namespace}`, Service: `${service}-proxy`, Port: 20_000 },
-    Meta: { [POD_NAMESPACE_META]: namespace },
+    Meta: { [POD_NAMESPACE_META_KEY]: namespace },
     Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, Mode: 'transparent', ...proxy }),
   })
 
-function route(ID: string, parent: Partial<ServiceParent> = {}): KubernetesRoute {
+function route(ID: string, parent: Partial<ServiceParentRef> = {}): KubernetesRoute {
   const Backends = [GatewayBackend.of({ Weight: 1, Target: GatewayTarget.of({ Service: 'v2' }) })]
-  const Services = [ServiceParent.of({ Service: 'api', Record: 'api', Port: 80, ...parent })]
+  const Services = [ServiceParentRef.of({ Service: 'api', Record: 'api', Port: 80, ...parent })]
   return KubernetesRoute.of({ ID, Kind: ID.split('/')[0]!, Services, Rules: [GatewayRule.of({ Backends })] })
 }
 
@@ -101,7 +101,7 @@ test("a route applies to its port only, under the upstream's existing ID, until 
   const after = await configOf('web-shop')
   assert.deepEqual(idsOf(after), idsOf(before))
   assert.ok(after.Clusters.some(({ Name }) => Name.startsWith('v2.')))
-  const splitter = entryFromValue({ Kind: 'service-splitter', Name: 'api', Splits: [{ Weight: 100 }] })
+  const splitter = decodeEntryValue({ Kind: 'service-splitter', Name: 'api', Splits: [{ Weight: 100 }] })
   await write((tx) => tx.putConfigEntry(splitter))
   await expect('web-shop', {})
 })

@@ -6,23 +6,23 @@
  * - a service's route tables: its routes, its router and splitter, and the Kubernetes Services of parents and backends
  * - backends: their queries; see upstream-watch.ts
  */
-import { IdentityMemo } from '#base'
-import type { KubernetesService, ServiceParent } from '#codec'
-import { clusterSetService, entrySource } from '#endpoints'
+import { ObjectIdentityMemo } from '#base'
+import type { KubernetesService, ServiceParentRef } from '#codec'
+import { configEntrySourceForReads, findClusterSetService } from '#endpoints'
 import {
-  type BuiltUpstream,
-  callerNamespaceOf,
   compileRoutes,
+  createRouteTargetResolver,
   findOverridingEntryKind,
+  findServicePortsWithRoutes,
   isMissingBackend,
-  type PortRouting,
   type ResolvedUpstream,
   type RouteTable,
-  type RoutingLookup,
-  routedPorts,
-  routeTargetResolver,
+  type ServicePortRouting,
+  type ServicePortRoutingLookup,
+  sidecarPodNamespace,
   type UpstreamContext,
   type UpstreamQuery,
+  type UpstreamWithClusters,
   withRouteTable,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -31,7 +31,7 @@ import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch, WatchMap } from './watches.ts'
 
 interface PortTable {
-  readonly parent: ServiceParent
+  readonly parent: ServiceParentRef
   readonly record: KubernetesService | undefined
   readonly table: RouteTable
   readonly queries: readonly UpstreamQuery[]
@@ -41,7 +41,7 @@ interface PortTable {
  * Cache of upstreams with a route table applied. Keyed by the table, the original upstream and the backend upstreams,
  * and then by upstream ID.
  */
-const routedUpstreams = new IdentityMemo<Map<string, ResolvedUpstream>>()
+const routedUpstreams = new ObjectIdentityMemo<Map<string, ResolvedUpstream>>()
 
 /** The watches for the routes of one group of sidecars. */
 export class ServiceRoutesWatch {
@@ -70,7 +70,7 @@ export class ServiceRoutesWatch {
    * @param called - the queries of the sidecar's upstreams
    * @returns undefined if no called service has routes
    */
-  async get(context: UpstreamContext, called: readonly UpstreamQuery[]): Promise<RoutingLookup | undefined> {
+  async get(context: UpstreamContext, called: readonly UpstreamQuery[]): Promise<ServicePortRoutingLookup | undefined> {
     const { datacenter, trustDomain, defaults } = context
     const routed = this.#routed.get(called, (tx) => {
       const names = new Set(
@@ -105,9 +105,13 @@ export class ServiceRoutesWatch {
 }
 
 function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readonly PortTable[] {
-  const ports = routedPorts(tx.kubernetesRoutes.ofService(service), service, callerNamespaceOf(context.proxy))
-  const isOverridden = findOverridingEntryKind(entrySource(tx), service) !== undefined
-  const resolve = routeTargetResolver(context, tx, (name) => clusterSetService(tx, context.datacenter, name))
+  const ports = findServicePortsWithRoutes(
+    tx.kubernetesRoutes.ofService(service),
+    service,
+    sidecarPodNamespace(context.proxy),
+  )
+  const isOverridden = findOverridingEntryKind(configEntrySourceForReads(tx), service) !== undefined
+  const resolve = createRouteTargetResolver(context, tx, (name) => findClusterSetService(tx, context.datacenter, name))
   return ports.flatMap(({ parent, routes: records }) => {
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)
     if (!parent.ClusterSet && (isOverridden || !record)) return []
@@ -120,11 +124,11 @@ function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readon
 
 function routingOf(
   { parent, record, table, queries }: PortTable,
-  all: ReadonlyMap<string, BuiltUpstream>,
-): PortRouting {
+  all: ReadonlyMap<string, UpstreamWithClusters>,
+): ServicePortRouting {
   const backends = queries.flatMap(({ id }) => all.get(id) ?? [])
   const upstreams = backends.map(({ upstream }) => upstream)
-  const apply: PortRouting['apply'] = (built, ID) => {
+  const apply: ServicePortRouting['apply'] = (built, ID) => {
     const { upstream: plain } = built
     const known = routedUpstreams.get([table, plain, ...upstreams], () => new Map())
     const named = ID === plain.ID ? plain : { ...plain, ID, Listener: { ...plain.Listener, Name: ID } }

@@ -12,38 +12,38 @@
  * - mesh: the `mesh` config entry
  * - leaf certificate and CA roots: this server's certificates
  */
-import { trustDomainOf } from '#ca'
+import { trustDomainForClusterId } from '#ca'
 import {
   ConnectProxyConfig,
   type Intention,
   type JwtProvider,
-  type Mesh,
+  type MeshConfigEntry,
   NodeService,
   PeeredServiceName,
   type ServiceConfigResponse,
   ServiceName,
 } from '#codec'
-import { entrySource } from '#endpoints'
+import { configEntrySourceForReads } from '#endpoints'
 import {
   applyRoutesToExplicitUpstream,
   applyRoutesToImplicitUpstreams,
-  type BuiltUpstream,
-  callerNamespaceOf,
+  buildUpstreamQueries,
   matchIntentions,
-  POD_NAMESPACE_META,
-  type ProxyLeaf,
+  POD_NAMESPACE_META_KEY,
+  type ProxyLeafCertificate,
   resolveServiceConfig,
-  type TransparentInputs,
-  transparentMemoKey,
+  sidecarPodNamespace,
+  type TransparentProxyInputs,
+  transparentProxyRulesCacheKey,
   type UpstreamQuery,
-  upstreamQueries,
+  type UpstreamWithClusters,
 } from '#mesh'
 import type { StoredRoots } from '#state'
 import { AsyncMemo } from './async-memo.ts'
-import { LeafWatch } from './leaf-watch.ts'
+import { LeafCertWatch } from './leaf-watch.ts'
 import { ServiceRoutesWatch } from './service-routes-watch.ts'
 import type { WatchRef } from './shared-watches.ts'
-import { TransparentWatch } from './transparent-watch.ts'
+import { ImplicitUpstreamsWatch } from './transparent-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
@@ -67,8 +67,8 @@ interface ServiceInputs {
   readonly defaults: ServiceConfigResponse
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
-  readonly mesh: Mesh | undefined
-  readonly leaf: ProxyLeaf
+  readonly mesh: MeshConfigEntry | undefined
+  readonly leaf: ProxyLeafCertificate
   /**
    * Warnings about upstreams. An upstream gets a warning if its discovery chain is invalid, or if the upstream is in
    * another datacenter where the proxy's token cannot read the upstream's instances.
@@ -77,29 +77,29 @@ interface ServiceInputs {
 }
 
 /** The current shared inputs. The same object is reused until one of the inputs changes. */
-export interface SharedInputs {
+export interface SharedSidecarSnapshot {
   readonly serviceInputs: ServiceInputs
-  readonly upstreams: readonly BuiltUpstream[]
-  readonly transparent: TransparentInputs | undefined
+  readonly upstreams: readonly UpstreamWithClusters[]
+  readonly transparent: TransparentProxyInputs | undefined
 }
 
 /**
  * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
  * namespace, upstreams, proxy mode and mesh gateway mode.
  */
-export function acquireSharedInputs(
+export function acquireSharedSidecarInputs(
   factory: WatchFactory,
   proxy: NodeService,
 ): Pick<WatchRef<SharedSidecarInputs>, 'part' | 'end'> {
   // The registration fields that the shared inputs depend on.
   const { DestinationServiceName, Mode, MeshGateway, Upstreams } = proxy.Proxy
-  const namespace = callerNamespaceOf(proxy)
+  const namespace = sidecarPodNamespace(proxy)
   const serviceInputs = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
   const key = JSON.stringify(serviceInputs, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
   const make = (onChange: () => void) =>
     new SharedSidecarInputs(
       factory,
-      NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs, Meta: { [POD_NAMESPACE_META]: namespace } }),
+      NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs, Meta: { [POD_NAMESPACE_META_KEY]: namespace } }),
       onChange,
     )
   return factory.sharedWatch(`sidecars ${key} ${namespace}`, make)
@@ -112,18 +112,18 @@ export function acquireSharedInputs(
 export class SharedSidecarInputs implements WatchHandle {
   readonly #datacenter: string
   readonly #proxy: NodeService
-  readonly #building = new AsyncMemo<SharedInputs>()
+  readonly #building = new AsyncMemo<SharedSidecarSnapshot>()
   readonly #caRoots: StateWatch<StoredRoots | undefined>
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #intentions: StateWatch<readonly Intention[]>
   readonly #jwtProviders: StateWatch<readonly JwtProvider[]>
-  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #mesh: StateWatch<MeshConfigEntry | undefined>
   readonly #queries = new Memo<readonly UpstreamQuery[]>()
   readonly #serviceInputs = new Memo<ServiceInputs>()
   readonly #upstreams: UpstreamWatch
-  readonly #transparent: TransparentWatch
+  readonly #transparent: ImplicitUpstreamsWatch
   readonly #routes: ServiceRoutesWatch
-  readonly #leafs: LeafWatch
+  readonly #leafs: LeafCertWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
   constructor(client: WatchFactory, proxy: NodeService, onChange: () => void) {
@@ -139,25 +139,27 @@ export class SharedSidecarInputs implements WatchHandle {
     this.#jwtProviders = factory.stateWatch()
     this.#mesh = factory.stateWatch()
     this.#upstreams = new UpstreamWatch(factory)
-    this.#transparent = new TransparentWatch(factory)
+    this.#transparent = new ImplicitUpstreamsWatch(factory)
     this.#routes = new ServiceRoutesWatch(factory)
-    this.#leafs = new LeafWatch(factory)
+    this.#leafs = new LeafCertWatch(factory)
   }
 
   /** Returns the current inputs. Throws CA_NOT_READY until the CA is initialized. */
-  get(): Promise<SharedInputs> {
+  get(): Promise<SharedSidecarSnapshot> {
     return this.#building.get(() => this.#build())
   }
 
-  async #build(): Promise<SharedInputs> {
+  async #build(): Promise<SharedSidecarSnapshot> {
     const service = this.#proxy.Proxy.DestinationServiceName
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
-    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
-    const defaults = this.#defaults.get([], (tx) => resolveServiceConfig(entrySource(tx), this.#defaultsQuery()))
+    const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
+    const defaults = this.#defaults.get([], (tx) =>
+      resolveServiceConfig(configEntrySourceForReads(tx), this.#defaultsQuery()),
+    )
     const context = { datacenter: this.#datacenter, trustDomain, proxy: this.#proxy, defaults }
-    const questions = this.#queries.get([trustDomain, defaults], () => upstreamQueries(context))
+    const questions = this.#queries.get([trustDomain, defaults], () => buildUpstreamQueries(context))
     const intentions = this.#intentions.get([], (tx) =>
-      matchIntentions(entrySource(tx), { by: 'destination', name: service }),
+      matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: service }),
     )
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
       jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
@@ -180,7 +182,7 @@ export class SharedSidecarInputs implements WatchHandle {
     const serviceInputs = this.#serviceInputs.get(
       [
         ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
-        ...[...(transparent ? transparentMemoKey(transparent) : []), ...warnings],
+        ...[...(transparent ? transparentProxyRulesCacheKey(transparent) : []), ...warnings],
       ],
       () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
     )

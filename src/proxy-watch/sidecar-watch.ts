@@ -9,11 +9,10 @@
  * - additional registrations: see additional-services-watch.ts
  * - the config without clusters: all of the above except endpoints
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
 import {
-  applicationId,
-  type BuiltUpstream,
+  destinationServiceId,
   exposesChecks,
   instanceLocality,
   localityWarnings,
@@ -25,23 +24,24 @@ import {
   telemetryCollectorQuery,
   type UpstreamContext,
   type UpstreamQuery,
+  type UpstreamWithClusters,
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
-import { AdditionalServicesWatch, serviceProtocolOf } from './additional-services-watch.ts'
+import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './additional-services-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
-import { acquireSharedInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
+import { acquireSharedSidecarInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch } from './watches.ts'
 
 const NO_CHECKS: readonly HealthCheck[] = []
 /** A sidecar's clusters, memoized by its complete set of upstreams. Many sidecars have the same set. */
-const clusters = new IdentityMemo<readonly ResolvedCluster[]>()
+const clusters = new ObjectIdentityMemo<readonly ResolvedCluster[]>()
 
 /** The watches for one sidecar. */
 export class SidecarWatch {
   readonly #factory: WatchFactory
-  #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedInputs> } | undefined
+  #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedSidecarInputs> } | undefined
   readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
   readonly #queries: PreparedQueryWatch
   readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
@@ -129,7 +129,7 @@ export class SidecarWatch {
   #sharedInputs(proxy: NodeService): SharedSidecarInputs {
     const before = this.#shared
     if (before?.proxy === proxy) return before.use.part
-    const use = acquireSharedInputs(this.#factory, proxy)
+    const use = acquireSharedSidecarInputs(this.#factory, proxy)
     this.#shared = { proxy, use }
     before?.use.end()
     return use.part
@@ -142,7 +142,7 @@ export class SidecarWatch {
   #protocolOf(proxy: NodeService): string {
     if (proxy.Proxy.LocalServicePorts?.some(({ Protocol }) => Protocol !== ''))
       this.#protocol ??= this.#factory.stateWatch()
-    return this.#protocol?.get([proxy], (tx) => serviceProtocolOf(tx, proxy)) ?? ''
+    return this.#protocol?.get([proxy], (tx) => readServiceDefaultsProtocol(tx, proxy)) ?? ''
   }
 
   #checksOf(context: UpstreamContext, node: string): readonly HealthCheck[] {
@@ -152,10 +152,10 @@ export class SidecarWatch {
       return NO_CHECKS
     }
     this.#checks ??= this.#factory.stateWatch()
-    return this.#checks.get([node, proxy, defaults], (tx) => tx.checks.forInstance(node, applicationId(proxy)))
+    return this.#checks.get([node, proxy, defaults], (tx) => tx.checks.forInstance(node, destinationServiceId(proxy)))
   }
 
-  async #collectorOf(context: UpstreamContext): Promise<BuiltUpstream | undefined> {
+  async #collectorOf(context: UpstreamContext): Promise<UpstreamWithClusters | undefined> {
     const { trustDomain, proxy, defaults } = context
     const question = this.#collectorQuery.get([trustDomain, proxy, defaults], () => telemetryCollectorQuery(context))
     if (question) this.#collector ??= new UpstreamWatch(this.#factory)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
@@ -33,7 +33,7 @@ test('a gateway gets its own key and the keys of services that its token can wri
     }
     const Services = [{ Name: 'db' }, { Name: 'web' }]
     tx.putConfigEntry(
-      normalizeAndHashEntry(entryFromValue({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services })),
+      normalizeAndHashEntry(decodeEntryValue({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services })),
     )
   })
   const told = async () => {

@@ -10,19 +10,19 @@
  * services on which the gateway's token has `service:write`, as the public documentation of terminating gateways
  * requires. The other services are listed in `Unsupported`.
  */
-import { trustDomainOf } from '#ca'
+import { trustDomainForClusterId } from '#ca'
 import {
   type GatewayService,
   type IndexedCheckServiceNodes,
   type Intention,
   type JwtProvider,
-  type Mesh,
+  type MeshConfigEntry,
   type ServiceConfigResponse,
   type ServiceDefaults,
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, gatewayLinks, health } from '#endpoints'
+import { configEntrySourceForReads, health, listGatewayLinks } from '#endpoints'
 import {
   buildLinkedService,
   buildTerminatingGatewayConfig,
@@ -33,9 +33,9 @@ import {
   type TerminatingGatewayConfig,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
-import { LeafWatch } from './leaf-watch.ts'
+import { LeafCertWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
-import { subsetInstances } from './subset-instances.ts'
+import { filterInstancesBySubset } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
 
@@ -56,8 +56,8 @@ export class TerminatingGatewayWatch {
   readonly #caRoots: StateWatch<StoredRoots | undefined>
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #links: StateWatch<readonly GatewayService[]>
-  readonly #mesh: StateWatch<Mesh | undefined>
-  readonly #leafs: LeafWatch
+  readonly #mesh: StateWatch<MeshConfigEntry | undefined>
+  readonly #leafs: LeafCertWatch
   /** `#settings`, `#instances` and `#services` are keyed by service name. */
   readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
@@ -69,18 +69,23 @@ export class TerminatingGatewayWatch {
     this.#defaults = factory.stateWatch()
     this.#links = factory.stateWatch()
     this.#mesh = factory.stateWatch()
-    this.#leafs = new LeafWatch(factory)
+    this.#leafs = new LeafCertWatch(factory)
   }
 
   /** Builds the gateway's proxy config. Throws CA_NOT_READY until the CA is initialized */
   async build({ node, service: proxy }: ServiceInstance): Promise<TerminatingGatewayConfig> {
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
-    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
-      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+      resolveServiceConfig(configEntrySourceForReads(tx), {
+        service: proxy.Service,
+        mode: '',
+        meshGatewayMode: '',
+        upstreams: [],
+      }),
     )
     const links = this.#links.get([proxy.Service], (tx) =>
-      gatewayLinks(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
+      listGatewayLinks(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
     )
     const { allows } = await this.#factory.permissions()
     const authorized = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
@@ -124,7 +129,7 @@ export class TerminatingGatewayWatch {
         const instances = wanted.map(([subset, part]) => ({
           subset,
           onlyPassing: part?.OnlyPassing ?? false,
-          nodes: part ? subsetInstances(Nodes ?? [], part.Filter) : (Nodes ?? []),
+          nodes: part ? filterInstancesBySubset(Nodes ?? [], part.Filter) : (Nodes ?? []),
         }))
         return buildLinkedService({ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances })
       })
@@ -132,7 +137,7 @@ export class TerminatingGatewayWatch {
 }
 
 function readSettings(tx: ReadTx, name: string): LinkedServiceSettings {
-  const source = entrySource(tx)
+  const source = configEntrySourceForReads(tx)
   const intentions = matchIntentions(source, { by: 'destination', name })
   return {
     protocol: serviceProtocol(source, name),

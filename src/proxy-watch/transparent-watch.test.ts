@@ -15,7 +15,7 @@ import {
   ServiceDefaults,
   ServicePort,
 } from '#codec'
-import { BYPASS_OWN_SERVICE_CONFIG, entryFromValue, POD_UID_META, type SidecarConfig } from '#mesh'
+import { BYPASS_OWN_SERVICE_CONFIG_KEY, decodeEntryValue, POD_UID_META_KEY, type SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import {
@@ -71,7 +71,7 @@ const sidecar = (service: string, proxy: Partial<ConnectProxyConfig> = {}, more:
     ...more,
   })
 const intention = (Name: string, Action: string) =>
-  entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', Action, Precedence: 9 }] })
+  decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', Action, Precedence: 9 }] })
 
 const called = ({ Transparent }: SidecarConfig) =>
   Object.fromEntries(Transparent.Upstreams.map(({ Upstream, Addresses }) => [Upstream.ID, Addresses.join()]))
@@ -124,7 +124,7 @@ test('a named port has its own virtual IP and routes to the instances with that 
       tx.putService(NODE, at('two', '10.0.0.3'))
       tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api?port=admin'] }))
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'api', Protocol: 'http' }))
-      tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', Redirect: { Datacenter: 'dc2' } }))
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'service-resolver', Name: 'api', Redirect: { Datacenter: 'dc2' } }))
     })
     const { proxyConfig } = await told()
     const addresses = called(proxyConfig)
@@ -169,7 +169,7 @@ test('a service keeps its cluster IP when a redirect or an empty subset routes i
       [{ Redirect: { Service: 'next' } }, 'next.'],
       [{ Subsets, DefaultSubset: 'v2' }, 'v2.api.'],
     ] as const) {
-      await write((tx) => tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', ...resolver })))
+      await write((tx) => tx.putConfigEntry(decodeEntryValue({ Kind: 'service-resolver', Name: 'api', ...resolver })))
       await eventually(`requests go to ${cluster}`, async () =>
         (await told()).proxyConfig.Clusters.some(({ Name }) => Name.startsWith(cluster)),
       )
@@ -183,7 +183,7 @@ const PEER = '10.1.0.2'
 const putPeers = (write: World['write'], record: Partial<KubernetesService>, Config = {}) =>
   write((tx) => {
     const proxy = { Mode: 'transparent', LocalServicePort: 8080, Config } as const
-    tx.putService(NODE, sidecar('web', proxy, { Address: '10.1.0.1', Meta: { [POD_UID_META]: 'uid' } }))
+    tx.putService(NODE, sidecar('web', proxy, { Address: '10.1.0.1', Meta: { [POD_UID_META_KEY]: 'uid' } }))
     tx.putService(NODE, sidecar('web', proxy, { ID: 'peer', Address: PEER }))
     tx.putKubernetesService(KubernetesService.of({ ID: 'web', Service: 'web', AnyPort: true, ...record }))
   })
@@ -194,7 +194,7 @@ test("DialedDirectly in config entries does not capture the plaintext ports of t
   await world({}, async ({ write, told }) => {
     await putPeers(write, { ClusterIPs: ['10.96.0.1'] })
     const defaults = { Kind: 'service-defaults', Name: 'web', TransparentProxy: { DialedDirectly: true } }
-    await write((tx) => tx.putConfigEntry(entryFromValue(defaults)))
+    await write((tx) => tx.putConfigEntry(decodeEntryValue(defaults)))
     const { proxyConfig } = await told()
     assert.deepEqual(called(proxyConfig), { web: '10.96.0.1,240.0.0.1' })
     assert.deepEqual([proxyConfig.Transparent.Upstreams[0]?.InstanceAddresses, podsOf(proxyConfig)], [[], []])
@@ -203,7 +203,7 @@ test("DialedDirectly in config entries does not capture the plaintext ports of t
 
 test('a flat pod with excluded inbound ports calls its own ClusterIP outside the mesh', async () => {
   await world({}, async ({ write, told }) => {
-    await putPeers(write, { ClusterIPs: ['10.96.0.1'] }, { [BYPASS_OWN_SERVICE_CONFIG]: true })
+    await putPeers(write, { ClusterIPs: ['10.96.0.1'] }, { [BYPASS_OWN_SERVICE_CONFIG_KEY]: true })
     const { Upstreams, ClusterIPs } = (await told()).proxyConfig.Transparent
     assert.deepEqual([Upstreams, ClusterIPs], [[], []])
   })
@@ -215,7 +215,7 @@ test('a pod reaches its own IP without the mesh, unless only mesh destinations a
     const first = await told()
     assert.deepEqual(podsOf(first.proxyConfig), [PEER])
     const mesh = { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } }
-    await write((tx) => tx.putConfigEntry(entryFromValue(mesh)))
+    await write((tx) => tx.putConfigEntry(decodeEntryValue(mesh)))
     assert.deepEqual(podsOf((await told(first.hash)).proxyConfig), ['10.1.0.1', PEER])
   })
 })
@@ -291,7 +291,7 @@ test('an invalid chain for one service does not block other services', async () 
       // A splitter requires an L7 protocol, but earlier releases accepted this entry.
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'broken', Protocol: 'tcp' }))
       const Splits = [{ Weight: 100, Service: 'api' }]
-      tx.putConfigEntry(entryFromValue({ Kind: 'service-splitter', Name: 'broken', Splits }))
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'service-splitter', Name: 'broken', Splits }))
     })
     assert.deepEqual(Object.keys(called((await told()).proxyConfig)), ['api'])
   })

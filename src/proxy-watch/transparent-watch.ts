@@ -5,14 +5,14 @@
  * - reachable services: virtual IPs, intentions, service settings; one query that all sidecars of the service share
  * - each upstream query: the settings of that service and of the sidecar
  */
-import { type IndexedVirtualUpstreams, ServiceSpecificRequest } from '#codec'
+import { type IndexedImplicitUpstreams, ServiceSpecificRequest } from '#codec'
 import { catalog } from '#endpoints'
 import {
-  clusterSetRoutes,
-  type ImplicitRoute,
-  implicitRoutes,
+  buildImplicitUpstreamRoutes,
+  buildServiceImportRoutes,
+  type ImplicitUpstreamRoute,
   implicitUpstreamQuery,
-  isTransparent,
+  isTransparentProxy,
   type UpstreamContext,
   type UpstreamQuery,
 } from '#mesh'
@@ -21,19 +21,19 @@ import { Memo, type QueryWatch, WatchMap } from './watches.ts'
 
 /** A sidecar's implicit upstreams and their queries, in the same order. */
 export interface ImplicitUpstreams {
-  readonly routes: readonly ImplicitRoute[]
+  readonly routes: readonly ImplicitUpstreamRoute[]
   readonly queries: readonly UpstreamQuery[]
 }
 
 /** The watches for one sidecar's implicit upstreams. */
-export class TransparentWatch {
+export class ImplicitUpstreamsWatch {
   readonly #factory: WatchFactory
   /**
    * The watch on the services that the sidecar can reach, keyed by the sidecar's own service. The map has one entry, or
    * no entry if the sidecar is not in transparent proxy mode.
    */
-  readonly #called = new WatchMap<QueryWatch<IndexedVirtualUpstreams>>()
-  readonly #routes = new Memo<readonly ImplicitRoute[]>()
+  readonly #called = new WatchMap<QueryWatch<IndexedImplicitUpstreams>>()
+  readonly #routes = new Memo<readonly ImplicitUpstreamRoute[]>()
   /** The memoized query of each implicit upstream. */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
 
@@ -43,18 +43,18 @@ export class TransparentWatch {
 
   /** Returns the implicit upstreams, or undefined if the sidecar is not in transparent proxy mode */
   async get(context: UpstreamContext): Promise<ImplicitUpstreams | undefined> {
-    if (!isTransparent(context)) {
+    if (!isTransparentProxy(context)) {
       this.end()
       return undefined
     }
     const { proxy, defaults, trustDomain, datacenter } = context
     const ServiceName = proxy.Proxy.DestinationServiceName
     this.#called.keepOnly([ServiceName])
-    const follow = () => this.#factory.read(catalog.virtualUpstreams, ServiceSpecificRequest.of({ ServiceName }))
+    const follow = () => this.#factory.read(catalog.listImplicitUpstreams, ServiceSpecificRequest.of({ ServiceName }))
     const { Upstreams, ClusterSets } = await this.#called.of(ServiceName, follow).get()
     const routes = this.#routes.get([Upstreams, ClusterSets], () => [
-      ...(Upstreams ?? []).flatMap((called) => implicitRoutes(called, datacenter)),
-      ...(ClusterSets ?? []).flatMap(clusterSetRoutes),
+      ...(Upstreams ?? []).flatMap((called) => buildImplicitUpstreamRoutes(called, datacenter)),
+      ...(ClusterSets ?? []).flatMap(buildServiceImportRoutes),
     ])
     this.#queries.keepOnly(routes.map(({ id }) => id))
     const queries = routes.map((route) =>

@@ -3,7 +3,7 @@
  * advances a CA rotation only after the proxies have applied the current step (trust-report.ts).
  */
 import type { Clock, Timer } from '#base'
-import { inboundServices, type ProxyConfig, type ProxyIssuerPolicy, type ProxyLeaf } from '#mesh'
+import { inboundServices, type ProxyConfig, type ProxyIssuerPolicy, type ProxyLeafCertificate } from '#mesh'
 
 /** How long a disconnected proxy stays in the ledger, in case it reconnects. */
 export const RECONNECT_GRACE_MS = 10_000
@@ -12,7 +12,7 @@ export const RECONNECT_GRACE_MS = 10_000
 export interface AppliedTrustConfig {
   readonly roots: readonly string[]
   readonly policy: ProxyIssuerPolicy | null
-  readonly leafs: readonly ProxyLeaf[]
+  readonly leafs: readonly ProxyLeafCertificate[]
   /** False for a built-in sidecar of an earlier release, which ignores the issuer policy. */
   readonly checksIssuers: boolean
 }

@@ -4,10 +4,10 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, IdentityMemo, type Timer } from '#base'
-import { authorityKeyIdOf, readServedRoots } from '#ca'
+import { type Clock, ObjectIdentityMemo, type Timer } from '#base'
+import { authorityKeyIdOf, readCARootsForClients } from '#ca'
 import { ProxyTrustReport } from '#codec'
-import type { ProxyIssuerPolicy, ProxyLeaf } from '#mesh'
+import type { ProxyIssuerPolicy, ProxyLeafCertificate } from '#mesh'
 import type { State } from '#state'
 import { readIssuerPolicy } from './issuer-policy.ts'
 import type { AppliedTrustConfig, ProxyTrustLedger } from './trust-ledger.ts'
@@ -61,7 +61,7 @@ export class ProxyTrustReporter {
   report(): ProxyTrustReport {
     const { datacenter, state, ledger, cachedLeafKeyIds } = this.#sources
     const { value, watch } = state.read((tx) => ({
-      roots: readServedRoots(tx),
+      roots: readCARootsForClients(tx),
       policy: readIssuerPolicy(state, tx, datacenter),
     }))
     this.#unwatch()
@@ -150,7 +150,7 @@ function issuersMissing(trust: AppliedTrustConfig, current: ProxyIssuerPolicy | 
   return subjectsOf(current).filter((subject) => !known.includes(subject))
 }
 
-const keyIds = new IdentityMemo<string>()
+const keyIds = new ObjectIdentityMemo<string>()
 
-const keyIdOf = (leaf: ProxyLeaf): string =>
+const keyIdOf = (leaf: ProxyLeafCertificate): string =>
   keyIds.get([leaf], () => (leaf.CertPEM === '' ? '' : authorityKeyIdOf(new X509Certificate(leaf.CertPEM))))

@@ -8,7 +8,7 @@
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
-import { foldCase, IdentityMemo } from '#base'
+import { foldCase, ObjectIdentityMemo } from '#base'
 import {
   type CheckServiceNode,
   CompiledDiscoveryChain,
@@ -16,28 +16,33 @@ import {
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, findKubernetesServiceForVirtualIps, health, remoteKubernetesServices } from '#endpoints'
+import {
+  configEntrySourceForReads,
+  findKubernetesServiceForVirtualIps,
+  health,
+  remoteKubernetesServices,
+} from '#endpoints'
 import {
   allInstancesTarget,
-  type BuiltUpstream,
   buildChainClusters,
   buildUpstreamWithoutClusters,
-  type ChainClusters,
-  chainQuery,
+  compileUpstreamChain,
+  type DiscoveryChainClusters,
+  effectiveMeshGatewayMode,
   explicitUpstreamPortSettings,
-  gatewayDatacenters,
   isPlaceholderChain,
-  isWholeService,
-  meshGatewayModeOf,
   placeholderChain,
   type ResolvedUpstream,
+  requiredGatewayDatacenters,
+  targetsWholeService,
+  toDiscoveryChainQuery,
   type UpstreamQuery,
-  upstreamChain,
+  type UpstreamWithClusters,
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
-import type { ChainRef, WatchFactory } from './watch-factory.ts'
-import { Memo, type QueryWatch, REMOTE_INITIAL_WAIT_MS, type StateWatch, WatchMap } from './watches.ts'
+import type { DiscoveryChainRef, WatchFactory } from './watch-factory.ts'
+import { Memo, type QueryWatch, REMOTE_INITIAL_FETCH_TIMEOUT_MS, type StateWatch, WatchMap } from './watches.ts'
 
 /** A shared empty list, whose stable identity keeps memoized values valid. */
 const NONE: readonly CheckServiceNode[] = []
@@ -48,17 +53,18 @@ const PENDING: readonly CheckServiceNode[] = []
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
 
 /** Memoized keys that identify a chain's inputs other than config entries. */
-const chainKeys = new IdentityMemo<string>()
-const chainKey = (query: UpstreamQuery): string => chainKeys.get([query], () => JSON.stringify(chainQuery(query)))
+const chainKeys = new ObjectIdentityMemo<string>()
+const chainKey = (query: UpstreamQuery): string =>
+  chainKeys.get([query], () => JSON.stringify(toDiscoveryChainQuery(query)))
 
 /** Memoized by the chain, its instances and its gateways. */
-const chainClusters = new IdentityMemo<ChainClusters>()
+const chainClusters = new ObjectIdentityMemo<DiscoveryChainClusters>()
 
 /**
  * The targets to watch for each chain. The chain is a sufficient memoization key, because it belongs to a single
  * upstream query.
  */
-const watched = new IdentityMemo<readonly DiscoveryTarget[]>()
+const watched = new ObjectIdentityMemo<readonly DiscoveryTarget[]>()
 
 /**
  * Returns the targets to watch for a chain. In transparent proxy mode, the upstream service itself is watched too,
@@ -71,7 +77,7 @@ const watchedTargets = (
 ): readonly DiscoveryTarget[] =>
   watched.get([chain], () => [
     ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
-    ...(query.isOptional && isWholeService(query) && query.datacenter === here
+    ...(query.isOptional && targetsWholeService(query) && query.datacenter === here
       ? [allInstancesTarget(query.name, here)]
       : []),
   ])
@@ -80,7 +86,7 @@ const watchedTargets = (
 export class UpstreamWatch {
   readonly #factory: WatchFactory
   /** The references to the upstreams' discovery chains, keyed by chainKey(). */
-  readonly #chains = new WatchMap<ChainRef>()
+  readonly #chains = new WatchMap<DiscoveryChainRef>()
   /** The memoized upstreams, keyed by listener name. */
   readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
   /** Keyed by the nameOf() of each target. */
@@ -107,7 +113,7 @@ export class UpstreamWatch {
   }
 
   /** Builds the upstreams, in the order of the queries. */
-  async build(queries: readonly UpstreamQuery[]): Promise<readonly BuiltUpstream[]> {
+  async build(queries: readonly UpstreamQuery[]): Promise<readonly UpstreamWithClusters[]> {
     const { datacenter } = this.#factory.here
     this.#chains.keepOnly(queries.map(chainKey))
     this.#upstreams.keepOnly(queries.map(({ listener }) => listener.Name))
@@ -116,7 +122,7 @@ export class UpstreamWatch {
       const { part } = this.#chains.of(key, () => this.#factory.chain(key))
       return part.get(
         (tx) => chainOf(tx, query, datacenter),
-        (tx) => placeholderChain(entrySource(tx), query),
+        (tx) => placeholderChain(configEntrySourceForReads(tx), query),
       )
     })
     const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
@@ -128,12 +134,15 @@ export class UpstreamWatch {
       const isValid = !isPlaceholderChain(chain)
       const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
       const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
-      const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
+      const inputs = [
+        ...targets[index]!.map(ofTarget),
+        ...requiredGatewayDatacenters(chain, datacenter).map(ofDatacenter),
+      ]
       const upstream = this.#upstreams
         .of(query.listener.Name, () => new Memo())
         .get([query, chain], () => buildUpstreamWithoutClusters(query, chain))
       const isPending = (target: DiscoveryTarget) =>
-        meshGatewayModeOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
+        effectiveMeshGatewayMode(target, datacenter) === 'none' && ofTarget(target) === PENDING
       const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
       return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
@@ -152,7 +161,9 @@ export class UpstreamWatch {
   async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here
     const direct = new Map(
-      targets.flatMap((target) => (meshGatewayModeOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
+      targets.flatMap((target) =>
+        effectiveMeshGatewayMode(target, datacenter) === 'none' ? [[nameOf(target), target]] : [],
+      ),
     )
     this.#instances.keepOnly(direct.keys())
     this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {
@@ -165,14 +176,16 @@ export class UpstreamWatch {
         const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
         return this.#factory.read(health.serviceNodes, args)
       })
-      const found = await part.getWithTimeout(target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_WAIT_MS)
+      const found = await part.getWithTimeout(
+        target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_FETCH_TIMEOUT_MS,
+      )
       return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
     })
     return new Map(await Promise.all(asked))
   }
 
   #gatewaysOf(chains: readonly CompiledDiscoveryChain[]): ReadonlyMap<string, readonly CheckServiceNode[]> {
-    const needed = new Set(chains.flatMap((chain) => gatewayDatacenters(chain, this.#factory.here.datacenter)))
+    const needed = new Set(chains.flatMap((chain) => requiredGatewayDatacenters(chain, this.#factory.here.datacenter)))
     this.#gateways.keepOnly(needed)
     return new Map(
       [...needed].map((name) => {
@@ -204,8 +217,8 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
-    const compiled = upstreamChain(
-      entrySource(tx),
+    const compiled = compileUpstreamChain(
+      configEntrySourceForReads(tx),
       isOptional || query.servicePort ? query : withServicePort(tx, query, here),
     )
     return withTrafficDistribution(compiled, here, (service) => tx.kubernetesServices.ofService(service))

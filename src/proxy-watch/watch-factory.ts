@@ -2,9 +2,9 @@
  * Creates the watches for one proxy's config. RPC operations are called with the proxy's ACL token, so that the config
  * never contains an instance that the proxy could not read itself.
  */
-import { type Logger, messageOf } from '#base'
+import { errorMessageOf, type Logger } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
-import type { AclPermissions, CallOperation, ReadArgs, ReadOperation } from '#endpoints'
+import type { AclPermissions, CallOperation, ReadOperation, ReadOperationArgs } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
@@ -64,7 +64,7 @@ class SharedChain implements WatchHandle {
         return this.#lastValid
       } catch (error) {
         const chain = this.#lastValid ?? placeholder(tx)
-        const facts = { service: chain.ServiceName, error: messageOf(error) }
+        const facts = { service: chain.ServiceName, error: errorMessageOf(error) }
         this.#log.warn(
           'failed to compile a discovery chain: proxies keep the last valid version of the chain, if any',
           facts,
@@ -80,7 +80,7 @@ class SharedChain implements WatchHandle {
 }
 
 /** A reference to an upstream's shared chain. */
-export type ChainRef = WatchRef<SharedChain>
+export type DiscoveryChainRef = WatchRef<SharedChain>
 
 /** A reference to a blocking query that may be shared with other proxies. */
 class SharedQueryRef<R> implements QueryWatch<R> {
@@ -133,7 +133,7 @@ export class WatchFactory {
    *
    * @param key - must identify all inputs of the chain other than config entries
    */
-  chain(key: string): ChainRef {
+  chain(key: string): DiscoveryChainRef {
     const { state, log } = this.dependencies
     const make = (onChange: () => void) => new SharedChain(new StateWatch(state, onChange), log)
     return this.#pools.chains.use(key, this.#owner.onChange, make)
@@ -161,14 +161,17 @@ export class WatchFactory {
   }
 
   /** Returns a shared blocking query on a read operation, in the datacenter that `args` specifies. */
-  read<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): QueryWatch<R> {
+  read<A extends ReadOperationArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): QueryWatch<R> {
     const { token, rightsKey, onChange } = this.#owner
     const key = JSON.stringify([token, rightsKey, operation.name, args])
     const make = (notifyAll: () => void) => this.#watch(operation.name, this.#blockingQuery(operation, args), notifyAll)
     return new SharedQueryRef(this.#pools.queries.use(key, onChange, make))
   }
 
-  #blockingQuery<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): BlockingQueryFn<R> {
+  #blockingQuery<A extends ReadOperationArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+  ): BlockingQueryFn<R> {
     const { token } = this.#owner
     const { endpoints } = this.dependencies
     return async (MinQueryIndex, signal) => {
@@ -208,7 +211,7 @@ export class WatchFactory {
   #watch<T>(what: string, query: BlockingQueryFn<T>, onChange: () => void): QueryWatch<T> {
     const { clock, random, log } = this.dependencies
     const onFailure = (error: unknown) =>
-      log.debug('failed to fetch an input of a proxy config', { what, error: messageOf(error) })
+      log.debug('failed to fetch an input of a proxy config', { what, error: errorMessageOf(error) })
     return new BlockingWatch(query, { clock, random, onChange, onFailure })
   }
 }

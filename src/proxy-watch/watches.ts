@@ -19,7 +19,7 @@ const INITIAL_WAIT_MS = 5_000
  * How long the first build waits for an input from another datacenter. The wait is short because that datacenter may be
  * unreachable, and intention updates wait for the build.
  */
-export const REMOTE_INITIAL_WAIT_MS = 400
+export const REMOTE_INITIAL_FETCH_TIMEOUT_MS = 400
 
 type Inputs = readonly unknown[]
 

@@ -4,15 +4,15 @@
  */
 
 export { createGatewayConfigSource } from './gateway/gateway-feed.ts'
-export { GatewayRegistration, gatewayDefinition } from './gateway/gateway-registration.ts'
+export { buildGatewayServiceDefinition, GatewayRegistration } from './gateway/gateway-registration.ts'
 export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'
 export { CONFIG_GRACE_PERIODS_MS, type ConfigGracePeriods } from './sidecar/config-expiry.ts'
 export { Sidecar } from './sidecar/sidecar.ts'
 export {
-  type ConfigConsumer,
   fetchSidecarConfig,
   notifyAgentOfShutdown,
+  type SidecarConfigConsumer,
   watchSidecarConfig,
 } from './sidecar/sidecar-feed.ts'
 export { reportSidecarTraffic } from './sidecar/traffic-report.ts'

@@ -9,7 +9,7 @@ import { after, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { systemClock } from '#base'
-import { Relay } from './relay.ts'
+import { ConnectionRelay } from './relay.ts'
 
 const FULL_READ_BYTES = 65_536
 
@@ -46,7 +46,7 @@ async function tlsPair(): Promise<readonly [Socket, Socket]> {
 async function relayed(upstreamPair = pair) {
   const [caller, client] = await pair()
   const [upstream, called] = await upstreamPair()
-  return { caller, client, called, relay: new Relay(client, upstream, systemClock) }
+  return { caller, client, called, relay: new ConnectionRelay(client, upstream, systemClock) }
 }
 
 /** Reads to the end, with a pause now and then. */
@@ -110,7 +110,7 @@ test('Relay forwards a half-close that arrived while the upstream was still conn
   caller.end()
   await once(client, 'end')
   const [upstream, called] = await pair()
-  const relay = new Relay(client, upstream, systemClock, Buffer.from('question'))
+  const relay = new ConnectionRelay(client, upstream, systemClock, Buffer.from('question'))
   after(() => {
     for (const socket of [caller, client, upstream, called]) socket.destroy()
   })
@@ -131,7 +131,7 @@ test('Relay forwards the initial bytes and closes if both sides have already hal
   caller.end()
   called.end()
   await Promise.all([once(client, 'end'), once(upstream, 'end')])
-  const { closed } = new Relay(client, upstream, systemClock, Buffer.from('question'))
+  const { closed } = new ConnectionRelay(client, upstream, systemClock, Buffer.from('question'))
   assert.equal(String(await readSlowly(called)), 'question')
   await closed
 })

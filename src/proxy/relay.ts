@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { type Clock, sleep } from '#base'
 
 /** How long a connection must be silent after a response to count as idle. */
-export const IDLE_AFTER_MS = 1_000
+export const IDLE_THRESHOLD_MS = 1_000
 const DRAIN_POLL_MS = 50
 /** Chunks of at least this size are freed immediately after the write instead of by the garbage collector. */
 const LARGE_BYTES = 8 * 1024
@@ -23,7 +23,7 @@ export interface Drainable {
 }
 
 /** Awaits a connection setup step. For draining, the step counts as a request in progress until it settles. */
-export async function trackConnectForDrain<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
+export async function delayDrainWhileConnecting<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
   const call: Drainable = { quiet: false, end: () => {} }
   drainables.add(call)
   try {
@@ -33,7 +33,7 @@ export async function trackConnectForDrain<T>(drainables: Set<Drainable>, connec
   }
 }
 
-export class Relay implements Drainable {
+export class ConnectionRelay implements Drainable {
   /** Resolves when both connections are closed. */
   readonly closed: Promise<void>
   readonly #client: Socket
@@ -73,7 +73,7 @@ export class Relay implements Drainable {
   }
 
   get quiet(): boolean {
-    return !this.#awaitsResponse && this.#clock.nowMs() - this.#lastDataMs >= IDLE_AFTER_MS
+    return !this.#awaitsResponse && this.#clock.nowMs() - this.#lastDataMs >= IDLE_THRESHOLD_MS
   }
 
   end(): void {
@@ -146,7 +146,11 @@ function isWritten(socket: Socket): boolean {
  *
  * @param drainables - returns the connections that are currently open
  */
-export async function drain(drainables: () => readonly Drainable[], timeoutMs: number, clock: Clock): Promise<void> {
+export async function drainConnections(
+  drainables: () => readonly Drainable[],
+  timeoutMs: number,
+  clock: Clock,
+): Promise<void> {
   const deadline = clock.nowMs() + timeoutMs
   for (let left = drainables(); left.length > 0 && clock.nowMs() < deadline; left = drainables()) {
     for (const each of left) if (each.quiet) each.end()

@@ -9,7 +9,7 @@ import { proxyError } from './errors.ts'
 const UNKNOWN_ENDPOINT = /not a recognized HTTP API endpoint|^404 page not found/
 
 /** Whether a response says that the server does not have the requested path. */
-export const isUnknownEndpoint = (status: unknown, body: string): boolean =>
+export const isUnknownPathResponse = (status: unknown, body: string): boolean =>
   status === 404 && UNKNOWN_ENDPOINT.test(body)
 
 /**
@@ -21,5 +21,5 @@ export function throwIfUnsupportedServer(error: unknown): void {
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error
   if (!clientError.is(error, 'API_STATUS')) return
   const { statusCode, body } = error.facts
-  if (isUnknownEndpoint(statusCode, String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
+  if (isUnknownPathResponse(statusCode, String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
 }

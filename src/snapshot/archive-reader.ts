@@ -5,19 +5,19 @@
 import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { codeOf, HanseError, messageOf } from '#base'
-import { formatSha256Sums, META_FILE, STATE_FILE, SUMS_FILE } from './archive-writer.ts'
-import { ByteQueue } from './byte-queue.ts'
+import { errorCodeOf, errorMessageOf, HanseError } from '#base'
+import { CHECKSUMS_FILE, formatSha256Sums, META_FILE, STATE_FILE } from './archive-writer.ts'
+import { ByteStreamReader } from './byte-queue.ts'
 import { snapshotError } from './errors.ts'
-import { MAX_META_BYTES, MAX_STATE_BYTES, MAX_SUMS_BYTES } from './limits.ts'
-import { type ArchiveMeta, decodeMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'
+import { MAX_CHECKSUMS_FILE_BYTES, MAX_META_FILE_BYTES, MAX_STATE_FILE_BYTES } from './limits.ts'
+import { type ArchiveMeta, decodeArchiveMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'
 import { RecordReader, type SnapshotRecord } from './records.ts'
-import { BLOCK_BYTES, readTarHeader, tarPaddingBytes } from './tar.ts'
+import { readTarHeader, TAR_BLOCK_BYTES, tarPaddingBytes } from './tar.ts'
 
 /** The magic bytes of a gzip stream. */
 const GZIP_MAGIC = Buffer.from([0x1f, 0x8b])
 /** Maximum zero padding after the end of the archive. tar pads to 20 blocks. */
-const MAX_END_BYTES = 20 * BLOCK_BYTES
+const MAX_END_BYTES = 20 * TAR_BLOCK_BYTES
 
 /** Receives an archive's contents as they are read, before the archive has been verified. */
 export interface ArchiveSink {
@@ -63,7 +63,7 @@ async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<A
   const input = { bytes: 0, first: Buffer.alloc(0) }
   const gunzip = createGunzip()
   pipeline(Readable.from(trackInput(source, input), { objectMode: false }), gunzip, () => {})
-  const bytes = new ByteQueue(gunzip)
+  const bytes = new ByteStreamReader(gunzip)
   try {
     const meta = await readFiles(bytes, sink)
     // Compare byte counts to detect data after the gzip stream, which the decompressor silently ignores.
@@ -94,20 +94,20 @@ const damaged = (reason: string) => snapshotError('SNAPSHOT_DAMAGED', { reason }
 
 function toSnapshotError(error: unknown, { first }: Input): unknown {
   if (error instanceof HanseError) return error
-  const code = codeOf(error) ?? ''
+  const code = errorCodeOf(error) ?? ''
   if (!code.startsWith('Z_')) return error
   if (first.length > 0 && !GZIP_MAGIC.subarray(0, first.length).equals(first)) {
     return snapshotError('SNAPSHOT_NO_ARCHIVE', {}, error)
   }
-  return damaged(code === 'Z_BUF_ERROR' ? 'it is truncated' : messageOf(error))
+  return damaged(code === 'Z_BUF_ERROR' ? 'it is truncated' : errorMessageOf(error))
 }
 
-async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> {
-  const metaBytes = await readSmallFile(bytes, META_FILE, MAX_META_BYTES)
-  const meta = decodeMeta(metaBytes)
+async function readFiles(bytes: ByteStreamReader, sink: AnySink): Promise<ArchiveMeta> {
+  const metaBytes = await readSmallFile(bytes, META_FILE, MAX_META_FILE_BYTES)
+  const meta = decodeArchiveMeta(metaBytes)
   sink.onMeta?.(meta)
   const stateSum = await readState(bytes, meta, sink)
-  const sums = await readSmallFile(bytes, SUMS_FILE, MAX_SUMS_BYTES)
+  const sums = await readSmallFile(bytes, CHECKSUMS_FILE, MAX_CHECKSUMS_FILE_BYTES)
   const metaSum = createHash('sha256').update(metaBytes).digest('hex')
   if (sums.toString('latin1') !== formatSha256Sums(metaSum, stateSum))
     throw damaged('its contents do not match their checksums')
@@ -115,8 +115,8 @@ async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> 
   return meta
 }
 
-async function readSmallFile(bytes: ByteQueue, name: string, limitBytes: number): Promise<Buffer> {
-  const size = readTarHeader(await bytes.take(BLOCK_BYTES), name)
+async function readSmallFile(bytes: ByteStreamReader, name: string, limitBytes: number): Promise<Buffer> {
+  const size = readTarHeader(await bytes.take(TAR_BLOCK_BYTES), name)
   if (size > limitBytes) throw snapshotError('SNAPSHOT_TOO_LARGE', { what: name, limitBytes })
   const content = await bytes.take(size)
   await bytes.take(tarPaddingBytes(size))
@@ -124,10 +124,10 @@ async function readSmallFile(bytes: ByteQueue, name: string, limitBytes: number)
 }
 
 /** Reads state.bin and passes any Hanse records to the sink. @returns the SHA-256 checksum of the state file */
-async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Promise<string> {
-  const size = readTarHeader(await bytes.take(BLOCK_BYTES), STATE_FILE)
-  if (size > MAX_STATE_BYTES)
-    throw snapshotError('SNAPSHOT_TOO_LARGE', { what: STATE_FILE, limitBytes: MAX_STATE_BYTES })
+async function readState(bytes: ByteStreamReader, meta: ArchiveMeta, sink: AnySink): Promise<string> {
+  const size = readTarHeader(await bytes.take(TAR_BLOCK_BYTES), STATE_FILE)
+  if (size > MAX_STATE_FILE_BYTES)
+    throw snapshotError('SNAPSHOT_TOO_LARGE', { what: STATE_FILE, limitBytes: MAX_STATE_FILE_BYTES })
   const sum = createHash('sha256')
   if (isHanseSnapshot(meta)) {
     if (size !== meta.Size) throw damaged(`${STATE_FILE} has ${size} bytes, but ${META_FILE} specifies ${meta.Size}`)
@@ -145,11 +145,11 @@ async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Pr
   return sum.digest('hex')
 }
 
-async function expectEnd(bytes: ByteQueue): Promise<void> {
+async function expectEnd(bytes: ByteStreamReader): Promise<void> {
   let length = 0
   for await (const chunk of bytes.rest()) {
     length += chunk.length
     if (length > MAX_END_BYTES || chunk.some((byte) => byte !== 0)) throw damaged('it contains unexpected extra files')
   }
-  if (length < 2 * BLOCK_BYTES) throw damaged('it is truncated')
+  if (length < 2 * TAR_BLOCK_BYTES) throw damaged('it is truncated')
 }

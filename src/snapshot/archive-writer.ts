@@ -4,12 +4,12 @@
 import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
 import { createGzip } from 'node:zlib'
-import { encodeMeta, type SnapshotMeta } from './meta.ts'
+import { encodeSnapshotMeta, type SnapshotMeta } from './meta.ts'
 import { streamTarArchive, type TarFile } from './tar.ts'
 
 export const META_FILE = 'meta.json'
 export const STATE_FILE = 'state.bin'
-export const SUMS_FILE = 'SHA256SUMS'
+export const CHECKSUMS_FILE = 'SHA256SUMS'
 
 const MS_PER_S = 1000
 
@@ -22,7 +22,7 @@ export function formatSha256Sums(metaSum: string, stateSum: string): string {
  * A snapshot's encoded records and their checksum. The checksum must be known before the records are written to the
  * archive.
  */
-export interface ArchiveState {
+export interface ArchiveStateFile {
   /** Yields the encoded records. Their total size must match the metadata. */
   readonly chunks: () => AsyncIterable<Buffer>
   /** The SHA-256 checksum of the encoded records, in hex. */
@@ -34,7 +34,12 @@ export interface ArchiveState {
  *
  * @param onEnd - called once when the stream closes, whether or not it was fully read
  */
-export function writeArchive(meta: SnapshotMeta, state: ArchiveState, wallMs: number, onEnd: () => void): Readable {
+export function createArchiveStream(
+  meta: SnapshotMeta,
+  state: ArchiveStateFile,
+  wallMs: number,
+  onEnd: () => void,
+): Readable {
   const mtimeS = Math.floor(wallMs / MS_PER_S)
   const gzip = createGzip()
   // Errors propagate to the stream's consumer.
@@ -42,13 +47,13 @@ export function writeArchive(meta: SnapshotMeta, state: ArchiveState, wallMs: nu
   return gzip
 }
 
-function filesOf(meta: SnapshotMeta, state: ArchiveState): readonly TarFile[] {
-  const metaBytes = encodeMeta(meta)
+function filesOf(meta: SnapshotMeta, state: ArchiveStateFile): readonly TarFile[] {
+  const metaBytes = encodeSnapshotMeta(meta)
   const metaSum = createHash('sha256').update(metaBytes).digest('hex')
   return [
     file(META_FILE, metaBytes),
     { name: STATE_FILE, size: meta.Size, chunks: state.chunks },
-    file(SUMS_FILE, Buffer.from(formatSha256Sums(metaSum, state.sum))),
+    file(CHECKSUMS_FILE, Buffer.from(formatSha256Sums(metaSum, state.sum))),
   ]
 }
 

@@ -13,12 +13,12 @@ import { test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { HanseError, seededRandom } from '#base'
 import { readArchive } from './archive-reader.ts'
-import { writeArchive } from './archive-writer.ts'
+import { createArchiveStream } from './archive-writer.ts'
 import { MAX_RECORD_BYTES, MAX_RECORD_KEY_BYTES } from './limits.ts'
-import { buildSnapshotMeta, encodeMeta, type SnapshotMeta } from './meta.ts'
+import { buildSnapshotMeta, encodeSnapshotMeta, type SnapshotMeta } from './meta.ts'
 import { encodeRecords, RecordReader, type SnapshotRecord } from './records.ts'
 import { SpoolFile } from './spool.ts'
-import { BLOCK_BYTES, END_OF_ARCHIVE, tarHeader, tarPaddingBytes } from './tar.ts'
+import { END_OF_ARCHIVE, TAR_BLOCK_BYTES, tarHeader, tarPaddingBytes } from './tar.ts'
 
 const record = (key: string, value: string | Buffer): SnapshotRecord => ({ key, value: Buffer.from(value) })
 const RECORDS = [record('kv/a', 'one'), record('kv/b\0é', ''), record('meta/state', '{}'), record('nodes/x', '\xff\0')]
@@ -43,7 +43,7 @@ async function archiveOf(records: readonly SnapshotRecord[]): Promise<Buffer> {
   const sum = createHash('sha256').update(state).digest('hex')
   const ended = Promise.withResolvers<void>()
   const archive = await buffer(
-    writeArchive(metaFor(records), { chunks: () => once(state, 7), sum }, 1795423163429, ended.resolve),
+    createArchiveStream(metaFor(records), { chunks: () => once(state, 7), sum }, 1795423163429, ended.resolve),
   )
   await ended.promise
   return archive
@@ -81,7 +81,7 @@ const codeOfRead = (bytes: Buffer) =>
     (error: unknown) => (error instanceof HanseError ? error.code : `no code: ${error}`),
   )
 
-test('readArchive() reads the output of writeArchive() in chunks of any size', async () => {
+test('readArchive() reads the output of createArchiveStream() in chunks of any size', async () => {
   const archive = await archiveOf(RECORDS)
   for (const pieceBytes of [1, 13, 512, archive.length]) {
     assert.deepEqual(await read(archive, pieceBytes), { meta: metaFor(RECORDS), records: RECORDS })
@@ -109,7 +109,7 @@ test('readArchive() rejects an archive that is truncated anywhere', async () => 
     assert.ok(['SNAPSHOT_DAMAGED', 'SNAPSHOT_NO_ARCHIVE'].includes(code), `${length}: ${code}`)
   }
   const tar = gunzipSync(archive)
-  for (let length = 0; length < tar.length - BLOCK_BYTES; length += 64) {
+  for (let length = 0; length < tar.length - TAR_BLOCK_BYTES; length += 64) {
     assert.equal(await codeOfRead(gzipSync(tar.subarray(0, length))), 'SNAPSHOT_DAMAGED', `tar of ${length}`)
   }
 })
@@ -145,7 +145,7 @@ test('readArchive() throws only typed errors for arbitrary bytes (fuzz)', async 
 })
 
 test('readArchive() returns the specific error code for each kind of malformed archive', async () => {
-  const meta = encodeMeta(metaFor(RECORDS))
+  const meta = encodeSnapshotMeta(metaFor(RECORDS))
   const state = encodeRecords(RECORDS)
   const withMeta = (change: object) => JSON.stringify({ ...JSON.parse(meta.toString()), ...change })
   const consul = '{"Version":1,"ID":"2-56-1795423163429","Index":56,"Term":2,"Size":4}'
@@ -207,8 +207,8 @@ test('readArchive() returns the specific error code for each kind of malformed a
 })
 
 test('a tar header with a size above the limit is rejected before the content is read', async () => {
-  const huge = tarOf(filesOf(encodeMeta(metaFor(RECORDS)), encodeRecords(RECORDS)), (tar) => {
-    const at = BLOCK_BYTES + BLOCK_BYTES
+  const huge = tarOf(filesOf(encodeSnapshotMeta(metaFor(RECORDS)), encodeRecords(RECORDS)), (tar) => {
+    const at = TAR_BLOCK_BYTES + TAR_BLOCK_BYTES
     tarHeader('state.bin', 0o77777777777, 0).copy(tar, at)
   })
   assert.equal(await codeOfRead(huge), 'SNAPSHOT_DAMAGED')

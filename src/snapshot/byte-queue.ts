@@ -4,7 +4,7 @@
 import { snapshotError } from './errors.ts'
 
 /** Reads exact numbers of bytes from a stream, regardless of chunk boundaries. */
-export class ByteQueue {
+export class ByteStreamReader {
   readonly #source: AsyncIterator<Buffer>
   #rest: Buffer = Buffer.alloc(0)
 

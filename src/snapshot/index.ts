@@ -3,11 +3,11 @@
  * stream; the state layer interprets the records.
  */
 export { checkArchive, readArchive } from './archive-reader.ts'
-export { writeArchive } from './archive-writer.ts'
+export { createArchiveStream } from './archive-writer.ts'
 export { snapshotError } from './errors.ts'
-export { MAX_STATE_BYTES } from './limits.ts'
+export { MAX_STATE_FILE_BYTES } from './limits.ts'
 export { type ArchiveMeta, buildSnapshotMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'
 export { encodeRecords, RecordReader, type SnapshotRecord } from './records.ts'
 export { SpoolFile } from './spool.ts'
-export { type RecordGroup, type RecordGroups, recordTypeOfKey, SnapshotSummary } from './summary.ts'
+export { type RecordGroupStats, type RecordStatsCollector, recordTypeOfKey, SnapshotSummary } from './summary.ts'
 export { streamTarArchive } from './tar.ts'

@@ -36,8 +36,8 @@ export function buildSnapshotMeta(facts: SnapshotMetaInput, wallMs: number): Sna
   return { Version: ARCHIVE_VERSION, ID: `${TERM}-${facts.Index}-${Math.floor(wallMs)}`, Term: TERM, ...facts }
 }
 
-/** Encodes meta.json, with the format marker by which `decodeMeta` recognizes Hanse archives. */
-export function encodeMeta({ Version, ID, Index, Term, ...rest }: SnapshotMeta): Buffer {
+/** Encodes meta.json, with the format marker by which `decodeArchiveMeta` recognizes Hanse archives. */
+export function encodeSnapshotMeta({ Version, ID, Index, Term, ...rest }: SnapshotMeta): Buffer {
   return Buffer.from(`${JSON.stringify({ Version, ID, Index, Term, ...rest, Format: FORMAT })}\n`)
 }
 
@@ -47,7 +47,7 @@ export function encodeMeta({ Version, ID, Index, Term, ...rest }: SnapshotMeta):
  * @returns a SnapshotMeta if the archive was created by Hanse
  * @throws SNAPSHOT_DAMAGED, SNAPSHOT_NEWER
  */
-export function decodeMeta(bytes: Buffer): ArchiveMeta {
+export function decodeArchiveMeta(bytes: Buffer): ArchiveMeta {
   const fields = fieldsOf(bytes)
   const count = (name: string): number => {
     const value = fields[name]

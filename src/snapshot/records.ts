@@ -15,13 +15,13 @@ export interface SnapshotRecord {
 
 const FRAME_BYTES = 8
 
-export function recordBytes({ key, value }: SnapshotRecord): number {
+export function encodedRecordSize({ key, value }: SnapshotRecord): number {
   return FRAME_BYTES + Buffer.byteLength(key) + value.byteLength
 }
 
 /** Encodes records in the state.bin format. The records must be in key order, or readers reject the file. */
 export function encodeRecords(records: readonly SnapshotRecord[]): Buffer {
-  const bytes = Buffer.allocUnsafe(records.reduce((sum, record) => sum + recordBytes(record), 0))
+  const bytes = Buffer.allocUnsafe(records.reduce((sum, record) => sum + encodedRecordSize(record), 0))
   let at = 0
   for (const { key, value } of records) {
     const keyBytes = bytes.write(key, at + FRAME_BYTES)

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { snapshotError } from './errors.ts'
 
 const CHUNK_BYTES = 262_144
@@ -79,5 +79,5 @@ export class SpoolFile {
 
 function noSpace(directory: string, error: unknown): HanseError {
   if (error instanceof HanseError) return error
-  return snapshotError('SNAPSHOT_NO_SPACE', { directory, reason: messageOf(error) }, error)
+  return snapshotError('SNAPSHOT_NO_SPACE', { directory, reason: errorMessageOf(error) }, error)
 }

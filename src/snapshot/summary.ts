@@ -4,7 +4,7 @@
  * Types are named as in Consul's `snapshot inspect`. For a table without an entry in TYPE_OF_TABLE, the table name is
  * used as the type.
  */
-import { recordBytes, type SnapshotRecord } from './records.ts'
+import { encodedRecordSize, type SnapshotRecord } from './records.ts'
 
 /** Record types by key prefix: a table name, or `meta/` and the next segment for store metadata. */
 const TYPE_OF_TABLE: Readonly<Record<string, string>> = {
@@ -46,14 +46,14 @@ export function recordTypeOfKey(key: string): string {
 }
 
 /** The count and total size of the records in one group. */
-export interface RecordGroup {
+export interface RecordGroupStats {
   readonly name: string
   readonly count: number
   readonly bytes: number
 }
 
 /** Accumulates counts and sizes by name, and lists them largest first. */
-export class RecordGroups {
+export class RecordStatsCollector {
   readonly #groups = new Map<string, { count: number; bytes: number }>()
 
   add(name: string, bytes: number): void {
@@ -65,7 +65,7 @@ export class RecordGroups {
     }
   }
 
-  list(): readonly RecordGroup[] {
+  list(): readonly RecordGroupStats[] {
     const shares = [...this.#groups].map(([name, share]) => ({ name, ...share }))
     return shares.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1))
   }
@@ -85,8 +85,8 @@ export interface KvSummaryOptions {
 
 /** Counts the records of a snapshot by type, and the keys of the KV store by directory. */
 export class SnapshotSummary {
-  readonly types = new RecordGroups()
-  readonly keys = new RecordGroups()
+  readonly types = new RecordStatsCollector()
+  readonly keys = new RecordStatsCollector()
   readonly #kv: KvSummaryOptions
 
   constructor(kv: KvSummaryOptions) {
@@ -95,7 +95,7 @@ export class SnapshotSummary {
 
   add(record: SnapshotRecord): void {
     const table = tableNameOfKey(record.key)
-    const bytes = recordBytes(record)
+    const bytes = encodedRecordSize(record)
     this.types.add(recordTypeOfKey(record.key), bytes)
     if (table !== 'kv') return
     const key = record.key.slice(table.length + 1)

@@ -8,7 +8,7 @@
  */
 import { snapshotError } from './errors.ts'
 
-export const BLOCK_BYTES = 512
+export const TAR_BLOCK_BYTES = 512
 const FILE_MODE = 0o600
 /** The offset and length of each header field. */
 const FIELD = {
@@ -26,11 +26,11 @@ const FIELD = {
 
 /** Returns the number of zero bytes that pad a file to the next block. */
 export function tarPaddingBytes(size: number): number {
-  return (BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES
+  return (TAR_BLOCK_BYTES - (size % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES
 }
 
 /** Two empty blocks end an archive. */
-export const END_OF_ARCHIVE = Buffer.alloc(2 * BLOCK_BYTES)
+export const END_OF_ARCHIVE = Buffer.alloc(2 * TAR_BLOCK_BYTES)
 
 function checksumOf(header: Buffer): number {
   const [at, length] = FIELD.checksum
@@ -43,7 +43,7 @@ const octal = (value: number, digits: number): string => value.toString(8).padSt
 
 /** Builds a file's header block. @param mtimeS - seconds since 1970 */
 export function tarHeader(name: string, size: number, mtimeS: number): Buffer {
-  const header = Buffer.alloc(BLOCK_BYTES)
+  const header = Buffer.alloc(TAR_BLOCK_BYTES)
   const put = ([at]: readonly [number, number], text: string) => header.write(text, at, 'latin1')
   put(FIELD.name, name)
   put(FIELD.mode, octal(FILE_MODE, 7))

@@ -8,23 +8,23 @@
 import { foldCase, tokenLookupHash } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import {
+  ACL_BOOTSTRAP_KEY,
   ACLBootstrap,
-  authMethodKey,
-  BOOTSTRAP_KEY,
-  bindingRuleKey,
-  policyKey,
-  roleKey,
-  tokenKey,
+  authMethodRecordKey,
+  bindingRuleRecordKey,
+  policyRecordKey,
+  roleRecordKey,
+  tokenRecordKey,
 } from './acl-declarations.ts'
 import { followedPrimaryKey } from './operator-declarations.ts'
 import type { WritePlan } from './plan.ts'
 import type { Table } from './table.ts'
 import type { Tables } from './tables.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
 interface Source {
   tables(): Tables
-  see(topic: Topic): void
+  see(topic: WatchTopic): void
 }
 
 /** Reads ACL tokens. Lists are sorted by accessor ID. */
@@ -68,7 +68,7 @@ export interface AclBindingRulesReader {
   ofAuthMethod(name: string): readonly ACLBindingRule[]
 }
 
-export interface AclReads {
+export interface AclReaders {
   readonly aclTokens: AclTokensReader
   readonly aclPolicies: AclPoliciesReader
   readonly aclRoles: AclRolesReader
@@ -79,7 +79,7 @@ export interface AclReads {
 }
 
 /** Write accessors for the ACL tables. Puts and deletes return whether anything changed. */
-export interface AclWrites {
+export interface AclWriters {
   putAclToken(token: ACLToken): boolean
   /**
    * Reserves a secret, so that two servers cannot concurrently assign it to different tokens. Call it before putting
@@ -107,7 +107,7 @@ export interface AclWrites {
   putAclBootstrap(): boolean
 }
 
-export function aclReads(source: Source): AclReads {
+export function createAclReaders(source: Source): AclReaders {
   const one = <T extends object>(table: Table<T>, key: string): T | undefined => {
     source.see(table.recordTopic(key))
     return table.get(key)?.value
@@ -142,7 +142,7 @@ export function aclReads(source: Source): AclReads {
   const tables = () => source.tables()
   return {
     aclTokens: {
-      get: (accessor) => one(tables().aclTokens, tokenKey(accessor)),
+      get: (accessor) => one(tables().aclTokens, tokenRecordKey(accessor)),
       bySecret: (secret) => only(tables().aclTokens, 'secret', tokenLookupHash(secret)),
       byLookupHash: (hash) => only(tables().aclTokens, 'secret', hash),
       all: () => every(tables().aclTokens),
@@ -151,30 +151,30 @@ export function aclReads(source: Source): AclReads {
       ofAuthMethod: (name) => under(tables().aclTokens, 'method', name),
     },
     aclPolicies: {
-      get: (id) => one(tables().aclPolicies, policyKey(id)),
+      get: (id) => one(tables().aclPolicies, policyRecordKey(id)),
       byName: (name) => latestNamed(tables().aclPolicies, name),
       all: () => every(tables().aclPolicies),
     },
     aclRoles: {
-      get: (id) => one(tables().aclRoles, roleKey(id)),
+      get: (id) => one(tables().aclRoles, roleRecordKey(id)),
       byName: (name) => latestNamed(tables().aclRoles, name),
       all: () => every(tables().aclRoles),
       ofPolicy: (id) => under(tables().aclRoles, 'policy', foldCase(id)),
     },
     aclAuthMethods: {
       get(name) {
-        const exact = one(tables().aclAuthMethods, authMethodKey(name))
+        const exact = one(tables().aclAuthMethods, authMethodRecordKey(name))
         const alike = exact === undefined ? under(tables().aclAuthMethods, 'name', foldCase(name)) : []
         return alike.length === 1 ? only(tables().aclAuthMethods, 'name', foldCase(name)) : exact
       },
       all: () => every(tables().aclAuthMethods),
     },
     aclBindingRules: {
-      get: (id) => one(tables().aclBindingRules, bindingRuleKey(id)),
+      get: (id) => one(tables().aclBindingRules, bindingRuleRecordKey(id)),
       all: () => every(tables().aclBindingRules),
       ofAuthMethod: (name) => under(tables().aclBindingRules, 'method', name),
     },
-    aclBootstrapIndex: () => one(tables().aclMeta, BOOTSTRAP_KEY)?.ModifyIndex,
+    aclBootstrapIndex: () => one(tables().aclMeta, ACL_BOOTSTRAP_KEY)?.ModifyIndex,
   }
 }
 
@@ -190,7 +190,7 @@ const rulesGuard = (method: string): string => `binding-rules:${method}`
  */
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 
-export function aclWrites(plan: WritePlan): AclWrites {
+export function createAclWriters(plan: WritePlan): AclWriters {
   /**
    * Puts an object with a unique name, and prevents two servers from concurrently giving the same name to two objects.
    */
@@ -204,7 +204,7 @@ export function aclWrites(plan: WritePlan): AclWrites {
   return {
     putAclToken(token) {
       const { aclTokens, followedPrimary } = plan.tables()
-      const changed = plan.put(aclTokens, tokenKey(token.AccessorID), token)
+      const changed = plan.put(aclTokens, tokenRecordKey(token.AccessorID), token)
       const isOffered = Boolean(followedPrimary.get(followedPrimaryKey)?.value.Offered)
       if (changed && token.Local && isOffered) plan.touchGuard(LOCAL_TOKENS_GUARD)
       return changed
@@ -214,28 +214,28 @@ export function aclWrites(plan: WritePlan): AclWrites {
       const { aclTokens } = plan.tables()
       if (!aclTokens.bucket('secret', tokenLookupHash(secret))?.size) plan.takeGuard(`${aclTokens.name}:${secret}`)
     },
-    deleteAclToken: (accessor) => plan.delete(plan.tables().aclTokens, tokenKey(accessor)),
-    putAclPolicy: (policy) => putNamed(plan.tables().aclPolicies, policyKey(policy.ID), policy),
-    deleteAclPolicy: (id) => plan.delete(plan.tables().aclPolicies, policyKey(id)),
-    putAclRole: (role) => putNamed(plan.tables().aclRoles, roleKey(role.ID), role),
-    deleteAclRole: (id) => plan.delete(plan.tables().aclRoles, roleKey(id)),
-    putAclAuthMethod: (method) => putNamed(plan.tables().aclAuthMethods, authMethodKey(method.Name), method),
+    deleteAclToken: (accessor) => plan.delete(plan.tables().aclTokens, tokenRecordKey(accessor)),
+    putAclPolicy: (policy) => putNamed(plan.tables().aclPolicies, policyRecordKey(policy.ID), policy),
+    deleteAclPolicy: (id) => plan.delete(plan.tables().aclPolicies, policyRecordKey(id)),
+    putAclRole: (role) => putNamed(plan.tables().aclRoles, roleRecordKey(role.ID), role),
+    deleteAclRole: (id) => plan.delete(plan.tables().aclRoles, roleRecordKey(id)),
+    putAclAuthMethod: (method) => putNamed(plan.tables().aclAuthMethods, authMethodRecordKey(method.Name), method),
     deleteAclAuthMethod(name) {
       const { aclAuthMethods, aclBindingRules } = plan.tables()
       plan.relyOnGuard(rulesGuard(name))
       for (const { key } of [...(aclBindingRules.bucket('method', name) ?? [])]) plan.delete(aclBindingRules, key, true)
-      return plan.delete(aclAuthMethods, authMethodKey(name))
+      return plan.delete(aclAuthMethods, authMethodRecordKey(name))
     },
     putAclBindingRule(rule) {
-      const changed = plan.put(plan.tables().aclBindingRules, bindingRuleKey(rule.ID), rule)
+      const changed = plan.put(plan.tables().aclBindingRules, bindingRuleRecordKey(rule.ID), rule)
       if (changed) plan.touchGuard(rulesGuard(rule.AuthMethod))
       return changed
     },
-    deleteAclBindingRule: (id) => plan.delete(plan.tables().aclBindingRules, bindingRuleKey(id)),
+    deleteAclBindingRule: (id) => plan.delete(plan.tables().aclBindingRules, bindingRuleRecordKey(id)),
     putAclBootstrap() {
       const { aclMeta } = plan.tables()
-      const Resets = (aclMeta.get(BOOTSTRAP_KEY)?.value.Resets ?? 0) + 1
-      return plan.put(aclMeta, BOOTSTRAP_KEY, ACLBootstrap.of({ Key: BOOTSTRAP_KEY, Resets }))
+      const Resets = (aclMeta.get(ACL_BOOTSTRAP_KEY)?.value.Resets ?? 0) + 1
+      return plan.put(aclMeta, ACL_BOOTSTRAP_KEY, ACLBootstrap.of({ Key: ACL_BOOTSTRAP_KEY, Resets }))
     },
   }
 }

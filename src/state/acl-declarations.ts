@@ -6,15 +6,15 @@
  */
 import { foldCase, tokenLookupHash } from '#base'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken, string, struct, uint } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const tokenKey = (accessor: string): string => joinKey('acl-tokens', foldCase(accessor))
-export const policyKey = (id: string): string => joinKey('acl-policies', foldCase(id))
-export const roleKey = (id: string): string => joinKey('acl-roles', foldCase(id))
+export const tokenRecordKey = (accessor: string): string => joinKeyParts('acl-tokens', foldCase(accessor))
+export const policyRecordKey = (id: string): string => joinKeyParts('acl-policies', foldCase(id))
+export const roleRecordKey = (id: string): string => joinKeyParts('acl-roles', foldCase(id))
 /** The record key of an auth method: its name as originally spelled. */
-export const authMethodKey = (name: string): string => joinKey('acl-auth-methods', name)
-export const bindingRuleKey = (id: string): string => joinKey('acl-binding-rules', foldCase(id))
+export const authMethodRecordKey = (name: string): string => joinKeyParts('acl-auth-methods', name)
+export const bindingRuleRecordKey = (id: string): string => joinKeyParts('acl-binding-rules', foldCase(id))
 
 type Links = ACLToken['Policies']
 
@@ -87,7 +87,7 @@ export const aclBindingRulesTable: TableDeclaration<ACLBindingRule> = {
 export const ACLBootstrap = struct('ACLBootstrap', { Key: string, CreateIndex: uint, ModifyIndex: uint, Resets: uint })
 export type ACLBootstrap = ReturnType<typeof ACLBootstrap.of>
 
-export const BOOTSTRAP_KEY = 'bootstrap'
+export const ACL_BOOTSTRAP_KEY = 'bootstrap'
 
 export const aclMetaTable: TableDeclaration<ACLBootstrap> = {
   name: 'acl-meta',

@@ -1,12 +1,12 @@
 /**
  * Read and write accessors for the mesh CA records.
  */
-import { rootsKey, type StoredRoots, type StoredSigningCa, signingCaRecordKey } from './ca-declarations.ts'
+import { caRootsRecordKey, type StoredRoots, type StoredSigningCa, signingCaRecordKey } from './ca-declarations.ts'
 import type { WritePlan } from './plan.ts'
 import type { Tables } from './tables.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
-export interface CAReads {
+export interface CaReaders {
   /** Returns the public CA roots, or undefined until this datacenter knows the federation's CA. */
   caRoots(): StoredRoots | undefined
   /** Returns this datacenter's signing CA, including its private key. */
@@ -14,17 +14,17 @@ export interface CAReads {
 }
 
 /** Write accessors for the CA records. Puts return whether anything changed. */
-export interface CAWrites {
+export interface CaWriters {
   putCaRoots(roots: StoredRoots): boolean
   putCaAuthority(authority: StoredSigningCa): boolean
 }
 
-export function caReads(source: { tables(): Tables; see(topic: Topic): void }): CAReads {
+export function createCaReaders(source: { tables(): Tables; see(topic: WatchTopic): void }): CaReaders {
   const tables = () => source.tables()
   return {
     caRoots: () => {
-      source.see(tables().caRoots.recordTopic(rootsKey))
-      return tables().caRoots.get(rootsKey)?.value
+      source.see(tables().caRoots.recordTopic(caRootsRecordKey))
+      return tables().caRoots.get(caRootsRecordKey)?.value
     },
     caAuthority: () => {
       source.see(tables().caAuthority.recordTopic(signingCaRecordKey))
@@ -33,9 +33,9 @@ export function caReads(source: { tables(): Tables; see(topic: Topic): void }): 
   }
 }
 
-export function caWrites(plan: WritePlan): CAWrites {
+export function createCaWriters(plan: WritePlan): CaWriters {
   return {
-    putCaRoots: (roots) => plan.put(plan.tables().caRoots, rootsKey, roots),
+    putCaRoots: (roots) => plan.put(plan.tables().caRoots, caRootsRecordKey, roots),
     putCaAuthority: (authority) => plan.put(plan.tables().caAuthority, signingCaRecordKey, authority),
   }
 }

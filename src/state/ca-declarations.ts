@@ -6,7 +6,7 @@
  * only servers may access the store's files.
  */
 import { CAConfiguration, CARoot, list, map, string, struct, uint } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 /**
@@ -37,8 +37,8 @@ export const StoredSigningCa = struct('StoredAuthority', {
 export type StoredSigningCa = ReturnType<typeof StoredSigningCa.of>
 
 const SINGLETON_KEY = 'only'
-export const rootsKey: string = joinKey('connect-ca-roots', SINGLETON_KEY)
-export const signingCaRecordKey: string = joinKey('connect-ca-authority', SINGLETON_KEY)
+export const caRootsRecordKey: string = joinKeyParts('connect-ca-roots', SINGLETON_KEY)
+export const signingCaRecordKey: string = joinKeyParts('connect-ca-authority', SINGLETON_KEY)
 
 export const caRootsTable: TableDeclaration<StoredRoots> = {
   name: 'connect-ca-roots',

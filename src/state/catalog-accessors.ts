@@ -9,16 +9,16 @@
 import { foldCase } from '#base'
 import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, ServiceVirtualIp } from '#codec'
 import {
+  checksByInstanceKey,
   coordinateKey,
   healthCheckRecordKey,
-  instanceKey,
   nodeKey,
   serviceKey,
   virtualIpRecordKey,
 } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
 import { firstKeySegment } from './keys.ts'
-import { serializeTableWrites, type WritePlan } from './plan.ts'
+import { preventConcurrentTableWrites, type WritePlan } from './plan.ts'
 import {
   invalidateSessionsOfCheck,
   invalidateSessionsOfInstance,
@@ -95,7 +95,7 @@ export interface VirtualIpsReader {
   all(): readonly ServiceVirtualIp[]
 }
 
-export interface CatalogReads {
+export interface CatalogReaders {
   readonly nodes: NodesReader
   readonly services: ServicesReader
   readonly checks: ChecksReader
@@ -112,7 +112,7 @@ export interface CatalogReads {
   allInstances(): readonly CheckServiceNode[]
 }
 
-export interface CatalogWrites {
+export interface CatalogWriters {
   /**
    * Puts a node. If a node with another name has the same ID, the put is a rename: the old node and its children are
    * deleted in the same transaction that writes their replacements.
@@ -140,7 +140,7 @@ export interface CatalogWrites {
   deleteVirtualAddress(service: string): boolean
 }
 
-export function catalogReads(source: ReadSource): CatalogReads {
+export function createCatalogReaders(source: ReadSource): CatalogReaders {
   return {
     nodes: nodesReads(source),
     services: servicesReads(source),
@@ -259,8 +259,8 @@ function checksReads(source: ReadSource): ChecksReader {
     },
     forInstance(node, serviceId) {
       const tables = source.tables()
-      source.see(tables.checks.bucketTopic('instance', instanceKey(node, '')))
-      if (serviceId !== '') source.see(tables.checks.bucketTopic('instance', instanceKey(node, serviceId)))
+      source.see(tables.checks.bucketTopic('instance', checksByInstanceKey(node, '')))
+      if (serviceId !== '') source.see(tables.checks.bucketTopic('instance', checksByInstanceKey(node, serviceId)))
       return tables.checksOf(node, serviceId)
     },
   }
@@ -296,7 +296,7 @@ function virtualIpReads(source: ReadSource): VirtualIpsReader {
   }
 }
 
-export function catalogWrites(plan: WritePlan): CatalogWrites {
+export function createCatalogWriters(plan: WritePlan): CatalogWriters {
   return {
     ...nodeWrites(plan),
     ...serviceWrites(plan),
@@ -310,7 +310,11 @@ export function catalogWrites(plan: WritePlan): CatalogWrites {
     },
     putVirtualAddress(address) {
       const key = virtualIpRecordKey(address.Service)
-      return serializeTableWrites(plan, 'virtual-addresses', plan.put(plan.tables().virtualAddresses, key, address))
+      return preventConcurrentTableWrites(
+        plan,
+        'virtual-addresses',
+        plan.put(plan.tables().virtualAddresses, key, address),
+      )
     },
     deleteVirtualAddress: (service) => plan.delete(plan.tables().virtualAddresses, virtualIpRecordKey(service)),
   }
@@ -348,7 +352,7 @@ function deleteAll<T extends object>(
   for (const { key } of [...(table.bucket(index, value) ?? [])]) plan.delete(table, key, bulk)
 }
 
-function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
+function nodeWrites(plan: WritePlan): Pick<CatalogWriters, 'putNode' | 'deleteNode'> {
   /** Deletes a node. With `bulk`, the node's children may be deleted across several transactions. */
   const deleteNode = (name: string, bulk: boolean): boolean => {
     const { nodes, services, checks, coordinates } = plan.tables()
@@ -391,7 +395,7 @@ function updateNodeNameCase(plan: WritePlan, key: string, name: string): void {
   }
 }
 
-function serviceWrites(plan: WritePlan): Pick<CatalogWrites, 'putService' | 'deleteService'> {
+function serviceWrites(plan: WritePlan): Pick<CatalogWriters, 'putService' | 'deleteService'> {
   return {
     putService(node, service) {
       const { services } = plan.tables()
@@ -411,7 +415,7 @@ function serviceWrites(plan: WritePlan): Pick<CatalogWrites, 'putService' | 'del
       plan.relyOnGuard(nodeGuard(nodeKey(node)))
       if (id !== '') {
         invalidateSessionsOfInstance(plan, node, id)
-        deleteAll(plan, checks, 'instance', instanceKey(node, id))
+        deleteAll(plan, checks, 'instance', checksByInstanceKey(node, id))
       }
       return plan.delete(services, key)
     },
@@ -424,12 +428,12 @@ function propagateToChecks(plan: WritePlan, node: string, old: NodeService, serv
   if (service.ID === '' || (old.Service === service.Service && tags(old) === tags(service))) return
   const { checks } = plan.tables()
   plan.relyOnGuard(nodeGuard(nodeKey(node)))
-  for (const row of [...(checks.bucket('instance', instanceKey(node, service.ID)) ?? [])]) {
+  for (const row of [...(checks.bucket('instance', checksByInstanceKey(node, service.ID)) ?? [])]) {
     plan.put(checks, row.key, { ...row.value, ServiceName: service.Service, ServiceTags: service.Tags })
   }
 }
 
-function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'> {
+function checkWrites(plan: WritePlan): Pick<CatalogWriters, 'putCheck' | 'deleteCheck'> {
   /** Fills in the fields that a check copies from its node and service. @throws STATE_MISSING_SERVICE */
   const complete = (check: HealthCheck, node: Row<Node>): HealthCheck => {
     const named = { ...check, Node: node.value.Node }

@@ -14,13 +14,14 @@ import {
   ServiceConnect,
   ServiceVirtualIp,
 } from '#codec'
-import { firstKeySegment, joinKey, joinKeyUnchecked } from './keys.ts'
+import { firstKeySegment, joinKeyParts, joinKeyPartsUnchecked } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const nodeKey = (name: string): string => joinKey('nodes', foldCase(name))
-export const serviceKey = (node: string, id: string): string => joinKey('services', foldCase(node), id)
-export const healthCheckRecordKey = (node: string, id: string): string => joinKey('checks', foldCase(node), id)
-export const coordinateKey = (node: string, segment: string): string => joinKey('coordinates', foldCase(node), segment)
+export const nodeKey = (name: string): string => joinKeyParts('nodes', foldCase(name))
+export const serviceKey = (node: string, id: string): string => joinKeyParts('services', foldCase(node), id)
+export const healthCheckRecordKey = (node: string, id: string): string => joinKeyParts('checks', foldCase(node), id)
+export const coordinateKey = (node: string, segment: string): string =>
+  joinKeyParts('coordinates', foldCase(node), segment)
 
 export const nodesTable: TableDeclaration<Node> = {
   name: 'nodes',
@@ -51,7 +52,7 @@ function connectTarget(service: NodeService): readonly string[] {
 export const servicesTable: TableDeclaration<NodeService> = {
   name: 'services',
   schema: NodeService,
-  matchesKey: (service, key) => joinKeyUnchecked(firstKeySegment(key), service.ID) === key,
+  matchesKey: (service, key) => joinKeyPartsUnchecked(firstKeySegment(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
     // The `name` watch topic fires on changes to a service's instances and their nodes. The `health` and
@@ -78,16 +79,17 @@ export const servicesTable: TableDeclaration<NodeService> = {
  * The secondary-index value under which one instance's checks are listed. An empty service ID selects the node-level
  * checks.
  */
-export const instanceKey = (node: string, serviceId: string): string => joinKey('checks', foldCase(node), serviceId)
+export const checksByInstanceKey = (node: string, serviceId: string): string =>
+  joinKeyParts('checks', foldCase(node), serviceId)
 
 export const checksTable: TableDeclaration<HealthCheck> = {
   name: 'checks',
   schema: HealthCheck,
-  matchesKey: (check, key) => joinKeyUnchecked(foldCase(check.Node), check.CheckID) === key,
+  matchesKey: (check, key) => joinKeyPartsUnchecked(foldCase(check.Node), check.CheckID) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
     instance: {
-      of: ({ ServiceID }, key) => [joinKeyUnchecked(firstKeySegment(key), ServiceID)],
+      of: ({ ServiceID }, key) => [joinKeyPartsUnchecked(firstKeySegment(key), ServiceID)],
       slot: (instance) => `checks.node:${firstKeySegment(instance)}`,
     },
     service: { of: ({ ServiceName }) => (ServiceName === '' ? [] : [foldCase(ServiceName)]) },
@@ -103,13 +105,13 @@ export const checksTable: TableDeclaration<HealthCheck> = {
 export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
   name: 'coordinates',
   schema: NodeCoordinate,
-  matchesKey: (coordinate, key) => joinKeyUnchecked(foldCase(coordinate.Node), coordinate.Segment) === key,
+  matchesKey: (coordinate, key) => joinKeyPartsUnchecked(foldCase(coordinate.Node), coordinate.Segment) === key,
   indexes: {
     node: { of: (_, key) => [firstKeySegment(key)] },
   },
 }
 
-export const virtualIpRecordKey = (service: string): string => joinKey('virtual-addresses', foldCase(service))
+export const virtualIpRecordKey = (service: string): string => joinKeyParts('virtual-addresses', foldCase(service))
 
 export const virtualIpsTable: TableDeclaration<ServiceVirtualIp> = {
   name: 'virtual-addresses',

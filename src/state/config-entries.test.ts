@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Mesh, ProxyDefaults, ServiceDefaults, ServiceIntentions, SourceIntention } from '#codec'
+import { MeshConfigEntry, ProxyDefaults, ServiceDefaults, ServiceIntentions, SourceIntention } from '#codec'
 import { openMemoryStore } from '#store'
 import { stateOver, withState } from './testing/test-state.ts'
 
@@ -16,7 +16,7 @@ const intentions = (Name: string) =>
 test('putConfigEntry() stores entries by kind and name, sorted, and the mesh entry under its fixed name', () =>
   withState(async (state) => {
     await state.write((tx) => {
-      for (const entry of [intentions('web'), defaults('web'), defaults('api'), proxy, Mesh.of({})])
+      for (const entry of [intentions('web'), defaults('web'), defaults('api'), proxy, MeshConfigEntry.of({})])
         tx.putConfigEntry(entry)
     })
     const { value } = state.read((tx) => ({
@@ -88,7 +88,7 @@ test('a state loaded from the store has the same entries at the same indexes', a
   const engine = await openMemoryStore()
   const state = await stateOver(engine)
   await state.write((tx) => {
-    for (const entry of [proxy, Mesh.of({}), intentions('web')]) tx.putConfigEntry(entry)
+    for (const entry of [proxy, MeshConfigEntry.of({}), intentions('web')]) tx.putConfigEntry(entry)
   })
   await state.write((tx) => tx.putConfigEntry(defaults('web')))
   const before = state.read((tx) => tx.configEntries.all())

@@ -1,29 +1,29 @@
 /**
  * Read (ReadTx) and write (WriteTx) accessors for config entries. Callers validate the entries.
  */
-import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
+import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
 import { configEntryKey } from './config-entry-declarations.ts'
-import { serializeTableWrites, type WritePlan } from './plan.ts'
+import { preventConcurrentTableWrites, type WritePlan } from './plan.ts'
 import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Reads config entries. Names are case-insensitive, and lists are sorted by kind, then by name. */
 export interface ConfigEntriesReader {
-  get<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined
-  ofKind<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[]
+  get<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined
+  ofKind<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[]
   all(): readonly ConfigEntry[]
 }
 
-export interface ConfigEntryReads {
+export interface ConfigEntryReaders {
   readonly configEntries: ConfigEntriesReader
 }
 
-export interface ConfigEntryWrites {
+export interface ConfigEntryWriters {
   putConfigEntry(entry: ConfigEntry): boolean
   deleteConfigEntry(kind: ConfigEntryKind, name: string): boolean
 }
 
-export function configEntryReads(source: ReadSource): ConfigEntryReads {
+export function createConfigEntryReaders(source: ReadSource): ConfigEntryReaders {
   return { configEntries: configEntriesReader(source) }
 }
 
@@ -49,20 +49,20 @@ function configEntriesReader(source: ReadSource): ConfigEntriesReader {
   }
 }
 
-function isOfKind<K extends ConfigEntryKind>(entry: ConfigEntry, kind: K): entry is ConfigEntry & EntryOf<K> {
+function isOfKind<K extends ConfigEntryKind>(entry: ConfigEntry, kind: K): entry is ConfigEntry & ConfigEntryOfKind<K> {
   return entry.Kind === kind
 }
 
-export function configEntryWrites(plan: WritePlan): ConfigEntryWrites {
+export function createConfigEntryWriters(plan: WritePlan): ConfigEntryWriters {
   return {
     putConfigEntry: (entry) =>
-      serializeTableWrites(
+      preventConcurrentTableWrites(
         plan,
         'config-entries',
         plan.put(plan.tables().configEntries, configEntryKey(entry.Kind, configEntryName(entry)), entry),
       ),
     deleteConfigEntry: (kind, name) =>
-      serializeTableWrites(
+      preventConcurrentTableWrites(
         plan,
         'config-entries',
         plan.delete(plan.tables().configEntries, configEntryKey(kind, name)),

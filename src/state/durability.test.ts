@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { encode, NodeService } from '#codec'
-import { type Engine, openMemoryStore, openSqlite, storeError } from '#store'
+import { openMemoryStore, openSqlite, type StoreEngine, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 import type { ReadTx } from './transactions.ts'
@@ -23,27 +23,27 @@ async function withDirectory(use: (directory: string) => Promise<void>): Promise
 }
 
 /** An engine whose change stream can be broken and whose loads are counted. */
-function breakable(engine: Engine): Engine & { lose(error: unknown): void; loads: number } {
+function breakable(engine: StoreEngine): StoreEngine & { lose(error: unknown): void; loads: number } {
   let onLost: (error: unknown) => void = () => {}
   let unsubscribe = () => {}
   const self = {
     kind: engine.kind,
     loads: 0,
-    load: (onRecords: Parameters<Engine['load']>[0]) => {
+    load: (onRecords: Parameters<StoreEngine['load']>[0]) => {
       self.loads++
       return engine.load(onRecords)
     },
-    subscribe: (...[after, onBatch, lost]: Parameters<Engine['subscribe']>) => {
+    subscribe: (...[after, onBatch, lost]: Parameters<StoreEngine['subscribe']>) => {
       onLost = lost
       unsubscribe = engine.subscribe(after, onBatch, lost)
       return unsubscribe
     },
-    commit: (transaction: Parameters<Engine['commit']>[0]) => engine.commit(transaction),
-    replaceAll: (records: Parameters<Engine['replaceAll']>[0]) => engine.replaceAll(records),
+    commit: (transaction: Parameters<StoreEngine['commit']>[0]) => engine.commit(transaction),
+    replaceAll: (records: Parameters<StoreEngine['replaceAll']>[0]) => engine.replaceAll(records),
     staleMs: () => 0,
     raiseVersion: () => engine.raiseVersion(),
     barrier: () => engine.barrier(),
-    lease: (...args: Parameters<Engine['lease']>) => engine.lease(...args),
+    lease: (...args: Parameters<StoreEngine['lease']>) => engine.lease(...args),
     close: () => engine.close(),
     lose: (error: unknown) => {
       unsubscribe()

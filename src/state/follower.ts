@@ -5,10 +5,16 @@
  * A batch is fully applied before any watch fires. The index never decreases, whatever happens to the stream.
  */
 
-import { type Clock, codeOf, type ErrorCode, type Logger, type Metrics, messageOf, type Timer } from '#base'
-import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult, storeError } from '#store'
+import { type Clock, type ErrorCode, errorCodeOf, errorMessageOf, type Logger, type Metrics, type Timer } from '#base'
+import { type ChangeBatch, type KeyChange, type Lease, type LoadResult, type StoreEngine, storeError } from '#store'
 import { stateError } from './errors.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION, type StateHeader } from './index-base.ts'
+import {
+  decodeStateHeader,
+  encodeStateHeader,
+  STATE_HEADER_KEY,
+  STATE_SCHEMA_VERSION,
+  type StateHeader,
+} from './index-base.ts'
 import type { MigrationPlan } from './migration.ts'
 import { hasOldSchema, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
 import { Tables } from './tables.ts'
@@ -35,11 +41,11 @@ const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
 
 /**
- * Options of StoreFollower, which keeps the in-memory tables in sync with the store. `indexFloor` is the lowest index
- * that StoreFollower may return.
+ * Options of StoreSyncer, which keeps the in-memory tables in sync with the store. `indexFloor` is the lowest index
+ * that StoreSyncer may return.
  */
-export interface StoreFollowerOptions {
-  readonly engine: Engine
+export interface StoreSyncerOptions {
+  readonly engine: StoreEngine
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -65,9 +71,9 @@ interface Waiter {
   readonly reject: (error: unknown) => void
 }
 
-export class StoreFollower {
+export class StoreSyncer {
   readonly watches = new WatchRegistry()
-  readonly #options: StoreFollowerOptions
+  readonly #options: StoreSyncerOptions
   #tables = new Tables(0)
   #header: StoredHeader = NO_HEADER
   #revision = 0
@@ -81,7 +87,7 @@ export class StoreFollower {
   readonly #onReplaced = new Set<() => void>()
   readonly #closing = new AbortController()
 
-  constructor(options: StoreFollowerOptions) {
+  constructor(options: StoreSyncerOptions) {
     this.#options = options
   }
 
@@ -198,7 +204,8 @@ export class StoreFollower {
     let header = NO_HEADER
     const loaded = await this.#options.engine.load((records) => {
       for (const record of records) {
-        if (record.key === HEADER_KEY) header = { ...decodeHeader(record.value), revision: record.modRevision }
+        if (record.key === STATE_HEADER_KEY)
+          header = { ...decodeStateHeader(record.value), revision: record.modRevision }
         else if (!old.take(record)) tables.load(record)
       }
     })
@@ -214,8 +221,8 @@ export class StoreFollower {
     log.info('migrating records written by an earlier release', { records: steps.length, schema: STATE_SCHEMA_VERSION })
     await engine.raiseVersion()
     const raised = {
-      key: HEADER_KEY,
-      value: encodeHeader({ ...header, schema: STATE_SCHEMA_VERSION }),
+      key: STATE_HEADER_KEY,
+      value: encodeStateHeader({ ...header, schema: STATE_SCHEMA_VERSION }),
       expect: header.revision,
     }
     for (const [at, own] of packStepsIntoTransactions(steps).entries()) {
@@ -240,7 +247,7 @@ export class StoreFollower {
    */
   async #writeHeader({ revision, ...header }: StoredHeader): Promise<void> {
     await this.#options.engine.commit({
-      writes: [{ key: HEADER_KEY, value: encodeHeader(header), expect: revision }],
+      writes: [{ key: STATE_HEADER_KEY, value: encodeStateHeader(header), expect: revision }],
     })
   }
 
@@ -256,7 +263,7 @@ export class StoreFollower {
     }
     // All changes are decoded before any is applied.
     const prepared = batch.changes.map((change) => {
-      if (change.key === HEADER_KEY) this.#applyHeader(change)
+      if (change.key === STATE_HEADER_KEY) this.#applyHeader(change)
       if (change.value !== null && hasOldSchema(change.key)) {
         throw stateError('STATE_STREAM_LOST', {
           reason: 'a server of an earlier release wrote a record in the old format',
@@ -272,8 +279,8 @@ export class StoreFollower {
     this.#fire(this.watches.take(touched))
   }
 
-  #applyHeader({ value, modRevision }: Change): void {
-    const header = value === null ? NO_HEADER : { ...decodeHeader(value), revision: modRevision }
+  #applyHeader({ value, modRevision }: KeyChange): void {
+    const header = value === null ? NO_HEADER : { ...decodeStateHeader(value), revision: modRevision }
     if (header.indexBase !== this.#tables.base) {
       throw stateError('STATE_STREAM_LOST', { reason: 'another server changed the index base' })
     }
@@ -282,7 +289,7 @@ export class StoreFollower {
 
   #fire(watches: ReadonlySet<StateWatch>): void {
     const { log } = this.#options
-    for (const watch of watches) watch.fire((error) => log.error('Watcher failed', { error: messageOf(error) }))
+    for (const watch of watches) watch.fire((error) => log.error('Watcher failed', { error: errorMessageOf(error) }))
   }
 
   #settleWaiters(): void {
@@ -305,9 +312,9 @@ export class StoreFollower {
   #onLost(cause: unknown): void {
     const { log, metrics } = this.#options
     metrics.count('hanse.state.stream_lost')
-    log.warn('Store change stream ended, reloading the state', { error: messageOf(cause) })
+    log.warn('Store change stream ended, reloading the state', { error: errorMessageOf(cause) })
     this.#unsubscribe()
-    const code = codeOf(cause)
+    const code = errorCodeOf(cause)
     // Fail the waiters only if the store has failed. After an error in RELOAD_CODES the store is healthy and revisions
     // keep increasing, so the waiters resolve after the reload.
     if (!RELOAD_CODES.has(code ?? '')) this.#lose(cause)
@@ -315,7 +322,7 @@ export class StoreFollower {
   }
 
   #lose(cause: unknown): void {
-    this.#lost = stateError('STATE_STREAM_LOST', { reason: messageOf(cause) }, cause)
+    this.#lost = stateError('STATE_STREAM_LOST', { reason: errorMessageOf(cause) }, cause)
     this.#failWaiters(this.#lost)
   }
 
@@ -326,7 +333,7 @@ export class StoreFollower {
       log.info('Reloaded the state and resumed watching the store', { index: this.#index })
     } catch (error) {
       if (this.#closed || storeError.is(error, 'STORE_CLOSED')) return
-      log.error('Failed to reload the state from the store, retrying', { error: messageOf(error) })
+      log.error('Failed to reload the state from the store, retrying', { error: errorMessageOf(error) })
       this.#lose(error)
       this.#retry = clock.after(RETRY_MS, () => void this.#restart())
     }

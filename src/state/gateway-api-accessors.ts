@@ -11,7 +11,7 @@ import type { ReadSource } from './tables.ts'
 /**
  * Reads Gateway API gateways and routes. Lists are sorted by key. Names of gateways and services are case-insensitive.
  */
-export interface GatewayApiReads {
+export interface GatewayApiReaders {
   readonly kubernetesGateways: {
     get(service: string): KubernetesGateway | undefined
     all(): readonly KubernetesGateway[]
@@ -25,14 +25,14 @@ export interface GatewayApiReads {
   }
 }
 
-export interface GatewayApiWrites {
+export interface GatewayApiWriters {
   putKubernetesGateway(record: KubernetesGateway): boolean
   deleteKubernetesGateway(service: string): boolean
   putKubernetesRoute(record: KubernetesRoute): boolean
   deleteKubernetesRoute(id: string): boolean
 }
 
-export function gatewayApiReads(source: ReadSource): GatewayApiReads {
+export function createGatewayApiReaders(source: ReadSource): GatewayApiReaders {
   const bucket = <T extends object>(table: Table<T>, index: string, name: string) => {
     source.see(table.bucketTopic(index, foldCase(name)))
     return rowValues(table.bucket(index, foldCase(name)))
@@ -54,7 +54,7 @@ export function gatewayApiReads(source: ReadSource): GatewayApiReads {
   }
 }
 
-export function gatewayApiWrites(plan: WritePlan): GatewayApiWrites {
+export function createGatewayApiWriters(plan: WritePlan): GatewayApiWriters {
   return {
     putKubernetesGateway: (record) =>
       plan.put(plan.tables().kubernetesGateways, kubernetesGatewayKey(record.Service), record),

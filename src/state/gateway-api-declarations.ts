@@ -6,11 +6,11 @@
  */
 import { foldCase } from '#base'
 import { KubernetesGateway, KubernetesRoute } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const kubernetesGatewayKey = (service: string): string => joinKey('kubernetes-gateways', foldCase(service))
-export const kubernetesRouteKey = (id: string): string => joinKey('kubernetes-routes', id)
+export const kubernetesGatewayKey = (service: string): string => joinKeyParts('kubernetes-gateways', foldCase(service))
+export const kubernetesRouteKey = (id: string): string => joinKeyParts('kubernetes-routes', id)
 
 export const kubernetesGatewaysTable: TableDeclaration<KubernetesGateway> = {
   name: 'kubernetes-gateways',

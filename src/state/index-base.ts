@@ -5,10 +5,10 @@
  * Clients remember indexes. When the store is recreated (by a restore or an engine change), its revisions start low
  * again, so the base is set to keep indexes above the highest one ever returned.
  */
-import { META_PREFIX, STORE_VERSION } from '#store'
+import { STORE_META_PREFIX, STORE_VERSION } from '#store'
 import { stateError } from './errors.ts'
 
-export const HEADER_KEY = `${META_PREFIX}state`
+export const STATE_HEADER_KEY = `${STORE_META_PREFIX}state`
 /** The schema version of the keys and records that this build of Hanse writes. One number covers all stored data. */
 export const STATE_SCHEMA_VERSION: number = STORE_VERSION
 
@@ -18,12 +18,12 @@ export interface StateHeader {
   readonly indexBase: number
 }
 
-export function encodeHeader({ schema, indexBase }: StateHeader): Buffer {
+export function encodeStateHeader({ schema, indexBase }: StateHeader): Buffer {
   return Buffer.from(JSON.stringify({ schema, indexBase }))
 }
 
 /** Reads the header record. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER */
-export function decodeHeader(bytes: Uint8Array): StateHeader {
+export function decodeStateHeader(bytes: Uint8Array): StateHeader {
   const { schema, indexBase } = readNumbers(bytes)
   if (schema > STATE_SCHEMA_VERSION)
     throw stateError('STATE_SCHEMA_NEWER', { found: schema, known: STATE_SCHEMA_VERSION })

@@ -9,16 +9,16 @@ import { stateError } from './errors.ts'
 const SEPARATOR = '\0'
 
 /** Joins the parts of a key. @throws STATE_KEY_INVALID if a part contains NUL */
-export function joinKey(table: string, ...parts: readonly string[]): string {
+export function joinKeyParts(table: string, ...parts: readonly string[]): string {
   for (const part of parts) {
     if (part.includes(SEPARATOR))
       throw stateError('STATE_KEY_INVALID', { table, reason: 'a name contains a NUL character' })
   }
-  return joinKeyUnchecked(...parts)
+  return joinKeyPartsUnchecked(...parts)
 }
 
 /** Joins key parts without validation. Use it for parts that are already valid or are only used in comparisons. */
-export function joinKeyUnchecked(first = '', ...others: readonly string[]): string {
+export function joinKeyPartsUnchecked(first = '', ...others: readonly string[]): string {
   let key = first
   // Concatenation is much faster than join(), which matters because every record lookup builds a key.
   for (const part of others) key += SEPARATOR + part
@@ -38,7 +38,7 @@ export function firstKeySegment(key: string): string {
  * Returns a suffix of a string as a flat copy. slice() returns a view, which retains the whole string and takes three
  * times as long to compare.
  */
-export function copySuffix(text: string, start: number): string {
+export function copyStringSuffix(text: string, start: number): string {
   return [text.charAt(start), text.slice(start + 1)].join('')
 }
 
@@ -49,7 +49,7 @@ const SURROGATES_END = 0xe000
  * Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. If one key is a prefix of another, the
  * same is true of their sort keys.
  */
-export function sortKeyOf(key: string): string {
+export function toUtf8SortKey(key: string): string {
   if (!SURROGATE_OR_ABOVE.test(key)) return key
   return key.replace(/[\ud800-\uffff]/g, (unit) => {
     const code = unit.charCodeAt(0)

@@ -15,16 +15,16 @@ export interface KubernetesServicesReader {
   all(): readonly KubernetesService[]
 }
 
-export interface KubernetesServiceReads {
+export interface KubernetesServiceReaders {
   readonly kubernetesServices: KubernetesServicesReader
 }
 
-export interface KubernetesServiceWrites {
+export interface KubernetesServiceWriters {
   putKubernetesService(record: KubernetesService): boolean
   deleteKubernetesService(id: string): boolean
 }
 
-export function kubernetesServiceReads(source: ReadSource): KubernetesServiceReads {
+export function createKubernetesServiceReaders(source: ReadSource): KubernetesServiceReaders {
   return {
     kubernetesServices: {
       ofService(service) {
@@ -41,7 +41,7 @@ export function kubernetesServiceReads(source: ReadSource): KubernetesServiceRea
   }
 }
 
-export function kubernetesServiceWrites(plan: WritePlan): KubernetesServiceWrites {
+export function createKubernetesServiceWriters(plan: WritePlan): KubernetesServiceWriters {
   return {
     putKubernetesService: (record) =>
       plan.put(plan.tables().kubernetesServices, kubernetesServiceKey(record.ID), record),

@@ -6,10 +6,10 @@
  */
 import { foldCase } from '#base'
 import { KubernetesService } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const kubernetesServiceKey = (id: string): string => joinKey('kubernetes-services', id)
+export const kubernetesServiceKey = (id: string): string => joinKeyParts('kubernetes-services', id)
 
 export const kubernetesServicesTable: TableDeclaration<KubernetesService> = {
   name: 'kubernetes-services',

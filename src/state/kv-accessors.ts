@@ -2,7 +2,7 @@
  * Read (ReadTx) and write (WriteTx) accessors for the KV store. Locks are in session-accessors.ts.
  */
 import type { DirEntry } from '#codec'
-import { sortKeyOf } from './keys.ts'
+import { toUtf8SortKey } from './keys.ts'
 import type { WritePlan } from './plan.ts'
 import type { ReadSource } from './tables.ts'
 
@@ -21,18 +21,18 @@ export interface KvReader {
   dependOnAll(): void
 }
 
-export interface KvReads {
+export interface KvReaders {
   readonly kv: KvReader
 }
 
-export interface KvWrites {
+export interface KvWriters {
   putKv(entry: DirEntry): boolean
   deleteKv(key: string): boolean
   /** Deletes all keys under a prefix, in several transactions if necessary. */
   deleteKvTree(prefix: string): boolean
 }
 
-export function kvReads(source: ReadSource): KvReads {
+export function createKvReaders(source: ReadSource): KvReaders {
   return { kv: kvReader(source) }
 }
 
@@ -41,7 +41,7 @@ function kvReader(source: ReadSource): KvReader {
     const tables = source.tables()
     source.see(tables.kvPrefixTopic(prefix))
     const out: T[] = []
-    tables.kv.rows.visit(sortKeyOf(prefix), (row) => {
+    tables.kv.rows.visit(toUtf8SortKey(prefix), (row) => {
       out.push(make(row.value))
       return true
     })
@@ -64,14 +64,14 @@ function kvReader(source: ReadSource): KvReader {
   }
 }
 
-export function kvWrites(plan: WritePlan): KvWrites {
+export function createKvWriters(plan: WritePlan): KvWriters {
   return {
     putKv: (entry) => plan.put(plan.tables().kv, entry.Key, entry),
     deleteKv: (key) => plan.delete(plan.tables().kv, key),
     deleteKvTree(prefix) {
       const { kv } = plan.tables()
       const keys: string[] = []
-      kv.rows.visit(sortKeyOf(prefix), ({ key }) => {
+      kv.rows.visit(toUtf8SortKey(prefix), ({ key }) => {
         keys.push(key)
         return keys.length < plan.bulkLimit
       })

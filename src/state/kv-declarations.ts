@@ -15,7 +15,7 @@ const KV_SLOT_DEPTH = 3
  * Returns the tombstone slot for deletions under a prefix: the slot of the deepest directory that contains the whole
  * prefix.
  */
-export function kvPrefixSlot(prefix: string): string {
+export function tombstoneSlotForKvPrefix(prefix: string): string {
   let end = 0
   for (let depth = 1; depth < KV_SLOT_DEPTH; depth++) {
     const next = prefix.indexOf('/', end)

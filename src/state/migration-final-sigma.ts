@@ -12,13 +12,13 @@
  */
 import { foldCase } from '#base'
 import { configEntryName, ServiceIntentions } from '#codec'
-import type { StoredRecord, Write } from '#store'
+import type { KeyWrite, StoredRecord } from '#store'
 import { checksTable, coordinatesTable, nodesTable } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { firstKeySegment, joinKeyUnchecked } from './keys.ts'
+import { firstKeySegment, joinKeyPartsUnchecked } from './keys.ts'
 import { intersectIntentions } from './merged-intentions.ts'
 import type { Migration, MigrationPlan, RenamedRecord } from './migration.ts'
-import { createIndexOf, decodeRecord, encodeRecord } from './records.ts'
+import { decodeRecord, encodeRecord, getCreateIndex } from './records.ts'
 import { sessionsTable } from './session-declarations.ts'
 import type { TableDeclaration } from './table.ts'
 
@@ -48,7 +48,7 @@ const isNode = ({ table }: KeyParts) => table === nodesTable.name
  * and a config entry can have the same name.
  */
 const idOf = ({ table }: KeyParts, owner: string) =>
-  foldCase(NODE_TABLES.has(table) ? joinKeyUnchecked('', owner) : owner)
+  foldCase(NODE_TABLES.has(table) ? joinKeyPartsUnchecked('', owner) : owner)
 
 /** A record with its parsed key, and whether it uses the old schema. */
 interface ParsedRecord {
@@ -59,7 +59,7 @@ interface ParsedRecord {
 
 const isSession = (key: string): boolean => key.startsWith(`${sessionsTable.name}/`)
 
-export const finalSigmaMigration: Migration = {
+export const sigmaCaseFoldingMigration: Migration = {
   schema: 2,
   concerns: (key) => (/[ςσ]/.test(key) && parseKey(key) !== undefined) || isSession(key),
   isOld: (key) => parseKey(key)?.owner.includes('ς') ?? false,
@@ -79,13 +79,13 @@ export const finalSigmaMigration: Migration = {
     /** The suffix assigned to each node or config entry that is stored under an old key. */
     const suffixes = new Map<string, string>()
     const suffixOf = ({ table, owner }: KeyParts) =>
-      suffixes.get(joinKeyUnchecked(String(NODE_TABLES.has(table)), owner)) ?? ''
+      suffixes.get(joinKeyPartsUnchecked(String(NODE_TABLES.has(table)), owner)) ?? ''
     const renamed: RenamedRecord[] = []
     for (const { place, record } of named.filter(({ isOld }) => isOld)) {
       const spelling = spellingOf(place, record)
       const suffix = freeSuffix(place, spelling, taken)
       taken.set(idOf(place, place.owner + suffix), spelling + suffix)
-      suffixes.set(joinKeyUnchecked(String(NODE_TABLES.has(place.table)), place.owner), suffix)
+      suffixes.set(joinKeyPartsUnchecked(String(NODE_TABLES.has(place.table)), place.owner), suffix)
       if (suffix !== '') renamed.push(renamedTo(place, spelling, suffix))
     }
     const limited = limitIntentions(named, suffixOf, taken)
@@ -95,7 +95,7 @@ export const finalSigmaMigration: Migration = {
     const steps = all
       .filter(({ isOld }) => isOld)
       .sort((one, other) => Number(isNode(one.place)) - Number(isNode(other.place)))
-      .map(({ place, record }): Write[] => {
+      .map(({ place, record }): KeyWrite[] => {
         const suffix = suffixOf(place)
         const key = keyWith(place, suffix)
         const value = suffix === '' ? record.value : withSuffix(place, record, suffix)
@@ -123,7 +123,7 @@ function limitIntentions(
   suffixOf: (place: KeyParts) => string,
   taken: Map<string, string>,
 ): MigrationPlan {
-  const steps: Write[][] = []
+  const steps: KeyWrite[][] = []
   const renamed: RenamedRecord[] = []
   const intentions = named.filter(({ place }) => firstKeySegment(place.owner) === 'service-intentions')
   const losers = intentions.filter(({ place }) => suffixOf(place) !== '')
@@ -133,7 +133,7 @@ function limitIntentions(
     // Clear the entry's hash. Otherwise secondary datacenters would consider their replicas up to date.
     const before: ServiceIntentions = { ...intentionsIn(record), Hash: 0 }
     const now = others.reduce((entry, other) => intersectIntentions(entry, intentionsIn(other.record)), before)
-    const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.schema, entry, createIndexOf(before))
+    const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.schema, entry, getCreateIndex(before))
     const value = bytesOf(now)
     if (value.equals(bytesOf(before))) continue
     const spelling = spellingOf(place, record)
@@ -157,14 +157,14 @@ function intentionsIn({ key, value }: StoredRecord): ServiceIntentions {
  * Updates the sessions of renamed nodes, because a session refers to its node by name and is invalidated when that node
  * is deleted.
  */
-function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: KeyParts) => string): Write[][] {
+function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: KeyParts) => string): KeyWrite[][] {
   return records.flatMap(({ key, value, modRevision }) => {
     if (!isSession(key)) return []
     const session = decodeRecord(sessionsTable.schema, sessionsTable.name, key, value)
     const suffix = suffixOf({ table: nodesTable.name, owner: session.Node.toLowerCase(), rest: '' })
     if (suffix === '') return []
     const moved = { ...session, Node: session.Node + suffix }
-    const bytes = encodeRecord(sessionsTable.schema, moved, createIndexOf(session))
+    const bytes = encodeRecord(sessionsTable.schema, moved, getCreateIndex(session))
     return [[{ key, value: bytes, expect: modRevision }]]
   })
 }
@@ -195,7 +195,7 @@ function spellingOf({ table, owner }: KeyParts, { value }: StoredRecord): string
 function withSuffix({ table }: KeyParts, { key, value }: StoredRecord, suffix: string): Uint8Array {
   const changed = <T extends object>({ name, schema: shape }: TableDeclaration<T>, change: (found: T) => object) => {
     const found = decodeRecord(shape, name, key, value)
-    return encodeRecord(shape, Object.assign({}, found, change(found)), createIndexOf(found))
+    return encodeRecord(shape, Object.assign({}, found, change(found)), getCreateIndex(found))
   }
   const ofNode = (found: { readonly Node: string }) => ({ Node: found.Node + suffix })
   if (table === nodesTable.name) return changed(nodesTable, ofNode)

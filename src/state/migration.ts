@@ -2,7 +2,7 @@
  * The `Migration` interface, which converts records from one schema version to the next. migrations.ts lists the
  * migrations.
  */
-import type { StoredRecord, Write } from '#store'
+import type { KeyWrite, StoredRecord } from '#store'
 
 /** The change from one schema to the next. */
 export interface Migration {
@@ -21,7 +21,7 @@ export interface Migration {
 /** A migration's writes, and the records that had to be renamed. */
 export interface MigrationPlan {
   /** The steps, in order. Each step deletes a record and writes its replacement in one transaction. */
-  readonly steps: readonly (readonly Write[])[]
+  readonly steps: readonly (readonly KeyWrite[])[]
   readonly renamed: readonly RenamedRecord[]
 }
 

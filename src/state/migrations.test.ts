@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
-import { type Engine, type KeyValueRecord, openMemoryStore } from '#store'
+import { type KeyValueRecord, openMemoryStore, type StoreEngine } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION } from './index-base.ts'
+import { encodeStateHeader, STATE_HEADER_KEY, STATE_SCHEMA_VERSION } from './index-base.ts'
 import { encodeRecord } from './records.ts'
 import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
@@ -20,10 +20,13 @@ const defaults = (name: string, Meta: Record<string, string> | null = null): Key
 })
 
 /** Runs `use` with an engine that holds schema 1 records. */
-async function withEarlier(records: readonly KeyValueRecord[], use: (engine: Engine) => Promise<void>): Promise<void> {
+async function withEarlier(
+  records: readonly KeyValueRecord[],
+  use: (engine: StoreEngine) => Promise<void>,
+): Promise<void> {
   const engine = await openMemoryStore()
   try {
-    const header = { key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 3 }) }
+    const header = { key: STATE_HEADER_KEY, value: encodeStateHeader({ schema: 1, indexBase: 3 }) }
     for (const record of [header, ...records]) await engine.commit({ writes: [record] })
     await use(engine)
   } finally {
@@ -38,18 +41,18 @@ const shown = (state: State) =>
     entries: tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name),
   })).value
 
-async function opened(engine: Engine, log: Logger = silentLogger) {
+async function opened(engine: StoreEngine, log: Logger = silentLogger) {
   const state = await stateOver(engine, 0, log)
   const value = shown(state)
   await state.close()
   return value
 }
 
-const schemaOf = async (engine: Engine) => {
+const schemaOf = async (engine: StoreEngine) => {
   let schema = 0
   await engine.load((records) => {
     for (const { key, value } of records) {
-      if (key === HEADER_KEY) schema = JSON.parse(Buffer.from(value).toString()).schema
+      if (key === STATE_HEADER_KEY) schema = JSON.parse(Buffer.from(value).toString()).schema
     }
   })
   return schema
@@ -135,7 +138,7 @@ test('a migration interrupted between transactions is restarted, even by several
       load: engine.load.bind(engine),
       raiseVersion: engine.raiseVersion.bind(engine),
       lease: engine.lease.bind(engine),
-      commit: (...args: Parameters<Engine['commit']>) => {
+      commit: (...args: Parameters<StoreEngine['commit']>) => {
         if (commits++ > 0) throw new Error('killed')
         return engine.commit(...args)
       },

@@ -8,11 +8,11 @@
  *
  * To add a migration, create a file in this directory, add it to MIGRATIONS, and increment STORE_VERSION.
  */
-import { MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type StoredRecord, type Write } from '#store'
+import { type KeyWrite, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type StoredRecord } from '#store'
 import type { Migration, MigrationPlan } from './migration.ts'
-import { finalSigmaMigration } from './migration-final-sigma.ts'
+import { sigmaCaseFoldingMigration } from './migration-final-sigma.ts'
 
-const MIGRATIONS: readonly Migration[] = [finalSigmaMigration]
+const MIGRATIONS: readonly Migration[] = [sigmaCaseFoldingMigration]
 /** Space reserved in each transaction for the header, which the first transaction also writes. */
 const HEADER_RESERVE_BYTES = 1_024
 
@@ -52,8 +52,8 @@ export class MigrationInputCollector {
 /**
  * Packs migration steps into as few transactions as possible, leaving room in each transaction for the header record.
  */
-export function packStepsIntoTransactions(steps: MigrationPlan['steps']): Write[][] {
-  const transactions: Write[][] = []
+export function packStepsIntoTransactions(steps: MigrationPlan['steps']): KeyWrite[][] {
+  const transactions: KeyWrite[][] = []
   let bytes = 0
   for (const step of steps) {
     const size = step.reduce((sum, { key, value }) => sum + Buffer.byteLength(key) + (value?.byteLength ?? 0), 0)

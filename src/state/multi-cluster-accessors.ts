@@ -9,7 +9,7 @@ import { rowValues, type Table } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
 /** Reads ServiceExports and the multi-cluster settings. An export's ID is `namespace/name`. Lists are sorted by key. */
-export interface MultiClusterReads {
+export interface MultiClusterReaders {
   isMultiClusterEnabled(): boolean
   readonly serviceExports: {
     get(id: string): ServiceExport | undefined
@@ -18,7 +18,7 @@ export interface MultiClusterReads {
   absentExports(): readonly AbsentDatacenterExports[]
 }
 
-export interface MultiClusterWrites {
+export interface MultiClusterWriters {
   putMultiClusterSettings(settings: MultiClusterSettings): boolean
   putServiceExport(record: ServiceExport): boolean
   deleteServiceExport(id: string): boolean
@@ -26,7 +26,7 @@ export interface MultiClusterWrites {
   deleteAbsentExports(datacenter: string): boolean
 }
 
-export function multiClusterReads(source: ReadSource): MultiClusterReads {
+export function createMultiClusterReaders(source: ReadSource): MultiClusterReaders {
   const one = <T extends object>(table: Table<T>, key: string) => {
     source.see(table.recordTopic(key))
     return table.get(key)?.value
@@ -45,7 +45,7 @@ export function multiClusterReads(source: ReadSource): MultiClusterReads {
   }
 }
 
-export function multiClusterWrites(plan: WritePlan): MultiClusterWrites {
+export function createMultiClusterWriters(plan: WritePlan): MultiClusterWriters {
   return {
     putMultiClusterSettings: (settings) =>
       plan.put(plan.tables().multiClusterSettings, multiClusterSettingsKey, settings),

@@ -5,14 +5,14 @@
  * tables and preserve those records in snapshots.
  */
 import { AbsentDatacenterExports, MultiClusterSettings, ServiceExport } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 const SINGLETON_KEY = 'only'
 
-export const multiClusterSettingsKey: string = joinKey('multi-cluster-settings', SINGLETON_KEY)
-export const serviceExportKey = (id: string): string => joinKey('service-exports', id)
-export const absentDatacenterExportsKey = (datacenter: string): string => joinKey('absent-exports', datacenter)
+export const multiClusterSettingsKey: string = joinKeyParts('multi-cluster-settings', SINGLETON_KEY)
+export const serviceExportKey = (id: string): string => joinKeyParts('service-exports', id)
+export const absentDatacenterExportsKey = (datacenter: string): string => joinKeyParts('absent-exports', datacenter)
 
 export const multiClusterSettingsTable: TableDeclaration<MultiClusterSettings> = {
   name: 'multi-cluster-settings',

@@ -1,7 +1,13 @@
 /**
  * Read and write accessors for datacenter-level records: federation states, autopilot settings and replication state.
  */
-import { type AutopilotConfig, type DataSet, type FederationState, type FollowedPrimary, ReplicationTerm } from '#codec'
+import {
+  type AutopilotConfig,
+  type FederationState,
+  type FollowedPrimary,
+  ReplicationTerm,
+  type StoreIdentity,
+} from '#codec'
 import { autopilotKey, followedPrimaryKey, replicationTermKey, storeIdKey } from './operator-declarations.ts'
 import type { WritePlan } from './plan.ts'
 import { rowValues } from './table.ts'
@@ -13,7 +19,7 @@ export interface FederationStatesReader {
   all(): readonly FederationState[]
 }
 
-export interface OperatorReads {
+export interface OperatorReaders {
   readonly federationStates: FederationStatesReader
   /** Returns undefined if the autopilot configuration has never been set. */
   autopilotConfig(): AutopilotConfig | undefined
@@ -28,21 +34,21 @@ export interface OperatorReads {
    * Returns the record that uniquely identifies this datacenter's store, or undefined until the first server has
    * created it.
    */
-  dataSet(): DataSet | undefined
+  dataSet(): StoreIdentity | undefined
 }
 
 /** Write accessors for the datacenter-level records. Puts return whether anything changed. */
-export interface OperatorWrites {
+export interface OperatorWriters {
   putFederationState(state: FederationState): boolean
   deleteFederationState(datacenter: string): boolean
   putAutopilotConfig(config: AutopilotConfig): boolean
   putFollowedPrimary(followed: FollowedPrimary): boolean
-  putDataSet(dataSet: DataSet): boolean
+  putDataSet(dataSet: StoreIdentity): boolean
   /** Starts a new replication term. replicationTermIndex() then returns the index of this transaction. */
   beginReplicationTerm(): void
 }
 
-export function operatorReads(source: ReadSource): OperatorReads {
+export function createOperatorReaders(source: ReadSource): OperatorReaders {
   return {
     federationStates: federationStatesReader(source),
     autopilotConfig: () => {
@@ -83,7 +89,7 @@ function federationStatesReader(source: ReadSource): FederationStatesReader {
   }
 }
 
-export function operatorWrites(plan: WritePlan): OperatorWrites {
+export function createOperatorWriters(plan: WritePlan): OperatorWriters {
   return {
     putFederationState: (state) => plan.put(plan.tables().federationStates, state.Datacenter, state),
     deleteFederationState: (datacenter) => plan.delete(plan.tables().federationStates, datacenter),

@@ -1,9 +1,9 @@
 /**
  * Declares the datacenter-level tables: federation states, and single-record tables for the autopilot configuration,
- * the primary that this datacenter replicates from, the replication term and the store's unique ID (`DataSet`).
+ * the primary that this datacenter replicates from, the replication term and the store's unique ID (`StoreIdentity`).
  */
-import { AutopilotConfig, DataSet, FederationState, FollowedPrimary, ReplicationTerm } from '#codec'
-import { joinKey } from './keys.ts'
+import { AutopilotConfig, FederationState, FollowedPrimary, ReplicationTerm, StoreIdentity } from '#codec'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const federationStatesTable: TableDeclaration<FederationState> = {
@@ -14,7 +14,7 @@ export const federationStatesTable: TableDeclaration<FederationState> = {
 }
 
 const SINGLETON_KEY = 'only'
-export const autopilotKey: string = joinKey('autopilot-config', SINGLETON_KEY)
+export const autopilotKey: string = joinKeyParts('autopilot-config', SINGLETON_KEY)
 
 export const autopilotTable: TableDeclaration<AutopilotConfig> = {
   name: 'autopilot-config',
@@ -23,7 +23,7 @@ export const autopilotTable: TableDeclaration<AutopilotConfig> = {
   indexes: {},
 }
 
-export const followedPrimaryKey: string = joinKey('followed-primary', SINGLETON_KEY)
+export const followedPrimaryKey: string = joinKeyParts('followed-primary', SINGLETON_KEY)
 
 export const followedPrimaryTable: TableDeclaration<FollowedPrimary> = {
   name: 'followed-primary',
@@ -32,7 +32,7 @@ export const followedPrimaryTable: TableDeclaration<FollowedPrimary> = {
   indexes: {},
 }
 
-export const replicationTermKey: string = joinKey('copying-term', SINGLETON_KEY)
+export const replicationTermKey: string = joinKeyParts('copying-term', SINGLETON_KEY)
 
 export const replicationTermTable: TableDeclaration<ReplicationTerm> = {
   name: 'copying-term',
@@ -41,11 +41,11 @@ export const replicationTermTable: TableDeclaration<ReplicationTerm> = {
   indexes: {},
 }
 
-export const storeIdKey: string = joinKey('data-set', SINGLETON_KEY)
+export const storeIdKey: string = joinKeyParts('data-set', SINGLETON_KEY)
 
-export const storeIdTable: TableDeclaration<DataSet> = {
+export const storeIdTable: TableDeclaration<StoreIdentity> = {
   name: 'data-set',
-  schema: DataSet,
+  schema: StoreIdentity,
   matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }

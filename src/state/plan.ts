@@ -6,12 +6,12 @@
  * children, a KV tree) may exceed one transaction. It is then committed in rounds, and the callback runs again on what
  * remains. A callback must therefore not bulk-delete records that it has read in order to write them elsewhere.
  */
-import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type Transaction, type Write } from '#store'
+import { type KeyWrite, MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type Transaction } from '#store'
 import { stateError } from './errors.ts'
 import { isSameRecord } from './records.ts'
 import type { Row, Table } from './table.ts'
 import type { Tables } from './tables.ts'
-import type { RecordVersion, Topic } from './watches.ts'
+import type { RecordVersion, WatchTopic } from './watches.ts'
 
 /**
  * Maximum keys per round (one transaction) of a bulk deletion. The limit leaves room in the transaction for the write's
@@ -32,13 +32,13 @@ const DELETED = { value: null }
 const ROUND_FULL = Symbol('round full')
 
 /** The encoded value and its decoded record. Tombstone slots and guards have no record. */
-type Stored = Pick<Write, 'value' | 'record'>
+type Stored = Pick<KeyWrite, 'value' | 'record'>
 
 interface Planned extends Stored {
   readonly expect?: number | undefined
 }
 
-/** A transaction that is ready for the store, with the keys that it locks in the WriteGate. */
+/** A transaction that is ready for the store, with the keys that it locks in the KeyWriteLocks. */
 export interface PlannedTransaction {
   readonly transaction: Transaction
   /** Whether the callback must run again after this transaction. */
@@ -73,7 +73,7 @@ export class WritePlan {
   #conditions = new Map<string, number>()
   /**
    * The versions of the ACL records that authorized this write. The records must be unchanged at the commit. Many
-   * writes depend on the same ACL records, so their keys are not locked in the WriteGate.
+   * writes depend on the same ACL records, so their keys are not locked in the KeyWriteLocks.
    */
   #preconditions: readonly RecordVersion[] = []
   /**
@@ -151,7 +151,7 @@ export class WritePlan {
   }
 
   /** Adds a commit condition for a record that was read by key: the record must be unchanged at the commit. */
-  see({ record }: Topic): void {
+  see({ record }: WatchTopic): void {
     if (record) this.#rely(record.key, record.revision)
   }
 
@@ -299,7 +299,7 @@ export class WritePlan {
     const whole = this.#fitted(this.#bulk.size === 0 ? this.#writes : new Map([...this.#bulk, ...this.#writes]))
     if (whole.size === 0) return undefined
     const partial = this.#roundFull || (this.#bulk.size > 0 && this.#exceedsLimits(whole))
-    const writes: Write[] = []
+    const writes: KeyWrite[] = []
     const conditions: { readonly key: string; readonly expect: number }[] = []
     const exclusive: string[] = []
     const keys: string[] = []
@@ -342,7 +342,7 @@ export class WritePlan {
  * Makes concurrent writes to a table conflict, so that they commit one at a time. Used for tables whose records are
  * validated against each other.
  */
-export function serializeTableWrites(
+export function preventConcurrentTableWrites(
   plan: WritePlan,
   table: 'config-entries' | 'virtual-addresses',
   changed: boolean,

@@ -7,9 +7,9 @@ import type { PreparedQuery } from '#codec'
 import { stateError } from './errors.ts'
 import type { WritePlan } from './plan.ts'
 import { isNamedQueryOrTemplate, preparedQueryKey } from './prepared-query-declarations.ts'
-import { sessionKey } from './session-declarations.ts'
+import { sessionRecordKey } from './session-declarations.ts'
 import type { Tables } from './tables.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
 /** Looks up prepared queries by ID or by case-insensitive name. */
 export interface PreparedQueriesReader {
@@ -20,11 +20,11 @@ export interface PreparedQueriesReader {
   all(): readonly PreparedQuery[]
 }
 
-export interface PreparedQueryReads {
+export interface PreparedQueryReaders {
   readonly preparedQueries: PreparedQueriesReader
 }
 
-export interface PreparedQueryWrites {
+export interface PreparedQueryWriters {
   /**
    * Creates or updates a prepared query.
    * @throws STATE_SESSION_INVALID; STATE_NAME_TAKEN when another query has the same name
@@ -33,7 +33,10 @@ export interface PreparedQueryWrites {
   deletePreparedQuery(id: string): boolean
 }
 
-export function preparedQueryReads(source: { tables(): Tables; see(topic: Topic): void }): PreparedQueryReads {
+export function createPreparedQueryReaders(source: {
+  tables(): Tables
+  see(topic: WatchTopic): void
+}): PreparedQueryReaders {
   return {
     preparedQueries: {
       get(id) {
@@ -57,13 +60,13 @@ export function preparedQueryReads(source: { tables(): Tables; see(topic: Topic)
 
 const queriesGuard = (session: string): string => `queries:${session}`
 
-export function preparedQueryWrites(plan: WritePlan): PreparedQueryWrites {
+export function createPreparedQueryWriters(plan: WritePlan): PreparedQueryWriters {
   return {
     putPreparedQuery(query) {
       const { preparedQueries, sessions } = plan.tables()
       const key = preparedQueryKey(query.ID)
       if (query.Session !== '') {
-        const session = sessionKey(query.Session)
+        const session = sessionRecordKey(query.Session)
         plan.see(sessions.recordTopic(session))
         if (sessions.get(session) === undefined) throw stateError('STATE_SESSION_INVALID', { session: query.Session })
         plan.touchGuard(queriesGuard(session))

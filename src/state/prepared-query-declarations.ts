@@ -3,10 +3,10 @@
  */
 import { foldCase } from '#base'
 import { PreparedQuery } from '#codec'
-import { joinKey } from './keys.ts'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const preparedQueryKey = (id: string): string => joinKey('prepared-queries', foldCase(id))
+export const preparedQueryKey = (id: string): string => joinKeyParts('prepared-queries', foldCase(id))
 
 export const preparedQueriesTable: TableDeclaration<PreparedQuery> = {
   name: 'prepared-queries',

@@ -7,7 +7,7 @@ import { HanseError, seededRandom } from '#base'
 import { ACLAuthMethod, ACLToken, Session } from '#codec'
 import { aclAuthMethodsTable, aclTokensTable } from './acl-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { encodeHeader, HEADER_KEY } from './index-base.ts'
+import { encodeStateHeader, STATE_HEADER_KEY } from './index-base.ts'
 import { RecordJsonFormatter } from './record-json.ts'
 import { encodeRecord } from './records.ts'
 import { sessionsTable } from './session-declarations.ts'
@@ -31,10 +31,13 @@ test('RecordJsonFormatter redacts secrets at any depth and in any spelling, and 
 })
 
 test('RecordJsonFormatter shows the store header, and only key and size for unknown tables', () => {
-  assert.deepEqual(JSON.parse(json.textOf({ key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 7 }) })), {
-    schema: 1,
-    indexBase: 7,
-  })
+  assert.deepEqual(
+    JSON.parse(json.textOf({ key: STATE_HEADER_KEY, value: encodeStateHeader({ schema: 1, indexBase: 7 }) })),
+    {
+      schema: 1,
+      indexBase: 7,
+    },
+  )
   for (const key of ['meta/left/all', 'vaults/x']) {
     assert.deepEqual(JSON.parse(json.textOf({ key, value: Buffer.from('secret') })), { Key: key, Bytes: 6 })
   }

@@ -6,7 +6,7 @@
  * permissions. KV values are shown.
  */
 import type { KeyValueRecord } from '#store'
-import { decodeHeader, HEADER_KEY } from './index-base.ts'
+import { decodeStateHeader, STATE_HEADER_KEY } from './index-base.ts'
 import { firstKeySegment } from './keys.ts'
 import { Tables } from './tables.ts'
 
@@ -42,7 +42,7 @@ export class RecordJsonFormatter {
   }
 
   #shown(key: string, value: Uint8Array): unknown {
-    if (key === HEADER_KEY) return decodeHeader(value)
+    if (key === STATE_HEADER_KEY) return decodeStateHeader(value)
     const record = this.#tables.json(key, value)
     if (record === undefined) return { Key: key, Bytes: value.byteLength }
     // A service record does not contain its node name, so take it from the key.

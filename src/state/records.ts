@@ -5,7 +5,7 @@
  * CreateIndex (of a renamed node) is stored as it is. A record that cannot be decoded gives an error with its table and
  * key.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { decode, encode, type Json, type Kind } from '#codec'
 import { stateError } from './errors.ts'
 
@@ -22,23 +22,23 @@ interface Indexes {
 
 /** Encodes a record for storage. `createIndex` is 0 unless it was inherited. */
 export function encodeRecord<T extends object>(shape: RecordSchema<T>, record: T, createIndex: number): Buffer {
-  return encode(shape, withIndexes(shape, record, { CreateIndex: createIndex, ModifyIndex: 0 }))
+  return encode(shape, withIndexFields(shape, record, { CreateIndex: createIndex, ModifyIndex: 0 }))
 }
 
 /** Returns a copy with these indexes, or the record itself if its schema has no indexes. */
-export function withIndexes<T extends object>(shape: RecordSchema<T>, record: T, indexes: Indexes): T {
+export function withIndexFields<T extends object>(shape: RecordSchema<T>, record: T, indexes: Indexes): T {
   // Avoid a spread, which is slow at a megamorphic call site: this line handles records of every type.
   return 'ModifyIndex' in shape.fields ? Object.assign({}, record, indexes) : record
 }
 
 /** Removes the index fields from a stored record's JSON, because their stored values are meaningless. */
-export function withoutIndexes(json: Json): Json {
+export function withoutIndexFields(json: Json): Json {
   if (typeof json !== 'object' || json === null) return json
   return Object.fromEntries(Object.entries(json).filter(([name]) => name !== 'CreateIndex' && name !== 'ModifyIndex'))
 }
 
 /** Returns a record's CreateIndex, or 0 if its schema has none. */
-export function createIndexOf(record: object): number {
+export function getCreateIndex(record: object): number {
   return 'CreateIndex' in record && typeof record.CreateIndex === 'number' ? record.CreateIndex : 0
 }
 
@@ -52,7 +52,7 @@ export function decodeRecord<T extends object>(
   try {
     return decode(shape, bytes)
   } catch (error) {
-    throw stateError('STATE_RECORD_CORRUPT', { table, key, reason: messageOf(error) }, error)
+    throw stateError('STATE_RECORD_CORRUPT', { table, key, reason: errorMessageOf(error) }, error)
   }
 }
 

@@ -6,7 +6,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ChangeBatch, type Engine, type KeyValueRecord, openMemoryStore, openSqlite, storeError } from '#store'
+import {
+  type ChangeBatch,
+  type KeyValueRecord,
+  openMemoryStore,
+  openSqlite,
+  type StoreEngine,
+  storeError,
+} from '#store'
 import { StoredSigningCa } from './ca-declarations.ts'
 import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
@@ -119,7 +126,7 @@ test('restore() advances every index, including those of removed records, and fi
 test('a server that detects a restore only by reloading still calls onRestored()', async () => {
   const engine = await openMemoryStore()
   const other = await stateOver(engine)
-  const silent: Engine = new Proxy(engine, {
+  const silent: StoreEngine = new Proxy(engine, {
     get(target, name) {
       if (name === 'subscribe') {
         return (after: number, onBatch: (batch: ChangeBatch) => void, onLost: (error: unknown) => void) =>

@@ -3,24 +3,30 @@
  *
  * A dump contains the stored bytes, so it works with any engine and machine. A restore adapts the dump to the target
  * store:
- * - The target store keeps its unique ID (`DataSet`), and records the ID of the store in which the restored data
+ * - The target store keeps its unique ID (`StoreIdentity`), and records the ID of the store in which the restored data
  *   originated.
  * - The index base is set so that no index decreases.
  * - Every record that is missing from the dump is treated as deleted at the index of the restore.
  * - Certificate serial numbers skip far past any that may have been issued since the dump.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
-import { DataSet, UNKNOWN_ORIGIN } from '#codec'
-import type { Engine, KeyValueRecord } from '#store'
+import { StoreIdentity, UNKNOWN_DATA_ORIGIN } from '#codec'
+import type { KeyValueRecord, StoreEngine } from '#store'
 import {
+  caRootsRecordKey,
   caRootsTable,
-  rootsKey,
   StoredRoots,
   StoredSigningCa,
   signingCaRecordKey,
   signingCaTable,
 } from './ca-declarations.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION, type StateHeader } from './index-base.ts'
+import {
+  decodeStateHeader,
+  encodeStateHeader,
+  STATE_HEADER_KEY,
+  STATE_SCHEMA_VERSION,
+  type StateHeader,
+} from './index-base.ts'
 import { hasOldSchema } from './migrations.ts'
 import { storeIdKey, storeIdTable } from './operator-declarations.ts'
 import { decodeRecord, encodeRecord } from './records.ts'
@@ -34,16 +40,19 @@ import { Tables } from './tables.ts'
 const SKIPPED_SERIALS = 1_000_000_000
 
 /** The index and schema version of a dump. */
-export interface DumpInfo {
+export interface StoreDumpInfo {
   readonly index: number
   readonly schema: number
 }
 
 /** Streams all records of the store to `onRecords`, in key order. */
-export async function dump(engine: Engine, onRecords: (records: readonly KeyValueRecord[]) => void): Promise<DumpInfo> {
+export async function dumpStore(
+  engine: StoreEngine,
+  onRecords: (records: readonly KeyValueRecord[]) => void,
+): Promise<StoreDumpInfo> {
   let header = { schema: STATE_SCHEMA_VERSION, indexBase: 0 }
   const { revision } = await engine.load((records) => {
-    for (const { key, value } of records) if (key === HEADER_KEY) header = decodeHeader(value)
+    for (const { key, value } of records) if (key === STATE_HEADER_KEY) header = decodeStateHeader(value)
     onRecords(records)
   })
   return { index: Math.max(1, revision + header.indexBase), schema: header.schema }
@@ -58,7 +67,7 @@ export class RestoredRecordValidator {
    * STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER
    */
   check({ key, value }: KeyValueRecord): void {
-    if (key === HEADER_KEY) decodeHeader(value)
+    if (key === STATE_HEADER_KEY) decodeStateHeader(value)
     else if (hasOldSchema(key)) this.#tables.json(key, value)
     else this.#tables.check(key, value)
   }
@@ -77,12 +86,12 @@ const CATCH_ALL_TOMBSTONE_KEY = new RevisionSlots('left').catchAllKey
 export async function* prepareRestoredRecords(
   records: AsyncIterable<readonly KeyValueRecord[]>,
   header: StateHeader,
-  dataSet: DataSet | undefined,
+  dataSet: StoreIdentity | undefined,
 ): AsyncGenerator<readonly KeyValueRecord[]> {
   const own: KeyValueRecord[] = [
-    ...(dataSet ? [dataSetRecord(dataSet, UNKNOWN_ORIGIN)] : []),
+    ...(dataSet ? [dataSetRecord(dataSet, UNKNOWN_DATA_ORIGIN)] : []),
     { key: CATCH_ALL_TOMBSTONE_KEY, value: Buffer.from([1]) },
-    { key: HEADER_KEY, value: encodeHeader(header) },
+    { key: STATE_HEADER_KEY, value: encodeStateHeader(header) },
   ]
   const replaced = new Set(own.map(({ key }) => key))
   let authority: StoredSigningCa | undefined
@@ -90,7 +99,7 @@ export async function* prepareRestoredRecords(
   for await (const batch of records) {
     const next: KeyValueRecord[] = []
     for (const record of batch) {
-      // Records arrive in key order, so the signing CA and the roots have both been seen by the time the DataSet record
+      // Records arrive in key order, so the signing CA and the roots have both been seen by the time the StoreIdentity record
       // arrives.
       if (record.key === SIGNING_CA_KEY) authority = decodeSigningCa(record)
       if (dataSet && record.key === ROOTS_KEY && !hasActiveRootPrivateKey(rootsIn(record), authority)) {
@@ -109,22 +118,22 @@ export async function* prepareRestoredRecords(
   if (own.length > 0) yield own
 }
 
-const dataSetRecord = (dataSet: DataSet, Origin: string): KeyValueRecord => {
-  return { key: DATA_SET_KEY, value: encodeRecord(DataSet, { ...dataSet, Origin }, 0) }
+const dataSetRecord = (dataSet: StoreIdentity, Origin: string): KeyValueRecord => {
+  return { key: DATA_SET_KEY, value: encodeRecord(StoreIdentity, { ...dataSet, Origin }, 0) }
 }
 
 function originIn({ value }: KeyValueRecord): string {
-  const { ID, Origin } = decodeRecord(DataSet, storeIdTable.name, storeIdKey, value)
+  const { ID, Origin } = decodeRecord(StoreIdentity, storeIdTable.name, storeIdKey, value)
   return Origin || ID
 }
 
 const SIGNING_CA_KEY = `${signingCaTable.name}/${signingCaRecordKey}`
-const ROOTS_KEY = `${caRootsTable.name}/${rootsKey}`
+const ROOTS_KEY = `${caRootsTable.name}/${caRootsRecordKey}`
 
 const decodeSigningCa = ({ value }: KeyValueRecord): StoredSigningCa =>
   decodeRecord(StoredSigningCa, signingCaTable.name, signingCaRecordKey, value)
 const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
-  decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
+  decodeRecord(StoredRoots, caRootsTable.name, caRootsRecordKey, value)
 
 /**
  * Whether a dump contains the private key of the active CA root, as a primary datacenter's dump does. Root certificates

@@ -10,13 +10,13 @@ import { foldCase } from '#base'
 import type { NodeService } from '#codec'
 
 import type { Row, Table } from './table.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
 type Names = ReadonlyMap<string, readonly string[]>
 
-export const NAMES_TOPIC = 'service-names'
+export const SERVICE_NAMES_TOPIC = 'service-names'
 
-export class ServiceNames {
+export class ServiceNameIndex {
   readonly #services: Table<NodeService>
   /** Maps a case-folded service name to the letter-case variants of that name that are in use, each with its tags. */
   readonly #tags = new Map<string, Names>()
@@ -115,8 +115,8 @@ export class ServiceNames {
     return sortedList([...names].map((name) => this.#tagsOf(name) ?? new Map()))
   }
 
-  topic(): Topic {
-    return { id: NAMES_TOPIC, index: () => this.#index }
+  topic(): WatchTopic {
+    return { id: SERVICE_NAMES_TOPIC, index: () => this.#index }
   }
 }
 

@@ -9,18 +9,18 @@
  * - Invalidating sessions requires both guards to be unchanged.
  */
 import type { DirEntry, Session } from '#codec'
-import { healthCheckRecordKey, instanceKey, nodeKey } from './catalog-declarations.ts'
+import { checksByInstanceKey, healthCheckRecordKey, nodeKey } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
 import type { WritePlan } from './plan.ts'
 import { deleteQueriesOfSession } from './prepared-query-accessors.ts'
-import { checksOfSession, LockDelay, SessionRenewal, sessionKey } from './session-declarations.ts'
+import { LockDelay, SessionRenewal, sessionCheckIds, sessionRecordKey } from './session-declarations.ts'
 import type { Row } from './table.ts'
 import type { Tables } from './tables.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
 interface Source {
   tables(): Tables
-  see(topic: Topic): void
+  see(topic: WatchTopic): void
 }
 
 /** Reads sessions. Lists are sorted by ID. */
@@ -45,12 +45,12 @@ export interface LockDelaysReader {
   all(): readonly LockDelay[]
 }
 
-export interface SessionReads {
+export interface SessionReaders {
   readonly sessions: SessionsReader
   readonly lockDelays: LockDelaysReader
 }
 
-export interface SessionWrites {
+export interface SessionWriters {
   /**
    * Stores a session after validating its node and checks.
    * @throws STATE_MISSING_NODE, STATE_MISSING_CHECK, STATE_CHECK_CRITICAL
@@ -78,13 +78,13 @@ export interface SessionWrites {
   deleteLockDelay(key: string): boolean
 }
 
-export function sessionReads(source: Source): SessionReads {
+export function createSessionReaders(source: Source): SessionReaders {
   return {
     sessions: {
       get(id) {
         const { sessions } = source.tables()
-        source.see(sessions.recordTopic(sessionKey(id)))
-        return sessions.get(sessionKey(id))?.value
+        source.see(sessions.recordTopic(sessionRecordKey(id)))
+        return sessions.get(sessionRecordKey(id))?.value
       },
       all() {
         const { sessions } = source.tables()
@@ -98,8 +98,8 @@ export function sessionReads(source: Source): SessionReads {
       },
       renewal(id) {
         const { sessionRenewals } = source.tables()
-        source.see(sessionRenewals.recordTopic(sessionKey(id)))
-        return sessionRenewals.get(sessionKey(id))?.value
+        source.see(sessionRenewals.recordTopic(sessionRecordKey(id)))
+        return sessionRenewals.get(sessionRecordKey(id))?.value
       },
       renewals() {
         const { sessionRenewals } = source.tables()
@@ -130,12 +130,12 @@ export function sessionReads(source: Source): SessionReads {
 const sessionsGuard = (node: string): string => `sessions:${node}`
 const locksGuard = (session: string): string => `locks:${session}`
 
-export function sessionWrites(plan: WritePlan): SessionWrites {
+export function createSessionWriters(plan: WritePlan): SessionWriters {
   return {
     putSession: (session) => putSession(plan, session),
     renewSession(id) {
       const { sessions, sessionRenewals } = plan.tables()
-      const key = sessionKey(id)
+      const key = sessionRecordKey(id)
       plan.see(sessions.recordTopic(key))
       const session = sessions.get(key)?.value
       if (session === undefined || session.TTL === '') return session
@@ -145,7 +145,7 @@ export function sessionWrites(plan: WritePlan): SessionWrites {
     },
     invalidateSession(id) {
       const { sessions } = plan.tables()
-      const key = sessionKey(id)
+      const key = sessionRecordKey(id)
       plan.see(sessions.recordTopic(key))
       const row = sessions.get(key)
       if (row) invalidateSession(plan, row)
@@ -153,7 +153,7 @@ export function sessionWrites(plan: WritePlan): SessionWrites {
     },
     releaseLocksOf(id) {
       const { sessions } = plan.tables()
-      const key = sessionKey(id)
+      const key = sessionRecordKey(id)
       plan.see(sessions.recordTopic(key))
       if (sessions.get(key) !== undefined) return false
       return releaseLocks(plan, key, { Behavior: '', LockDelay: DEFAULT_LOCK_DELAY_NS })
@@ -173,7 +173,7 @@ function putSession(plan: WritePlan, session: Session): boolean {
   plan.see(nodes.recordTopic(node))
   const on = nodes.get(node)
   if (on === undefined) throw stateError('STATE_MISSING_NODE', {})
-  for (const id of checksOfSession(session)) {
+  for (const id of sessionCheckIds(session)) {
     const check = healthCheckRecordKey(session.Node, id)
     plan.see(checks.recordTopic(check))
     const known = checks.get(check)?.value
@@ -181,7 +181,7 @@ function putSession(plan: WritePlan, session: Session): boolean {
     if (known.Status === 'critical') throw stateError('STATE_CHECK_CRITICAL', { check: id })
   }
   plan.touchGuard(sessionsGuard(node))
-  const key = sessionKey(session.ID)
+  const key = sessionRecordKey(session.ID)
   if (session.TTL !== '') plan.put(sessionRenewals, key, SessionRenewal.of({ ID: session.ID, TTL: session.TTL }))
   return plan.put(sessions, key, { ...session, Node: on.value.Node })
 }
@@ -222,7 +222,7 @@ export function invalidateSessionsOfCheck(plan: WritePlan, node: string, check: 
 
 /** Invalidates the sessions that depend on any check of a service instance. */
 export function invalidateSessionsOfInstance(plan: WritePlan, node: string, serviceId: string): void {
-  const checks = plan.tables().checks.bucket('instance', instanceKey(node, serviceId)) ?? []
+  const checks = plan.tables().checks.bucket('instance', checksByInstanceKey(node, serviceId)) ?? []
   for (const { key } of [...checks]) invalidateSessionsOfCheck(plan, nodeKey(node), key)
 }
 
@@ -239,7 +239,7 @@ function lockKv(plan: WritePlan, entry: DirEntry): boolean {
   plan.see(kv.recordTopic(entry.Key))
   const known = kv.get(entry.Key)?.value
   const isHeld = known !== undefined && known.Session !== ''
-  if (isHeld && sessionKey(known.Session) !== session) return false
+  if (isHeld && sessionRecordKey(known.Session) !== session) return false
   if (!isHeld) {
     plan.see(lockDelays.recordTopic(entry.Key))
     if (lockDelays.get(entry.Key) !== undefined) return false
@@ -255,7 +255,7 @@ function unlockKv(plan: WritePlan, entry: DirEntry): boolean {
   const session = holderOf(plan, entry)
   plan.see(kv.recordTopic(entry.Key))
   const known = kv.get(entry.Key)?.value
-  if (known === undefined || known.Session === '' || sessionKey(known.Session) !== session) return false
+  if (known === undefined || known.Session === '' || sessionRecordKey(known.Session) !== session) return false
   plan.put(kv, entry.Key, { ...entry, Session: '', LockIndex: known.LockIndex })
   return true
 }
@@ -263,7 +263,7 @@ function unlockKv(plan: WritePlan, entry: DirEntry): boolean {
 /** Returns the record key of an entry's session. @throws STATE_SESSION_MISSING */
 function holderOf(plan: WritePlan, { Session: id }: DirEntry): string {
   if (id === '') throw stateError('STATE_SESSION_MISSING', {})
-  const key = sessionKey(id)
+  const key = sessionRecordKey(id)
   plan.see(plan.tables().sessions.recordTopic(key))
   return key
 }

@@ -7,13 +7,13 @@
  */
 import { foldCase } from '#base'
 import { Session, string, struct, uint } from '#codec'
-import { joinKey, joinKeyUnchecked } from './keys.ts'
+import { joinKeyParts, joinKeyPartsUnchecked } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-export const sessionKey = (id: string): string => joinKey('sessions', foldCase(id))
+export const sessionRecordKey = (id: string): string => joinKeyParts('sessions', foldCase(id))
 
 /** Returns the IDs of the checks that invalidate a session when they turn critical. */
-export function checksOfSession({ NodeChecks, ServiceChecks, Checks }: Session): readonly string[] {
+export function sessionCheckIds({ NodeChecks, ServiceChecks, Checks }: Session): readonly string[] {
   return [...new Set([...(NodeChecks ?? []), ...(Checks ?? []), ...(ServiceChecks ?? []).map(({ ID }) => ID)])]
 }
 
@@ -24,7 +24,7 @@ export const sessionsTable: TableDeclaration<Session> = {
   indexes: {
     node: { of: ({ Node }) => [foldCase(Node)], slot: () => 'sessions' },
     check: {
-      of: (session) => checksOfSession(session).map((id) => joinKeyUnchecked(foldCase(session.Node), id)),
+      of: (session) => sessionCheckIds(session).map((id) => joinKeyPartsUnchecked(foldCase(session.Node), id)),
       slot: () => 'sessions',
     },
   },

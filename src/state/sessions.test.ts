@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import { DirEntry, Session } from '#codec'
-import { type Engine, openMemoryStore, storeError } from '#store'
+import { openMemoryStore, type StoreEngine, storeError } from '#store'
 import type { State } from './state.ts'
 import { check, node, stateOver } from './testing/test-state.ts'
 import type { WriteTx } from './transactions.ts'
@@ -278,7 +278,7 @@ test('sessions and locks never outlive a check that concurrently turns critical 
 })
 
 /** An engine that fails after a number of commits, simulating a crash. */
-function dying(engine: Engine, commits: number): Engine {
+function dying(engine: StoreEngine, commits: number): StoreEngine {
   let left = commits
   return {
     ...engine,

@@ -12,7 +12,7 @@
  * A guard key, `meta/guard/<slot>`, makes two transactions conflict even though they share no record. One transaction
  * writes the guard key, and the other transaction requires the key's revision to be unchanged.
  */
-import { META_PREFIX } from '#store'
+import { STORE_META_PREFIX } from '#store'
 
 /**
  * Name of the catch-all slot. Writing this slot has the same effect as writing every slot. A transaction writes the
@@ -22,7 +22,7 @@ import { META_PREFIX } from '#store'
 const CATCH_ALL_SLOT = 'all'
 
 /** The number of slots of each type. It bounds both memory use and the number of store keys. */
-export const SLOT_COUNT = 4096
+export const REVISION_SLOT_COUNT = 4096
 
 const SLOT_BITS = 12
 
@@ -30,17 +30,17 @@ const SLOT_BITS = 12
 function slotOf(name: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
-  return ((hash >>> 0) ^ (hash >>> SLOT_BITS)) & (SLOT_COUNT - 1)
+  return ((hash >>> 0) ^ (hash >>> SLOT_BITS)) & (REVISION_SLOT_COUNT - 1)
 }
 
 /** The in-memory slots of one type: `left` for tombstones, `guard` for guards. */
 export class RevisionSlots {
   readonly #prefix: string
-  readonly #revisions = new Float64Array(SLOT_COUNT)
+  readonly #revisions = new Float64Array(REVISION_SLOT_COUNT)
   #every = 0
 
   constructor(sort: 'left' | 'guard') {
-    this.#prefix = `${META_PREFIX}${sort}/`
+    this.#prefix = `${STORE_META_PREFIX}${sort}/`
   }
 
   keyOf(name: string): string {

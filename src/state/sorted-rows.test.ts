@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { copySuffix, sortKeyOf } from './keys.ts'
+import { copyStringSuffix, toUtf8SortKey } from './keys.ts'
 import { MAX_CHUNK_ROWS, SortedRows } from './sorted-rows.ts'
 
 test('SortedRows keeps order over random puts and deletes of several chunks', () => {
@@ -67,20 +67,20 @@ test('SortedRows finds its rows while whole chunks are added and removed, starti
   }
 })
 
-test('copySuffix() equals slice(), even within a surrogate pair and past the end', () => {
+test('copyStringSuffix() equals slice(), even within a surrogate pair and past the end', () => {
   const text = 'kv/\u{1f600}a/long/enough/for/a/view'
-  for (let start = 0; start <= text.length + 1; start++) assert.equal(copySuffix(text, start), text.slice(start))
+  for (let start = 0; start <= text.length + 1; start++) assert.equal(copyStringSuffix(text, start), text.slice(start))
 })
 
-test('sortKeyOf() orders as UTF-8 bytes do, and keeps prefixes', () => {
+test('toUtf8SortKey() orders as UTF-8 bytes do, and keeps prefixes', () => {
   const random = seededRandom(2)
   const alphabet = ['a', '/', 'é', '\ud7ff', '\ue000', '\uffee', '\u{1f600}', '\u{10ffff}']
   const word = () => Array.from({ length: random.int(5) }, () => alphabet[random.int(alphabet.length)]).join('')
   for (let round = 0; round < 2000; round++) {
     const [a, b] = [word(), word()]
     const bytes = Math.sign(Buffer.compare(Buffer.from(a), Buffer.from(b)))
-    const orders = sortKeyOf(a) < sortKeyOf(b) ? -1 : sortKeyOf(a) > sortKeyOf(b) ? 1 : 0
+    const orders = toUtf8SortKey(a) < toUtf8SortKey(b) ? -1 : toUtf8SortKey(a) > toUtf8SortKey(b) ? 1 : 0
     assert.equal(orders, bytes)
-    assert.ok(sortKeyOf(a + b).startsWith(sortKeyOf(a)))
+    assert.ok(toUtf8SortKey(a + b).startsWith(toUtf8SortKey(a)))
   }
 })

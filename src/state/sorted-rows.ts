@@ -8,12 +8,12 @@
 /** Maximum rows per chunk. A larger chunk is split in two. */
 export const MAX_CHUNK_ROWS = 128
 
-export interface Ordered {
-  /** The row's sort key. See sortKeyOf(). */
+export interface SortableRow {
+  /** The row's sort key. See toUtf8SortKey(). */
   readonly order: string
 }
 
-export class SortedRows<R extends Ordered> {
+export class SortedRows<R extends SortableRow> {
   /**
    * The chunks, or the row itself if the list has only one row. Most lists have one row, and wrapping that row in
    * arrays would account for most of the list's memory.
@@ -137,7 +137,7 @@ export class SortedRows<R extends Ordered> {
 }
 
 /** Returns the position where `order` is or would be. */
-function positionIn(chunk: readonly Ordered[], order: string): number {
+function positionIn(chunk: readonly SortableRow[], order: string): number {
   let low = 0
   let high = chunk.length
   const last = chunk[high - 1]

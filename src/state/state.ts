@@ -6,16 +6,16 @@
  */
 
 import type { Clock, Logger, Metrics } from '#base'
-import { type CommitResult, type Engine, type KeyValueRecord, storeError } from '#store'
+import { type CommitResult, type KeyValueRecord, type StoreEngine, storeError } from '#store'
 import { stateError } from './errors.ts'
-import { StoreFollower } from './follower.ts'
+import { StoreSyncer } from './follower.ts'
 import { STATE_SCHEMA_VERSION } from './index-base.ts'
 import { type PlannedTransaction, WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
-import { type DumpInfo, dump, prepareRestoredRecords } from './restore.ts'
+import { dumpStore, prepareRestoredRecords, type StoreDumpInfo } from './restore.ts'
 import type { ReadTx, StateReadResult, WriteTx } from './transactions.ts'
-import { highestIndex, StateWatch, type Topic, type Watch } from './watches.ts'
-import { WriteGate } from './write-gate.ts'
+import { highestTopicIndex, StateWatch, type Watch, type WatchTopic } from './watches.ts'
+import { KeyWriteLocks } from './write-gate.ts'
 import { WriteOutageLogger } from './write-outages.ts'
 import { createWriteTx } from './write-tx.ts'
 
@@ -28,7 +28,7 @@ export const MAX_PENDING_WRITES = 4096
 export const MAX_WRITE_ATTEMPTS = 32
 
 export interface StateOptions {
-  readonly engine: Engine
+  readonly engine: StoreEngine
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -79,18 +79,18 @@ interface Attempt<T> extends Run<T> {
 /** The entry point for all access to a datacenter's data. `read()` and `write()` pass a transaction to a callback. */
 export class State {
   readonly datacenter: string
-  readonly #engine: Engine
+  readonly #engine: StoreEngine
   readonly #clock: Clock
   readonly #metrics: Metrics
-  readonly #follower: StoreFollower
-  readonly #gate = new WriteGate()
+  readonly #follower: StoreSyncer
+  readonly #gate = new KeyWriteLocks()
   readonly #outages: WriteOutageLogger
   readonly #reads: ReadTx
   readonly #plan: WritePlan
   /** The transaction passed to every write callback. Its changes are collected in the WritePlan. */
   readonly #writing: WriteTx
   /** The topics of the current read, or undefined between reads. */
-  #seen: Map<string, Topic> | undefined
+  #seen: Map<string, WatchTopic> | undefined
   #restores = 0
   #writes = 0
   /** True while a write callback is running and the tables hold its tentative changes. */
@@ -111,7 +111,7 @@ export class State {
     this.#clock = clock
     this.#metrics = metrics
     this.#outages = new WriteOutageLogger(log)
-    this.#follower = new StoreFollower({ engine, clock, log, metrics, indexFloor })
+    this.#follower = new StoreSyncer({ engine, clock, log, metrics, indexFloor })
     this.#follower.onReplaced(() => {
       this.#restores++
     })
@@ -140,9 +140,9 @@ export class State {
   }
 
   /** Streams all raw stored records as of one index. See Engine.load(). */
-  dump(onRecords: (records: readonly KeyValueRecord[]) => void): Promise<DumpInfo> {
+  dump(onRecords: (records: readonly KeyValueRecord[]) => void): Promise<StoreDumpInfo> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
-    return dump(this.#engine, onRecords)
+    return dumpStore(this.#engine, onRecords)
   }
 
   /**
@@ -186,12 +186,12 @@ export class State {
   read<T>(query: (tx: ReadTx) => T): StateReadResult<T> {
     if (this.#inWrite) throw stateError('STATE_NESTED', {})
     const outer = this.#seen
-    const seen = new Map<string, Topic>()
+    const seen = new Map<string, WatchTopic>()
     this.#seen = seen
     try {
       const value = query(this.#reads)
       const topics = [...seen.values()]
-      const index = Math.max(1, highestIndex(topics))
+      const index = Math.max(1, highestTopicIndex(topics))
       return { value, index, watch: new StateWatch(this.#follower.watches, topics, index) }
     } finally {
       this.#seen = outer

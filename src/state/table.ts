@@ -10,11 +10,18 @@
  */
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
-import { sortKeyOf } from './keys.ts'
-import { createIndexOf, decodeRecord, encodeRecord, freezeFields, type RecordSchema, withIndexes } from './records.ts'
+import { toUtf8SortKey } from './keys.ts'
+import {
+  decodeRecord,
+  encodeRecord,
+  freezeFields,
+  getCreateIndex,
+  type RecordSchema,
+  withIndexFields,
+} from './records.ts'
 import type { RevisionSlots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
-import type { Topic } from './watches.ts'
+import type { WatchTopic } from './watches.ts'
 
 /** An in-memory record, with its key and the store revisions from which its CreateIndex and ModifyIndex are derived. */
 export interface Row<T> {
@@ -202,13 +209,13 @@ export class Table<T extends object> {
 
   /** Creates a row from a decoded record, and sets the record's CreateIndex and ModifyIndex. */
   stamp(record: T, key: string, createRevision: number, revision: number): Row<T> {
-    const inherited = createIndexOf(record)
+    const inherited = getCreateIndex(record)
     const indexes = {
       CreateIndex: inherited > 0 ? inherited : createRevision + this.#base,
       ModifyIndex: revision + this.#base,
     }
-    const value = Object.freeze(withIndexes(this.declaration.schema, record, indexes))
-    return { key, order: sortKeyOf(key), value, revision, inherited, instance: undefined }
+    const value = Object.freeze(withIndexFields(this.declaration.schema, record, indexes))
+    return { key, order: toUtf8SortKey(key), value, revision, inherited, instance: undefined }
   }
 
   /**
@@ -367,7 +374,7 @@ export class Table<T extends object> {
   }
 
   /** Returns the watch topic of one record, whether or not the record exists. */
-  recordTopic(key: string): Topic {
+  recordTopic(key: string): WatchTopic {
     const revision = this.#rows.get(key)?.revision ?? 0
     return {
       id: recordTopicId(this.name, key),
@@ -379,7 +386,7 @@ export class Table<T extends object> {
     }
   }
 
-  bucketTopic(name: string, value: string): Topic {
+  bucketTopic(name: string, value: string): WatchTopic {
     const list = this.#lists.get(name)
     const slot = this.#bucketSlot(list?.of.name ?? name, value)
     return {
@@ -395,7 +402,7 @@ export class Table<T extends object> {
     return bucket[changed]
   }
 
-  allTopic(): Topic {
+  allTopic(): WatchTopic {
     return { id: this.name, index: () => Math.max(this.#index, this.slotIndex(this.name)) }
   }
 }

@@ -14,7 +14,6 @@ import type {
   AutopilotConfig,
   CheckServiceNode,
   ConfigEntry,
-  DataSet,
   DirEntry,
   FederationState,
   FederationTrust,
@@ -24,7 +23,7 @@ import type {
   KubernetesGateway,
   KubernetesRoute,
   KubernetesService,
-  MemberReport,
+  MemberTrustReport,
   MultiClusterSettings,
   Node,
   NodeCoordinate,
@@ -34,9 +33,10 @@ import type {
   ServiceExport,
   ServiceVirtualIp,
   Session,
+  StoreIdentity,
   TrustSecret,
 } from '#codec'
-import { type Change, META_PREFIX, type StoredRecord } from '#store'
+import { type KeyChange, STORE_META_PREFIX, type StoredRecord } from '#store'
 import {
   type ACLBootstrap,
   aclAuthMethodsTable,
@@ -48,9 +48,9 @@ import {
 } from './acl-declarations.ts'
 import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './ca-declarations.ts'
 import {
+  checksByInstanceKey,
   checksTable,
   coordinatesTable,
-  instanceKey,
   nodesTable,
   serviceKey,
   servicesTable,
@@ -58,9 +58,9 @@ import {
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { kubernetesGatewaysTable, kubernetesRoutesTable } from './gateway-api-declarations.ts'
-import { copySuffix, firstKeySegment, sortKeyOf } from './keys.ts'
+import { copyStringSuffix, firstKeySegment, toUtf8SortKey } from './keys.ts'
 import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
-import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
+import { kvTable, tombstoneSlotForKvPrefix } from './kv-declarations.ts'
 import {
   absentDatacenterExportsTable,
   multiClusterSettingsTable,
@@ -74,8 +74,8 @@ import {
   storeIdTable,
 } from './operator-declarations.ts'
 import { preparedQueriesTable } from './prepared-query-declarations.ts'
-import { decodeRecord, withoutIndexes } from './records.ts'
-import { NAMES_TOPIC, ServiceNames } from './service-names.ts'
+import { decodeRecord, withoutIndexFields } from './records.ts'
+import { SERVICE_NAMES_TOPIC, ServiceNameIndex } from './service-names.ts'
 import {
   type LockDelay,
   lockDelaysTable,
@@ -86,7 +86,7 @@ import {
 import { RevisionSlots } from './slots.ts'
 import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
 import { federationTrustTable, memberReportsTable, trustSecretsTable } from './trust-declarations.ts'
-import { prefixTopicId, type Topic } from './watches.ts'
+import { prefixTopicId, type WatchTopic } from './watches.ts'
 
 /**
  * WITH_NODE lists the watch topics of the services table that fire when an instance's node changes. WITH_CHECKS lists
@@ -98,7 +98,7 @@ const WITH_CHECKS = ['health', 'connectHealth']
 /** Applies changes to a table, independently of its record type. */
 interface Applier {
   load(key: string, record: StoredRecord): void
-  prepare(key: string, change: Change, touch: ChangeTracker): () => void
+  prepare(key: string, change: KeyChange, touch: ChangeTracker): () => void
   /** Returns a record in its API form. */
   json(key: string, value: Uint8Array): Json
 }
@@ -139,7 +139,7 @@ export class Tables {
   readonly autopilot: Table<AutopilotConfig>
   readonly followedPrimary: Table<FollowedPrimary>
   readonly replicationTerm: Table<ReplicationTerm>
-  readonly dataSet: Table<DataSet>
+  readonly dataSet: Table<StoreIdentity>
   readonly sessions: Table<Session>
   readonly sessionRenewals: Table<SessionRenewal>
   readonly lockDelays: Table<LockDelay>
@@ -152,9 +152,9 @@ export class Tables {
   readonly serviceExports: Table<ServiceExport>
   readonly absentExports: Table<AbsentDatacenterExports>
   readonly federationTrust: Table<FederationTrust>
-  readonly memberReports: Table<MemberReport>
+  readonly memberReports: Table<MemberTrustReport>
   readonly trustSecrets: Table<TrustSecret>
-  readonly names: ServiceNames
+  readonly names: ServiceNameIndex
   readonly #appliers = new Map<string, Applier>()
 
   constructor(base: number) {
@@ -197,7 +197,7 @@ export class Tables {
     this.federationTrust = this.#add(federationTrustTable)
     this.memberReports = this.#add(memberReportsTable)
     this.trustSecrets = this.#add(trustSecretsTable)
-    this.names = new ServiceNames(this.services)
+    this.names = new ServiceNameIndex(this.services)
   }
 
   #add<T extends object>(declaration: TableDeclaration<T>, join?: Join<T>): Table<T> {
@@ -241,7 +241,7 @@ export class Tables {
       },
       json: (key, value) => {
         const { schema: shape, name } = declaration
-        return withoutIndexes(shape.toJson(decodeRecord(shape, name, key, value)))
+        return withoutIndexFields(shape.toJson(decodeRecord(shape, name, key, value)))
       },
     })
     return table
@@ -294,7 +294,7 @@ export class Tables {
 
   #find(storedKey: string): { applier: Applier | undefined; key: string } {
     const slash = storedKey.indexOf('/')
-    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: copySuffix(storedKey, slash + 1) }
+    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: copyStringSuffix(storedKey, slash + 1) }
   }
 
   /** Computes the derived service data after the last record of a load. */
@@ -310,9 +310,9 @@ export class Tables {
   }
 
   /** Decodes one change and returns a function that applies it. @throws STATE_RECORD_CORRUPT */
-  prepare(change: Change, touch: ChangeTracker): (() => void) | undefined {
+  prepare(change: KeyChange, touch: ChangeTracker): (() => void) | undefined {
     const { key: stored, modRevision } = change
-    if (stored.startsWith(META_PREFIX)) {
+    if (stored.startsWith(STORE_META_PREFIX)) {
       return () => void (this.tombstones.take(stored, modRevision) || this.guards.take(stored, modRevision))
     }
     const { applier, key } = this.#find(stored)
@@ -321,17 +321,17 @@ export class Tables {
 
   /** Updates the list of services after the last change of a batch. */
   finish(touch: ChangeTracker): void {
-    if (this.names.update(touch.index)) touch.touched?.add(NAMES_TOPIC)
+    if (this.names.update(touch.index)) touch.touched?.add(SERVICE_NAMES_TOPIC)
   }
 
   /** Returns the watch topic of all KV entries whose keys begin with `prefix`. */
-  kvPrefixTopic(prefix: string): Topic {
-    const slot = kvPrefixSlot(prefix)
+  kvPrefixTopic(prefix: string): WatchTopic {
+    const slot = tombstoneSlotForKvPrefix(prefix)
     return {
       id: prefixTopicId(this.kv.name, prefix),
       index: () => {
         let revision = this.tombstones.revisionOf(slot)
-        this.kv.rows.visit(sortKeyOf(prefix), (row) => {
+        this.kv.rows.visit(toUtf8SortKey(prefix), (row) => {
           revision = Math.max(revision, row.revision)
           return true
         })
@@ -342,9 +342,9 @@ export class Tables {
 
   /** Returns the checks that apply to an instance: the node-level checks, then the service checks. */
   checksOf(node: string, serviceId: string): readonly HealthCheck[] {
-    const ofNode = rowValues(this.checks.bucket('instance', instanceKey(node, '')))
+    const ofNode = rowValues(this.checks.bucket('instance', checksByInstanceKey(node, '')))
     if (serviceId === '') return ofNode
-    const own = rowValues(this.checks.bucket('instance', instanceKey(node, serviceId)))
+    const own = rowValues(this.checks.bucket('instance', checksByInstanceKey(node, serviceId)))
     return ofNode.length === 0 ? own : ofNode.concat(own)
   }
 
@@ -375,7 +375,7 @@ export class Tables {
 export interface ReadSource {
   /** Returns the current tables. @throws STATE_TRANSACTION_OVER */
   tables(): Tables
-  see(topic: Topic): void
+  see(topic: WatchTopic): void
   /**
    * True while a write has uncommitted changes in the tables. Derived data, such as the list of service names, does not
    * include those changes.

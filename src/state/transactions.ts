@@ -5,18 +5,18 @@
  * cover exactly that data. Records are frozen and shared by all readers, and an unchanged record is the same object in
  * the next read. A transaction is valid only inside the callback that received it.
  */
-import type { AclReads, AclWrites } from './acl-accessors.ts'
-import type { CAReads, CAWrites } from './ca-accessors.ts'
-import type { CatalogReads, CatalogWrites } from './catalog-accessors.ts'
-import type { ConfigEntryReads, ConfigEntryWrites } from './config-entry-accessors.ts'
-import type { GatewayApiReads, GatewayApiWrites } from './gateway-api-accessors.ts'
-import type { KubernetesServiceReads, KubernetesServiceWrites } from './kubernetes-service-accessors.ts'
-import type { KvReads, KvWrites } from './kv-accessors.ts'
-import type { MultiClusterReads, MultiClusterWrites } from './multi-cluster-accessors.ts'
-import type { OperatorReads, OperatorWrites } from './operator-accessors.ts'
-import type { PreparedQueryReads, PreparedQueryWrites } from './prepared-query-accessors.ts'
-import type { SessionReads, SessionWrites } from './session-accessors.ts'
-import type { TrustReads, TrustWrites } from './trust-accessors.ts'
+import type { AclReaders, AclWriters } from './acl-accessors.ts'
+import type { CaReaders, CaWriters } from './ca-accessors.ts'
+import type { CatalogReaders, CatalogWriters } from './catalog-accessors.ts'
+import type { ConfigEntryReaders, ConfigEntryWriters } from './config-entry-accessors.ts'
+import type { GatewayApiReaders, GatewayApiWriters } from './gateway-api-accessors.ts'
+import type { KubernetesServiceReaders, KubernetesServiceWriters } from './kubernetes-service-accessors.ts'
+import type { KvReaders, KvWriters } from './kv-accessors.ts'
+import type { MultiClusterReaders, MultiClusterWriters } from './multi-cluster-accessors.ts'
+import type { OperatorReaders, OperatorWriters } from './operator-accessors.ts'
+import type { PreparedQueryReaders, PreparedQueryWriters } from './prepared-query-accessors.ts'
+import type { SessionReaders, SessionWriters } from './session-accessors.ts'
+import type { TrustReaders, TrustWriters } from './trust-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */
@@ -29,18 +29,18 @@ export interface StateReadResult<T> {
 
 /** A read transaction, valid only inside the callback that received it. */
 export interface ReadTx
-  extends CatalogReads,
-    KvReads,
-    ConfigEntryReads,
-    OperatorReads,
-    TrustReads,
-    AclReads,
-    CAReads,
-    SessionReads,
-    KubernetesServiceReads,
-    GatewayApiReads,
-    MultiClusterReads,
-    PreparedQueryReads {}
+  extends CatalogReaders,
+    KvReaders,
+    ConfigEntryReaders,
+    OperatorReaders,
+    TrustReaders,
+    AclReaders,
+    CaReaders,
+    SessionReaders,
+    KubernetesServiceReaders,
+    GatewayApiReaders,
+    MultiClusterReaders,
+    PreparedQueryReaders {}
 
 /**
  * A write transaction. Reads see its own earlier writes. The CreateIndex and ModifyIndex of a put record are ignored,
@@ -51,18 +51,18 @@ export interface ReadTx
  */
 export interface WriteTx
   extends ReadTx,
-    CatalogWrites,
-    KvWrites,
-    ConfigEntryWrites,
-    OperatorWrites,
-    TrustWrites,
-    AclWrites,
-    CAWrites,
-    SessionWrites,
-    KubernetesServiceWrites,
-    GatewayApiWrites,
-    MultiClusterWrites,
-    PreparedQueryWrites {
+    CatalogWriters,
+    KvWriters,
+    ConfigEntryWriters,
+    OperatorWriters,
+    TrustWriters,
+    AclWriters,
+    CaWriters,
+    SessionWriters,
+    KubernetesServiceWriters,
+    GatewayApiWriters,
+    MultiClusterWriters,
+    PreparedQueryWriters {
   /**
    * The provisional index of the records that this transaction writes. The final index is the `index` of
    * StateWriteResult.

@@ -2,14 +2,14 @@
  * Read and write accessors for federation trust: the trust record (which lists the member datacenters), their status
  * reports, and this datacenter's own secrets.
  */
-import { FederationTrust, type MemberReport, TrustSecret } from '#codec'
+import { FederationTrust, type MemberTrustReport, TrustSecret } from '#codec'
 import type { WritePlan } from './plan.ts'
 import { isSameRecord } from './records.ts'
 import { rowValues } from './table.ts'
 import type { ReadSource } from './tables.ts'
-import { federationTrustKey } from './trust-declarations.ts'
+import { federationTrustRecordKey } from './trust-declarations.ts'
 
-export interface TrustReads {
+export interface TrustReaders {
   /**
    * Returns the federation's trust record, or undefined if it has not yet been created (in the primary) or replicated
    * (in a secondary).
@@ -17,8 +17,8 @@ export interface TrustReads {
   federationTrust(): FederationTrust | undefined
   /** The latest status report from each member datacenter. Only the primary stores reports. */
   readonly memberReports: {
-    get(datacenter: string): MemberReport | undefined
-    all(): readonly MemberReport[]
+    get(datacenter: string): MemberTrustReport | undefined
+    all(): readonly MemberTrustReport[]
   }
   readonly trustSecrets: {
     get(name: string): string | undefined
@@ -27,23 +27,23 @@ export interface TrustReads {
 }
 
 /** Write accessors for the federation trust tables. Each write returns whether anything changed. */
-export interface TrustWrites {
+export interface TrustWriters {
   /** Changes the trust record in the primary, and raises its version if anything changed. */
   updateFederationTrust(change: (trust: FederationTrust) => FederationTrust): boolean
   /** Stores a trust record as given, without incrementing its version. Used for replication, for example. */
   putFederationTrust(trust: FederationTrust): boolean
-  putMemberReport(report: MemberReport): boolean
+  putMemberReport(report: MemberTrustReport): boolean
   deleteMemberReport(datacenter: string): boolean
   putTrustSecret(name: string, value: string): boolean
   deleteTrustSecret(name: string): boolean
 }
 
-export function trustReads(source: ReadSource): TrustReads {
+export function createTrustReaders(source: ReadSource): TrustReaders {
   return {
     federationTrust() {
       const { federationTrust } = source.tables()
-      source.see(federationTrust.recordTopic(federationTrustKey))
-      return federationTrust.get(federationTrustKey)?.value
+      source.see(federationTrust.recordTopic(federationTrustRecordKey))
+      return federationTrust.get(federationTrustRecordKey)?.value
     },
     memberReports: {
       get(datacenter) {
@@ -72,13 +72,13 @@ export function trustReads(source: ReadSource): TrustReads {
   }
 }
 
-export function trustWrites(plan: WritePlan): TrustWrites {
+export function createTrustWriters(plan: WritePlan): TrustWriters {
   const putFederationTrust = (trust: FederationTrust) =>
-    plan.put(plan.tables().federationTrust, federationTrustKey, trust)
+    plan.put(plan.tables().federationTrust, federationTrustRecordKey, trust)
   return {
     putFederationTrust,
     updateFederationTrust(change) {
-      const before = plan.tables().federationTrust.get(federationTrustKey)?.value ?? FederationTrust.of()
+      const before = plan.tables().federationTrust.get(federationTrustRecordKey)?.value ?? FederationTrust.of()
       const after = { ...change(before), Version: before.Version }
       if (isSameRecord(before, after)) return false
       return putFederationTrust({ ...after, Version: before.Version + 1 })

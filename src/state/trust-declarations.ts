@@ -2,12 +2,12 @@
  * Declares the federation trust tables: the replicated trust record (which lists the member datacenters), their status
  * reports, and this datacenter's own secrets.
  */
-import { FederationTrust, MemberReport, TrustSecret } from '#codec'
-import { joinKey } from './keys.ts'
+import { FederationTrust, MemberTrustReport, TrustSecret } from '#codec'
+import { joinKeyParts } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 const SINGLETON_KEY = 'only'
-export const federationTrustKey: string = joinKey('federation-trust', SINGLETON_KEY)
+export const federationTrustRecordKey: string = joinKeyParts('federation-trust', SINGLETON_KEY)
 
 export const federationTrustTable: TableDeclaration<FederationTrust> = {
   name: 'federation-trust',
@@ -16,9 +16,9 @@ export const federationTrustTable: TableDeclaration<FederationTrust> = {
   indexes: {},
 }
 
-export const memberReportsTable: TableDeclaration<MemberReport> = {
+export const memberReportsTable: TableDeclaration<MemberTrustReport> = {
   name: 'member-reports',
-  schema: MemberReport,
+  schema: MemberTrustReport,
   matchesKey: ({ Datacenter }, key) => Datacenter === key,
   indexes: {},
 }

@@ -14,7 +14,7 @@ export interface RecordVersion {
 }
 
 /** A unit of change that can be watched: a record, a list or a key prefix. */
-export interface Topic {
+export interface WatchTopic {
   /** The ID under which changes to the topic are reported. */
   readonly id: string
   /** The index of the topic's last change, or 0 if it has never changed. */
@@ -125,7 +125,7 @@ export interface Watch {
 
 /** Watches all topics of one read. */
 export class StateWatch implements Watch {
-  readonly topics: readonly Topic[]
+  readonly topics: readonly WatchTopic[]
   readonly #watches: WatchRegistry
   readonly #index: number
   readonly #generation: number
@@ -134,7 +134,7 @@ export class StateWatch implements Watch {
   #records: readonly RecordVersion[] | undefined
 
   /** @param index - the read's index; any later change to a topic has a higher index */
-  constructor(watches: WatchRegistry, topics: readonly Topic[], index: number) {
+  constructor(watches: WatchRegistry, topics: readonly WatchTopic[], index: number) {
     this.#watches = watches
     this.topics = topics
     this.#index = index
@@ -148,7 +148,7 @@ export class StateWatch implements Watch {
 
   get fired(): boolean {
     if (!this.#fired && this.#callbacks.size === 0) {
-      this.#fired = this.#watches.generation !== this.#generation || highestIndex(this.topics) > this.#index
+      this.#fired = this.#watches.generation !== this.#generation || highestTopicIndex(this.topics) > this.#index
     }
     return this.#fired
   }
@@ -188,7 +188,7 @@ export class StateWatch implements Watch {
 }
 
 /** Returns the highest index of these topics, or 0 if none has ever changed. */
-export function highestIndex(topics: readonly Topic[]): number {
+export function highestTopicIndex(topics: readonly WatchTopic[]): number {
   let highest = 0
   for (const topic of topics) highest = Math.max(highest, topic.index())
   return highest

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as commit } from 'node:timers/promises'
-import { WriteGate } from './write-gate.ts'
+import { KeyWriteLocks } from './write-gate.ts'
 
 /** Returns a function that runs the loop of State.write(). */
-function writerOf(gate: WriteGate) {
+function writerOf(gate: KeyWriteLocks) {
   let attempts = 0
   return async (keys: readonly string[]) => {
     const turn = gate.nextTurn()
@@ -27,14 +27,14 @@ function writerOf(gate: WriteGate) {
 }
 
 test('writers that wait in the queues of two keys do not keep yielding to each other', async () => {
-  const gate = new WriteGate()
+  const gate = new KeyWriteLocks()
   const write = writerOf(gate)
   await Promise.all(Array.from({ length: 12 }, (_, at) => write(at % 2 === 0 ? ['a', 'b'] : ['b', 'a'])))
   assert.equal(gate.blockedBy(['a', 'b']), undefined)
 })
 
 test('a stream of writers that queue for another key does not starve the writers of a key that they share', async () => {
-  const write = writerOf(new WriteGate())
+  const write = writerOf(new KeyWriteLocks())
   let written = 0
   const stream = Array.from({ length: 3 }, async () => {
     for (; written < 100; written++) await write(['a', 'b'])

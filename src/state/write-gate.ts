@@ -11,7 +11,7 @@ interface Waiter {
   readonly wake: () => void
 }
 
-export class WriteGate {
+export class KeyWriteLocks {
   readonly #held = new Set<string>()
   readonly #queues = new Map<string, Waiter[]>()
   #turns = 0

@@ -2,7 +2,7 @@
  * Logs one message when the store stops accepting writes and one message when it recovers, regardless of the engine and
  * the number of failed writes.
  */
-import { codeOf, type ErrorCode, type Logger, messageOf } from '#base'
+import { type ErrorCode, errorCodeOf, errorMessageOf, type Logger } from '#base'
 import type { storeError } from '#store'
 
 /** Log descriptions for the error codes that indicate a store outage rather than a problem with one write. */
@@ -18,7 +18,7 @@ const OUTAGE_DESCRIPTIONS: Readonly<Record<string, string>> = {
 
 /** Whether an error indicates a store outage, so that the next write would probably fail too. */
 export function isStoreOutage(error: unknown): boolean {
-  return Object.hasOwn(OUTAGE_DESCRIPTIONS, codeOf(error) ?? '')
+  return Object.hasOwn(OUTAGE_DESCRIPTIONS, errorCodeOf(error) ?? '')
 }
 
 /** Remembers the last logged outage, so that only changes are logged. */
@@ -31,10 +31,10 @@ export class WriteOutageLogger {
   }
 
   failed(error: unknown): void {
-    const outage = isStoreOutage(error) ? OUTAGE_DESCRIPTIONS[codeOf(error) ?? ''] : undefined
+    const outage = isStoreOutage(error) ? OUTAGE_DESCRIPTIONS[errorCodeOf(error) ?? ''] : undefined
     if (outage === undefined || outage === this.#current) return
     this.#current = outage
-    this.#log.error(`writes are failing (reads continue): ${outage}`, { error: messageOf(error) })
+    this.#log.error(`writes are failing (reads continue): ${outage}`, { error: errorMessageOf(error) })
   }
 
   succeeded(): void {

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { BatchDelay } from './batch-delay.ts'
+import { GroupCommitDelay } from './batch-delay.ts'
 
 function delayed(sent: number, behind: number, tookMs: number) {
   const clock = new ManualClock()
-  const made = new BatchDelay(clock)
+  const made = new GroupCommitDelay(clock)
   let over = false
   void made.next(sent, behind, tookMs).then(() => {
     over = true
@@ -33,7 +33,7 @@ test('a batch is sent as soon as the writers of the previous batch and those que
 })
 
 /** Measures how long a batch waits if no writer joins it. */
-async function waitOf(made: BatchDelay, clock: ManualClock, tookMs: number): Promise<number> {
+async function waitOf(made: GroupCommitDelay, clock: ManualClock, tookMs: number): Promise<number> {
   let over = false
   void made.next(1, 1, tookMs).then(() => {
     over = true

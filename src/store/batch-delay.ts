@@ -18,7 +18,7 @@ const MIN_WAIT_RATIO = 0.25
 const WAIT_RATIO_STEP = 2
 const MAX_WAIT_MS = 10
 
-export class BatchDelay {
+export class GroupCommitDelay {
   readonly #clock: Clock
   #share = 0.5
   #enough = 0

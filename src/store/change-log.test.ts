@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import { ChangeLog, MAX_RETAINED_BATCHES, MAX_RETAINED_BYTES } from './change-log.ts'
 
 const batch = (revision: number, valueBytes = 1) => ({
@@ -17,7 +17,7 @@ function revisionsAfter(log: ChangeLog, after: number): Promise<number[] | strin
     log.subscribe(
       after,
       ({ revision }) => revisions.push(revision),
-      (error) => resolve(codeOf(error)),
+      (error) => resolve(errorCodeOf(error)),
     )
     setImmediate(() => resolve(revisions))
   })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import { CommitQueue, MAX_QUEUED_BYTES, MAX_QUEUED_TRANSACTIONS } from './commit-queue.ts'
 
 const waiting = (bytes: number, reject: (error: unknown) => void = () => {}) => ({
@@ -17,7 +17,7 @@ function fill(queue: CommitQueue, bytes: number): string | undefined {
   try {
     for (let count = 0; count <= MAX_QUEUED_TRANSACTIONS; count++) queue.add(waiting(bytes))
   } catch (error) {
-    return codeOf(error)
+    return errorCodeOf(error)
   }
   return undefined
 }

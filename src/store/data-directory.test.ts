@@ -10,10 +10,10 @@ import { execPath, getuid, pid } from 'node:process'
 import { DatabaseSync } from 'node:sqlite'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { codeOf, HanseError, seededRandom } from '#base'
+import { errorCodeOf, HanseError, seededRandom } from '#base'
 import { SqliteDatabase } from './sqlite-database.ts'
 import { openSqlite } from './sqlite-engine.ts'
-import { checkHeader } from './sqlite-file.ts'
+import { validateSqliteHeader } from './sqlite-file.ts'
 import { packTransactions, unpackRecords } from './sqlite-wire.ts'
 
 const MAX_BYTES = 1 << 30
@@ -75,7 +75,7 @@ test('openSqlite() reports a directory that this process has already locked', as
   const directory = temporary(t)
   const engine = await openSqlite({ directory })
   await assert.rejects(openSqlite({ directory: `${directory}/.` }), (error: unknown) => {
-    assert.equal(codeOf(error), 'STORE_LOCKED')
+    assert.equal(errorCodeOf(error), 'STORE_LOCKED')
     assert.match(String(error), new RegExp(`"${directory}/store.db": it is in use by process ${pid}`))
     return true
   })
@@ -94,7 +94,7 @@ test('openSqlite() reports the process that has locked a directory, until that p
   child.stdout.resume()
   try {
     await assert.rejects(openSqlite({ directory }), (error: unknown) => {
-      assert.equal(codeOf(error), 'STORE_LOCKED')
+      assert.equal(errorCodeOf(error), 'STORE_LOCKED')
       assert.match(String(error), new RegExp(`"${directory}/store.db": it is in use by process ${child.pid}$`))
       return true
     })
@@ -111,7 +111,7 @@ test('openSqlite() reports a directory that cannot be created or written', async
   writeFileSync(join(root, 'file'), '')
   for (const directory of [join(root, 'file'), join(root, 'file', 'below')]) {
     await assert.rejects(openSqlite({ directory }), (error: unknown) => {
-      assert.equal(codeOf(error), 'STORE_UNWRITABLE')
+      assert.equal(errorCodeOf(error), 'STORE_UNWRITABLE')
       assert.ok(String(error).includes(`"${directory}"`), String(error))
       return true
     })
@@ -231,14 +231,14 @@ function readAndWrite(path: string): void {
   }
 }
 
-test('checkHeader() throws only typed errors for arbitrary bytes', () => {
+test('validateSqliteHeader() throws only typed errors for arbitrary bytes', () => {
   const random = seededRandom(12)
   for (let round = 0; round < 2_000; round++) {
     const header = Buffer.alloc(random.int(120))
     for (let at = 0; at < header.length; at++) header[at] = random.int(256)
     if (random.int(2) === 0) header.write('SQLite format 3\0')
     try {
-      checkHeader('store.db', header)
+      validateSqliteHeader('store.db', header)
     } catch (error) {
       assert.ok(error instanceof HanseError, String(error))
     }

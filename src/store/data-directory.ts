@@ -11,7 +11,7 @@
 import { accessSync, constants, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pid } from 'node:process'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { storeError } from './errors.ts'
 
 const DATABASE_FILE = 'store.db'
@@ -42,7 +42,7 @@ function makeDirectory(directory: string): string {
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK)
     return realpathSync(directory)
   } catch (error) {
-    throw storeError('STORE_UNWRITABLE', { path: directory, reason: messageOf(error) }, error)
+    throw storeError('STORE_UNWRITABLE', { path: directory, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -68,7 +68,7 @@ function writeOwner(file: string): void {
  *
  * @throws STORE_UNWRITABLE; STORE_LOCKED if this process already has it open
  */
-export function claimDirectory(directory: string): DataDirectory {
+export function claimDataDirectory(directory: string): DataDirectory {
   const place = makeDirectory(directory)
   const path = join(place, DATABASE_FILE)
   const ownerFile = join(place, OWNER_FILE)

@@ -19,7 +19,7 @@
  */
 
 /** One key that a transaction writes. */
-export interface Write {
+export interface KeyWrite {
   readonly key: string
   /** null deletes the key. */
   readonly value: Uint8Array | null
@@ -34,7 +34,7 @@ export interface Write {
 }
 
 /** A precondition that a key is unchanged. The transaction does not write the key. */
-export interface Condition {
+export interface KeyPrecondition {
   readonly key: string
   readonly expect: number
 }
@@ -43,8 +43,8 @@ export interface Condition {
  * An atomic set of writes and conditions. A key may appear only once across both lists. See transaction.ts for limits.
  */
 export interface Transaction {
-  readonly writes: readonly Write[]
-  readonly conditions?: readonly Condition[]
+  readonly writes: readonly KeyWrite[]
+  readonly conditions?: readonly KeyPrecondition[]
 }
 
 /**
@@ -79,7 +79,7 @@ export interface KeyValueRecord {
 }
 
 /** A write or deletion of one key at one revision. */
-export interface Change {
+export interface KeyChange {
   readonly key: string
   /** The new value, or null for a deletion. */
   readonly value: Uint8Array | null
@@ -93,7 +93,7 @@ export interface Change {
 /** All changes of one revision, with each key at most once. */
 export interface ChangeBatch {
   readonly revision: number
-  readonly changes: readonly Change[]
+  readonly changes: readonly KeyChange[]
 }
 
 /** The holder name and TTL of a lease. */
@@ -127,7 +127,7 @@ export interface Lease {
 }
 
 /** A key-value store. See the file header for the guarantees that every engine gives. */
-export interface Engine {
+export interface StoreEngine {
   /** 'sqlite', 'memory' or 'etcd'. For display only; do not branch on it. */
   readonly kind: string
 
@@ -202,4 +202,4 @@ export interface Engine {
 }
 
 /** Key prefix for metadata about the store itself (state schema, index base), which the state layer writes. */
-export const META_PREFIX = 'meta/'
+export const STORE_META_PREFIX = 'meta/'

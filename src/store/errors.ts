@@ -140,7 +140,7 @@ export const storeError = errorTable({
 })
 
 /** Codes of errors about a storage location. Each such error has `path` and `reason` in its `facts`. */
-export const PATH_ERROR_CODES = [
+export const STORAGE_PATH_ERROR_CODES = [
   'STORE_LOCKED',
   'STORE_UNWRITABLE',
   'STORE_FOREIGN',
@@ -149,8 +149,8 @@ export const PATH_ERROR_CODES = [
   'STORE_FULL',
   'STORE_FAILED',
 ] as const satisfies readonly ErrorCode<typeof storeError>[]
-export type PathErrorCode = (typeof PATH_ERROR_CODES)[number]
+export type StoragePathErrorCode = (typeof STORAGE_PATH_ERROR_CODES)[number]
 
-export function isPathError(error: unknown): error is HanseError {
-  return storeError.is(error, ...PATH_ERROR_CODES)
+export function isStoragePathError(error: unknown): error is HanseError {
+  return storeError.is(error, ...STORAGE_PATH_ERROR_CODES)
 }

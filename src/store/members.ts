@@ -14,7 +14,7 @@ export interface StoreMember {
 }
 
 /** Lists the storage engine's members, and removes the members of departed servers. */
-export interface StoreMembers {
+export interface StoreMembership {
   /** Returns undefined if the servers do not manage members, because the engine is embedded or external. */
   list(): Promise<readonly StoreMember[] | undefined>
   /** Removes a departed server's member, if there is one. @throws the engine's error if it rejects the removal */
@@ -22,4 +22,4 @@ export interface StoreMembers {
 }
 
 /** The no-op implementation, for an embedded or external engine whose members Hanse does not manage. */
-export const NO_MEMBERS: StoreMembers = { list: async () => undefined, remove: async () => undefined }
+export const NOOP_STORE_MEMBERSHIP: StoreMembership = { list: async () => undefined, remove: async () => undefined }

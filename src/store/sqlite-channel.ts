@@ -4,9 +4,9 @@
  * If the thread dies for any reason, the in-flight request and all later requests fail.
  */
 import { Worker } from 'node:worker_threads'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { storeError } from './errors.ts'
-import type { SqliteFailure, SqliteReply, SqliteRequest, ThreadOptions } from './sqlite-wire.ts'
+import type { SqliteFailure, SqliteReply, SqliteRequest, SqliteWorkerOptions } from './sqlite-wire.ts'
 
 type ReplyOf<Kind extends SqliteReply['kind']> = Extract<SqliteReply, { kind: Kind }>
 
@@ -25,7 +25,7 @@ function errorOf({ code, path, reason }: SqliteFailure): Error {
  */
 const YOUNG_GENERATION_MB = 3
 
-export class SqliteChannel {
+export class SqliteWorkerChannel {
   readonly #worker: Worker
   readonly #path: string
   readonly #exited: Promise<void>
@@ -34,7 +34,7 @@ export class SqliteChannel {
   #waiting: PendingReply | undefined
   #fatalError: Error | undefined
 
-  private constructor(options: ThreadOptions) {
+  private constructor(options: SqliteWorkerOptions) {
     this.#path = options.path ?? ':memory:'
     this.#worker = new Worker(new URL('./sqlite-thread.ts', import.meta.url), {
       workerData: options,
@@ -44,7 +44,7 @@ export class SqliteChannel {
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
     this.#worker.on('message', (reply: SqliteReply) => this.#settle((waiting) => waiting.resolve(reply)))
-    this.#worker.on('error', (error) => this.#die(messageOf(error)))
+    this.#worker.on('error', (error) => this.#die(errorMessageOf(error)))
     this.#exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
         this.#die(`its worker thread exited with code ${code}`)
@@ -58,8 +58,8 @@ export class SqliteChannel {
    *
    * @throws the errors of SqliteDatabase.open()
    */
-  static async start(options: ThreadOptions): Promise<{ channel: SqliteChannel; revision: number }> {
-    const channel = new SqliteChannel(options)
+  static async start(options: SqliteWorkerOptions): Promise<{ channel: SqliteWorkerChannel; revision: number }> {
+    const channel = new SqliteWorkerChannel(options)
     try {
       const { revision } = await channel.#reply('opened')
       return { channel, revision }
@@ -70,7 +70,7 @@ export class SqliteChannel {
   }
 
   /** Runs `task` after all earlier requests, with exclusive use of the channel. */
-  exclusively<T>(task: (call: SqliteChannel['call']) => Promise<T>): Promise<T> {
+  exclusively<T>(task: (call: SqliteWorkerChannel['call']) => Promise<T>): Promise<T> {
     const turn = this.#queueTail.then(() => task((kind, request, transfer) => this.#send(kind, request, transfer)))
     this.#queueTail = turn.catch(() => {})
     return turn

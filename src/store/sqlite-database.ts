@@ -10,13 +10,18 @@ import { DatabaseSync, type SQLOutputValue, type StatementSync } from 'node:sqli
 import { crc32 } from 'node:zlib'
 import { storeError } from './errors.ts'
 import { toStoreError } from './sqlite-failure.ts'
-import { checkApplicationIdAndVersion, createTables, ensureDatabaseFile, raiseVersion } from './sqlite-file.ts'
+import {
+  checkApplicationIdAndVersion,
+  createTables,
+  ensureDatabaseFile,
+  raiseSqliteFormatVersion,
+} from './sqlite-file.ts'
 import {
   ANY_REVISION,
-  CONFLICTED,
-  DELETED,
-  NOT_WRITTEN,
-  type PackedOutcomes,
+  COMPARE_ONLY_SENTINEL,
+  CONFLICT_SENTINEL,
+  DELETION_SENTINEL,
+  type PackedCommitResults,
   type PackedRecords,
   type PackedTransactions,
 } from './sqlite-wire.ts'
@@ -136,7 +141,7 @@ export class SqliteDatabase {
    *
    * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED
    */
-  commit(packed: PackedTransactions): PackedOutcomes {
+  commit(packed: PackedTransactions): PackedCommitResults {
     const before = this.#revision
     try {
       this.#database.exec('BEGIN IMMEDIATE')
@@ -151,13 +156,13 @@ export class SqliteDatabase {
     }
   }
 
-  /** Checks the conditions and applies the writes. @returns the outcome of one transaction; see PackedOutcomes */
+  /** Checks the conditions and applies the writes. @returns the outcome of one transaction; see PackedCommitResults */
   #run(entries: readonly UnpackedWrite[]): number[] {
     const found = entries.map(({ key }) => this.#findRecord(key))
     const failed = entries.map(({ expect }, position) =>
       expect === ANY_REVISION || expect === (found[position]?.modRevision ?? 0) ? 0 : 1,
     )
-    if (failed.includes(1)) return [CONFLICTED, ...failed]
+    if (failed.includes(1)) return [CONFLICT_SENTINEL, ...failed]
     const revision = this.#revision + 1
     const made = entries.map((entry, position) => this.#write(entry, found[position], revision))
     if (made.some((result) => result !== 0)) this.#revision = revision
@@ -171,11 +176,11 @@ export class SqliteDatabase {
 
   /** Applies one put or delete. @returns the create revision, DELETED, or 0 if nothing changed */
   #write({ key, value, length }: UnpackedWrite, found: ExistingRow | undefined, revision: number): number {
-    if (length === NOT_WRITTEN) return 0
-    if (length === DELETED) {
+    if (length === COMPARE_ONLY_SENTINEL) return 0
+    if (length === DELETION_SENTINEL) {
       if (found === undefined) return 0
       this.#delete.run(found.row)
-      return DELETED
+      return DELETION_SENTINEL
     }
     if (found === undefined) {
       this.#insert.run(key, value, revision, checksumOf(key, value))
@@ -188,7 +193,7 @@ export class SqliteDatabase {
   /** Raises the format version so that earlier Hanse versions reject the file. @throws STORE_FULL, STORE_FAILED */
   raiseVersion(): void {
     try {
-      raiseVersion(this.#database)
+      raiseSqliteFormatVersion(this.#database)
     } catch (error) {
       throw toStoreError(this.#path, error)
     }
@@ -293,7 +298,7 @@ function entriesOf({ numbers, bytes }: PackedTransactions): UnpackedWrite[][] {
     const entries: UnpackedWrite[] = []
     for (let left = numbers[position++] ?? 0; left > 0; left--, position += 3) {
       const keyBytes = numbers[position] ?? 0
-      const length = numbers[position + 1] ?? NOT_WRITTEN
+      const length = numbers[position + 1] ?? COMPARE_ONLY_SENTINEL
       const key = bytes.subarray(at, at + keyBytes)
       at += keyBytes
       const value = length > 0 ? bytes.subarray(at, at + length) : NO_BYTES

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { codeOf, Metrics } from '#base'
+import { errorCodeOf, Metrics } from '#base'
 import type { ChangeBatch } from './engine.ts'
 import { openMemoryStore, openSqlite } from './sqlite-engine.ts'
 import type { EngineUnderTest } from './testing/contract-fixture.ts'
@@ -52,7 +52,7 @@ test('commit() fails with STORE_FULL at maxBytes, and accepts writes again when 
       },
     )
   }
-  assert.equal(codeOf(refused), 'STORE_FULL')
+  assert.equal(errorCodeOf(refused), 'STORE_FULL')
   assert.equal(metrics.counters.get('hanse.store.failed')?.sum, 1)
   const before = await engine.barrier()
   const deleted = await engine.commit({ writes: [{ key: written[0] ?? '', value: null }] })

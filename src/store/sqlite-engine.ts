@@ -5,28 +5,34 @@
  * subscribers, and only then resolves the commits. Only one process can open the file, so leases are in-process.
  */
 import { type Metrics, systemClock } from '#base'
-import { BatchDelay } from './batch-delay.ts'
+import { GroupCommitDelay } from './batch-delay.ts'
 import { ChangeLog } from './change-log.ts'
 import { CommitQueue, type QueuedTransaction } from './commit-queue.ts'
-import { claimDirectory, type DataDirectory } from './data-directory.ts'
+import { claimDataDirectory, type DataDirectory } from './data-directory.ts'
 import type {
-  Change,
   ChangeBatch,
   CommitResult,
-  Engine,
+  KeyChange,
   KeyValueRecord,
   Lease,
   LeaseOptions,
   LoadResult,
   StoredRecord,
+  StoreEngine,
   Transaction,
 } from './engine.ts'
-import { isPathError, storeError } from './errors.ts'
+import { isStoragePathError, storeError } from './errors.ts'
 import { LocalLeases } from './local-leases.ts'
-import { SqliteChannel } from './sqlite-channel.ts'
-import { replaceAll } from './sqlite-replacement.ts'
-import { CONFLICTED, DELETED, type PackedOutcomes, packTransactions, unpackRecords } from './sqlite-wire.ts'
-import { checkTransaction } from './transaction.ts'
+import { SqliteWorkerChannel } from './sqlite-channel.ts'
+import { replaceAllRecords } from './sqlite-replacement.ts'
+import {
+  CONFLICT_SENTINEL,
+  DELETION_SENTINEL,
+  type PackedCommitResults,
+  packTransactions,
+  unpackRecords,
+} from './sqlite-wire.ts'
+import { validateAndMeasureTransaction } from './transaction.ts'
 
 /** Default maximum database size, beyond which writes fail with STORE_FULL: 8 GiB. */
 const DEFAULT_MAX_BYTES = 8_589_934_592
@@ -60,10 +66,10 @@ export interface SqliteOptions extends MemoryStoreOptions {
  * @throws STORE_UNWRITABLE, STORE_LOCKED, STORE_CORRUPT, STORE_FOREIGN, STORE_VERSION, STORE_FULL, STORE_FAILED,
  *   leaving the directory unchanged
  */
-export async function openSqlite({ directory, ...options }: SqliteOptions): Promise<Engine> {
-  const place = claimDirectory(directory)
+export async function openSqlite({ directory, ...options }: SqliteOptions): Promise<StoreEngine> {
+  const place = claimDataDirectory(directory)
   try {
-    const { channel, revision } = await SqliteChannel.start({
+    const { channel, revision } = await SqliteWorkerChannel.start({
       path: place.path,
       maxBytes: options.maxBytes ?? DEFAULT_MAX_BYTES,
     })
@@ -78,19 +84,19 @@ export async function openSqlite({ directory, ...options }: SqliteOptions): Prom
 }
 
 /** Opens an in-memory store, for `-dev` and tests. */
-export async function openMemoryStore(options: MemoryStoreOptions = {}): Promise<Engine> {
+export async function openMemoryStore(options: MemoryStoreOptions = {}): Promise<StoreEngine> {
   const maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES
-  const { channel, revision } = await SqliteChannel.start({ path: null, maxBytes })
+  const { channel, revision } = await SqliteWorkerChannel.start({ path: null, maxBytes })
   return new SqliteEngine('memory', undefined, channel, revision, options.metrics)
 }
 
-class SqliteEngine implements Engine {
+class SqliteEngine implements StoreEngine {
   readonly kind: string
   readonly #path: string
   readonly #directory: DataDirectory | undefined
-  readonly #channel: SqliteChannel
+  readonly #channel: SqliteWorkerChannel
   readonly #queue = new CommitQueue()
-  readonly #delay = new BatchDelay(systemClock)
+  readonly #delay = new GroupCommitDelay(systemClock)
   readonly #log: ChangeLog
   readonly #leases: LocalLeases
   readonly #metrics: Metrics | undefined
@@ -103,7 +109,7 @@ class SqliteEngine implements Engine {
   constructor(
     kind: string,
     directory: DataDirectory | undefined,
-    channel: SqliteChannel,
+    channel: SqliteWorkerChannel,
     revision: number,
     metrics: Metrics | undefined,
   ) {
@@ -147,7 +153,7 @@ class SqliteEngine implements Engine {
     return new Promise((resolve, reject) => {
       this.#assertOpen()
       if (this.#failure) throw this.#failure
-      const bytes = checkTransaction(transaction)
+      const bytes = validateAndMeasureTransaction(transaction)
       try {
         this.#queue.add({ transaction, bytes, resolve, reject })
       } catch (error) {
@@ -202,18 +208,18 @@ class SqliteEngine implements Engine {
    *
    * @param at - the offset of the transaction's outcome
    */
-  #settle({ writes, conditions = [] }: Transaction, outcomes: PackedOutcomes, at: number): CommitResult {
-    const revision = outcomes[at] ?? CONFLICTED
-    if (revision === CONFLICTED) {
+  #settle({ writes, conditions = [] }: Transaction, outcomes: PackedCommitResults, at: number): CommitResult {
+    const revision = outcomes[at] ?? CONFLICT_SENTINEL
+    if (revision === CONFLICT_SENTINEL) {
       const conflicts = [...writes, ...conditions].filter((_, position) => outcomes[at + 1 + position] === 1)
       return { ok: false, conflicts: conflicts.map(({ key }) => key) }
     }
-    const changes: Change[] = []
+    const changes: KeyChange[] = []
     let position = at
     for (const { key, value, record } of writes) {
       const made = outcomes[++position] ?? 0
       if (made === 0) continue
-      changes.push({ key, value, record, createRevision: made === DELETED ? 0 : made, modRevision: revision })
+      changes.push({ key, value, record, createRevision: made === DELETION_SENTINEL ? 0 : made, modRevision: revision })
     }
     if (changes.length > 0) this.#log.append({ revision, changes })
     return { ok: true, revision }
@@ -224,14 +230,14 @@ class SqliteEngine implements Engine {
     if (this.#failure) throw this.#failure
     return this.#channel.exclusively(async (call) => {
       try {
-        const revision = await replaceAll(call, records)
+        const revision = await replaceAllRecords(call, records)
         this.#replacements++
         this.#metrics?.count('hanse.store.replaced')
         this.#log.replace(revision)
         this.#queue.fail(storeError('STORE_REPLACED', { revision }))
         return { revision }
       } catch (error) {
-        if (isPathError(error)) this.#noteFailure(error)
+        if (isStoragePathError(error)) this.#noteFailure(error)
         throw error
       }
     })

@@ -3,8 +3,8 @@
  *
  * Source: SQLite's "Result and Error Codes"; the primary code is the low byte.
  */
-import { codeOf, type HanseError, messageOf } from '#base'
-import { isPathError, storeError } from './errors.ts'
+import { errorCodeOf, errorMessageOf, type HanseError } from '#base'
+import { isStoragePathError, storeError } from './errors.ts'
 
 /** SQLite's primary result code, for a thrown error that has one. */
 function resultCode(error: unknown): number | undefined {
@@ -13,9 +13,9 @@ function resultCode(error: unknown): number | undefined {
 }
 
 export function toStoreError(path: string, error: unknown): HanseError {
-  if (isPathError(error)) return error
-  const reason = messageOf(error)
-  switch (resultCode(error) ?? codeOf(error)) {
+  if (isStoragePathError(error)) return error
+  const reason = errorMessageOf(error)
+  switch (resultCode(error) ?? errorCodeOf(error)) {
     case 5: // SQLITE_BUSY
       return storeError('STORE_LOCKED', { path, reason: 'another process' }, error)
     case 11: // SQLITE_CORRUPT

@@ -11,7 +11,7 @@ import { closeSync, existsSync, fsyncSync, linkSync, openSync, readSync, rmSync 
 import { dirname } from 'node:path'
 import { pid } from 'node:process'
 import { DatabaseSync } from 'node:sqlite'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import { storeError } from './errors.ts'
 import { STORE_VERSION } from './version.ts'
 
@@ -38,7 +38,7 @@ const SCHEMA = `
  *
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_CORRUPT
  */
-export function checkHeader(path: string, header: Uint8Array): void {
+export function validateSqliteHeader(path: string, header: Uint8Array): void {
   const bytes = Buffer.from(header.buffer, header.byteOffset, header.byteLength)
   if (bytes.length === 0) throw storeError('STORE_CORRUPT', { path, reason: 'the file is empty' })
   if (bytes.length < HEADER_BYTES || bytes.toString('latin1', 0, MAGIC.length) !== MAGIC) {
@@ -67,7 +67,7 @@ function readHeader(path: string): Uint8Array | undefined {
   try {
     file = openSync(path, 'r')
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined
+    if (errorCodeOf(error) === 'ENOENT') return undefined
     throw error
   }
   try {
@@ -82,7 +82,7 @@ export function createTables(database: DatabaseSync): void {
   database.exec(`PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${STORE_VERSION}; ${SCHEMA}`)
 }
 
-export function raiseVersion(database: DatabaseSync): void {
+export function raiseSqliteFormatVersion(database: DatabaseSync): void {
   database.exec(`PRAGMA user_version = ${STORE_VERSION}`)
 }
 
@@ -113,7 +113,7 @@ function createFile(path: string): void {
     linkSync(draft, path)
   } catch (error) {
     // EEXIST means that another process created the file first. Opening the file will then fail on that process's lock.
-    if (codeOf(error) !== 'EEXIST') throw error
+    if (errorCodeOf(error) !== 'EEXIST') throw error
   } finally {
     clean()
   }
@@ -128,7 +128,7 @@ function createFile(path: string): void {
 export function ensureDatabaseFile(path: string): void {
   const header = readHeader(path)
   if (header) {
-    checkHeader(path, header)
+    validateSqliteHeader(path, header)
     return
   }
   if (existsSync(`${path}-wal`)) {

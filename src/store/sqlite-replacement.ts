@@ -5,13 +5,13 @@
  * rethrown.
  */
 import type { KeyValueRecord } from './engine.ts'
-import type { SqliteChannel } from './sqlite-channel.ts'
+import type { SqliteWorkerChannel } from './sqlite-channel.ts'
 import { packTransactions } from './sqlite-wire.ts'
 import { newKeyOrderCursor, validateReplacementRecords } from './transaction.ts'
 
-/** Replaces the database's contents. @returns the revision of all new records; see Engine.replaceAll() for errors */
-export async function replaceAll(
-  call: SqliteChannel['call'],
+/** Replaces the database's contents. @returns the revision of all new records; see Engine.replaceAllRecords() for errors */
+export async function replaceAllRecords(
+  call: SqliteWorkerChannel['call'],
   records: AsyncIterable<readonly KeyValueRecord[]>,
 ): Promise<number> {
   try {

@@ -5,20 +5,20 @@
 import { flushCompileCache } from 'node:module'
 import { parentPort, workerData } from 'node:worker_threads'
 import { systemClock } from '#base'
-import { PATH_ERROR_CODES } from './errors.ts'
+import { STORAGE_PATH_ERROR_CODES } from './errors.ts'
 import { SqliteDatabase } from './sqlite-database.ts'
 import { toStoreError } from './sqlite-failure.ts'
-import type { SqliteFailure, SqliteReply, SqliteRequest, ThreadOptions } from './sqlite-wire.ts'
+import type { SqliteFailure, SqliteReply, SqliteRequest, SqliteWorkerOptions } from './sqlite-wire.ts'
 
 const port = parentPort
 if (!port) throw new Error('sqlite-thread must be started as a worker thread by the SQLite engine')
-const options: ThreadOptions = workerData
+const options: SqliteWorkerOptions = workerData
 const place = options.path ?? ':memory:'
 
 function failureOf(error: unknown): SqliteFailure {
   const { code, facts } = toStoreError(place, error)
   return {
-    code: PATH_ERROR_CODES.find((known) => known === code) ?? 'STORE_FAILED',
+    code: STORAGE_PATH_ERROR_CODES.find((known) => known === code) ?? 'STORE_FAILED',
     path: String(facts['path']),
     reason: String(facts['reason']),
   }

@@ -5,17 +5,17 @@
  * Both threads run in the same process, so messages are not validated. Only the database file's content is untrusted.
  */
 import type { StoredRecord, Transaction } from './engine.ts'
-import type { PathErrorCode } from './errors.ts'
+import type { StoragePathErrorCode } from './errors.ts'
 
 /** Sentinel value length for a key that is compared but not written. */
-export const NOT_WRITTEN = -2
+export const COMPARE_ONLY_SENTINEL = -2
 /** Sentinel value length for a deletion. */
-export const DELETED = -1
+export const DELETION_SENTINEL = -1
 /** Sentinel mod revision for a write without a condition. */
 export const ANY_REVISION = -1
 
 /** Sentinel revision for a transaction whose conditions failed. */
-export const CONFLICTED = -1
+export const CONFLICT_SENTINEL = -1
 
 /**
  * Transactions packed for the worker thread, with one entry per key. `bytes` holds the keys and values in alternation.
@@ -23,7 +23,7 @@ export const CONFLICTED = -1
 export interface PackedTransactions {
   /**
    * For each transaction: its number of entries (writes first, then conditions). Then for each entry: the key length,
-   * the value length (or DELETED, NOT_WRITTEN), and the expected revision (or ANY_REVISION).
+   * the value length (or DELETED, COMPARE_ONLY_SENTINEL), and the expected revision (or ANY_REVISION).
    */
   readonly numbers: Float64Array
   readonly bytes: Uint8Array<ArrayBuffer>
@@ -35,7 +35,7 @@ export interface PackedTransactions {
  *   unchanged).
  * - A conflicting transaction: CONFLICTED, then one number per entry (1 if its condition failed, otherwise 0).
  */
-export type PackedOutcomes = Float64Array
+export type PackedCommitResults = Float64Array
 
 /** Records in columnar form. `bytes` is laid out as in PackedTransactions. */
 export interface PackedRecords {
@@ -60,7 +60,7 @@ export type SqliteRequest =
 
 /** A worker thread error as plain data, from which the engine recreates the error. */
 export interface SqliteFailure {
-  readonly code: PathErrorCode
+  readonly code: StoragePathErrorCode
   readonly path: string
   readonly reason: string
 }
@@ -68,7 +68,7 @@ export interface SqliteFailure {
 /** A reply from the worker thread. `opened` is sent first, without a request. */
 export type SqliteReply =
   | { readonly kind: 'opened'; readonly revision: number }
-  | { readonly kind: 'committed'; readonly outcomes: PackedOutcomes; readonly tookMs: number }
+  | { readonly kind: 'committed'; readonly outcomes: PackedCommitResults; readonly tookMs: number }
   | { readonly kind: 'records'; readonly records: PackedRecords }
   | { readonly kind: 'replacing' }
   | { readonly kind: 'replaced'; readonly revision: number }
@@ -76,7 +76,7 @@ export type SqliteReply =
   | { readonly kind: 'closed' }
   | { readonly kind: 'failed'; readonly failure: SqliteFailure }
 
-export interface ThreadOptions {
+export interface SqliteWorkerOptions {
   /** The path of the database file, or null for an in-memory store. */
   readonly path: string | null
   readonly maxBytes: number
@@ -85,7 +85,7 @@ export interface ThreadOptions {
 /**
  * Packs transactions into one buffer that can be transferred to the thread without copying.
  *
- * @param totalBytes - the size of all keys and values, as counted by checkTransaction()
+ * @param totalBytes - the size of all keys and values, as counted by validateAndMeasureTransaction()
  */
 export function packTransactions(transactions: readonly Transaction[], totalBytes: number): PackedTransactions {
   const bytes = Buffer.allocUnsafeSlow(totalBytes)
@@ -96,7 +96,7 @@ export function packTransactions(transactions: readonly Transaction[], totalByte
     for (const { key, value, expect = ANY_REVISION } of writes) {
       const keyBytes = bytes.write(key, at)
       at += keyBytes
-      numbers.push(keyBytes, value ? value.byteLength : DELETED, expect)
+      numbers.push(keyBytes, value ? value.byteLength : DELETION_SENTINEL, expect)
       if (!value) continue
       bytes.set(value, at)
       at += value.byteLength
@@ -104,7 +104,7 @@ export function packTransactions(transactions: readonly Transaction[], totalByte
     for (const { key, expect } of conditions) {
       const keyBytes = bytes.write(key, at)
       at += keyBytes
-      numbers.push(keyBytes, NOT_WRITTEN, expect)
+      numbers.push(keyBytes, COMPARE_ONLY_SENTINEL, expect)
     }
   }
   return { numbers: Float64Array.from(numbers), bytes }

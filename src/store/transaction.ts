@@ -68,7 +68,7 @@ function checkLimit(what: string, count: number, limit: number): void {
  *
  * @throws STORE_TRANSACTION_TOO_LARGE, STORE_TRANSACTION_INVALID
  */
-export function checkTransaction({ writes, conditions = [] }: Transaction): number {
+export function validateAndMeasureTransaction({ writes, conditions = [] }: Transaction): number {
   checkLimit('keys to write', writes.length, MAX_TRANSACTION_KEYS)
   let expectations = conditions.length
   let bytes = 0

@@ -3,11 +3,12 @@
  *
  * A row is one time series, such as the traffic between two services. A slot contains one record for each row that had
  * traffic, sorted by row ID. Each record consists of the difference from the previous row ID, a length and a packed
- * `Tally`. Idle rows use no space. As slots age, they are merged into slots that cover longer periods.
+ * `TrafficAccumulator`. Idle rows use no space. As slots age, they are merged into slots that cover longer periods.
  */
+
+import { TrafficAccumulator } from './edge-counters.ts'
 import { VarintReader, VarintWriter } from './packing.ts'
-import { Tally } from './tally.ts'
-import { RETENTION_MARGIN_MS, RETENTION_TIERS, slotStart } from './windows.ts'
+import { floorToTimeSlot, RETENTION_MARGIN_MS, RETENTION_TIERS } from './windows.ts'
 
 /** One time series in the history, such as the traffic between two services. */
 export interface HistoryRow {
@@ -46,7 +47,7 @@ class Cursor extends VarintReader {
    * Adds a row's record to `tally`. Returns the record's size in bytes, or 0 if the slot has no record for the row.
    * Must be called in ascending order of row ID.
    */
-  addTo(tally: Tally, id: number): number {
+  addTo(tally: TrafficAccumulator, id: number): number {
     while (this.#id < id) {
       if (this.#end >= this.bytes.length) return 0
       this.at = this.#end
@@ -67,7 +68,7 @@ class SlotWriter {
   #id = 0
 
   /** Appends a row's record, and returns the record's size in bytes. */
-  write(id: number, tally: Tally): number {
+  write(id: number, tally: TrafficAccumulator): number {
     this.#record.length = 0
     tally.pack(this.#record)
     this.#packer.uint(id - this.#id)
@@ -87,7 +88,7 @@ export class TrafficHistory<R extends HistoryRow> {
   readonly #rows: HistoryRowRegistry<R>
   /** One list of time slots for each resolution in `RETENTION_TIERS`, with the oldest slot first. */
   readonly #tiers: Slot[][] = RETENTION_TIERS.map(() => [])
-  readonly #tally = new Tally()
+  readonly #tally = new TrafficAccumulator()
   /**
    * The packed counters received in the current second, in arrival order. `#loggedRows` and `#loggedEnds` hold each
    * entry's row and end offset. The arrays are reused, because an object that lives for a second is promoted to V8's
@@ -104,7 +105,7 @@ export class TrafficHistory<R extends HistoryRow> {
   }
 
   /** Adds a tally to the current second. */
-  add(row: R, tally: Tally): void {
+  add(row: R, tally: TrafficAccumulator): void {
     const start = this.#log.length
     tally.pack(this.#log)
     this.#loggedRows[this.#logged] = row
@@ -118,7 +119,7 @@ export class TrafficHistory<R extends HistoryRow> {
    * has started.
    */
   advance(nowMs: number): boolean {
-    const currentMs = slotStart(nowMs, FINEST_MS)
+    const currentMs = floorToTimeSlot(nowMs, FINEST_MS)
     // Slots must stay in time order even if the clock goes backwards. After a small jump, stay in the current slot
     // until the clock catches up. After a large jump, discard the whole history.
     const isSetBack = currentMs < this.#currentMs - RETENTION_MARGIN_MS
@@ -131,7 +132,7 @@ export class TrafficHistory<R extends HistoryRow> {
       const groupMs = RETENTION_TIERS[tier + 1]?.slotMs ?? slotMs
       if (isSetBack) this.#merge(slots.splice(0))
       for (let oldest = slots[0]; oldest !== undefined; oldest = slots[0]) {
-        const startMs = slotStart(oldest.startMs, groupMs)
+        const startMs = floorToTimeSlot(oldest.startMs, groupMs)
         if (startMs + groupMs > nowMs - ageMs - RETENTION_MARGIN_MS) break
         const count = slots.findLastIndex((slot) => slot.startMs < startMs + groupMs) + 1
         const writer = coarser && new SlotWriter()
@@ -194,7 +195,7 @@ export class TrafficHistory<R extends HistoryRow> {
    * @param rows - the rows to read, sorted by ID
    * @returns each row and step with traffic; the tally object is reused, so it is valid only until the next iteration
    */
-  *read(bounds: readonly number[], rows: Iterable<R>): Generator<[row: R, step: number, tally: Tally]> {
+  *read(bounds: readonly number[], rows: Iterable<R>): Generator<[row: R, step: number, tally: TrafficAccumulator]> {
     const slots = this.#tiers.toReversed().flat()
     const steps = bounds
       .slice(1)

@@ -3,17 +3,23 @@
  * servers. This module does no I/O.
  */
 
-export { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './figures.ts'
+export type { EdgeServicePair } from './edge-counters.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
-export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
+export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
+export { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './statistics.ts'
 export {
-  proxyKey,
+  proxyInstanceKey,
+  type ReportingProxyIdentity,
   TRAFFIC_LIMITS,
-  type TrafficReporter,
   type TrafficSink,
   TrafficStore,
 } from './store.ts'
-export type { EdgeServicePair } from './tally.ts'
 export { type ServiceReadAuthorizer, TRAFFIC_METRICS } from './totals.ts'
-export { MAX_SERIES_STEPS, MAX_WINDOW_MS, REPORT_INTERVAL_MS, seriesBounds, windowBounds } from './windows.ts'
+export {
+  alignQueryWindow,
+  chartStepBoundaries,
+  MAX_QUERY_WINDOW_MS,
+  MAX_SERIES_STEPS,
+  TRAFFIC_REPORT_INTERVAL_MS,
+} from './windows.ts'

@@ -4,7 +4,7 @@
  */
 import { splitQualifiedName } from '#base'
 
-/** The limits of a `Quota`. */
+/** The limits of a `FairShareQuota`. */
 export interface QuotaLimits {
   /** The maximum usage of one service. */
   readonly perService: number
@@ -18,7 +18,7 @@ export interface QuotaLimits {
 const RESERVE = 0.25
 
 /** One service's current usage of a quota. */
-export interface QuotaAccount {
+export interface ServiceQuotaUsage {
   readonly namespace: string
   used: number
 }
@@ -28,7 +28,7 @@ export interface QuotaAccount {
  * namespaces, and then equally among the namespace's services, so a tenant gains nothing by creating more services.
  * Nothing is evicted: usage falls only as data expires.
  */
-export class Quota {
+export class FairShareQuota {
   readonly #limits: QuotaLimits
   /** Each namespace's total usage, and the number of its services with non-zero usage. */
   readonly #namespaces = new Map<string, { used: number; services: number }>()
@@ -38,11 +38,11 @@ export class Quota {
     this.#limits = limits
   }
 
-  static account(service: string): QuotaAccount {
+  static account(service: string): ServiceQuotaUsage {
     return { namespace: splitQualifiedName(service).namespace, used: 0 }
   }
 
-  allows(account: QuotaAccount, amount: number): boolean {
+  allows(account: ServiceQuotaUsage, amount: number): boolean {
     const { perService, total } = this.#limits
     if (account.used + amount > perService) return false
     if (this.used + amount <= total) return true
@@ -56,7 +56,7 @@ export class Quota {
   }
 
   /** Adds `amount` to a service's usage. A negative amount releases quota. */
-  charge(account: QuotaAccount, amount: number): void {
+  charge(account: ServiceQuotaUsage, amount: number): void {
     const namespace = this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
     if (namespace.services === 0) this.#namespaces.set(account.namespace, namespace)
     namespace.services += Number(account.used + amount > 0) - Number(account.used > 0)

@@ -3,10 +3,10 @@
  */
 import { isWildcardName } from '#base'
 import type { TrafficSample } from '#codec'
-import { COUNTER_INDEX, type Tally } from './tally.ts'
+import { COUNTER_INDEX_BY_FIELD, type TrafficAccumulator } from './edge-counters.ts'
 
 /** Maximum number of samples that the store reads from one report. */
-export const MAX_REPORT_SAMPLES = 2000
+export const MAX_SAMPLES_PER_REPORT = 2000
 /** Maximum number of latency points in one sample. */
 export const MAX_LATENCY_POINTS = 512
 /** The longest service or datacenter name in a sample. */
@@ -30,7 +30,7 @@ export const isValidTrafficPeer = (service: string, datacenter: string): boolean
   service !== '' && datacenter !== '' && isName(service) && isName(datacenter) && !isWildcardName(service)
 
 /** Whether every number of a sample is in range. */
-export const hasValidNumbers = (sample: TrafficSample): boolean =>
+export const areSampleValuesInRange = (sample: TrafficSample): boolean =>
   isCount(sample.Requests) &&
   isCount(sample.Errors) &&
   isCount(sample.Denied) &&
@@ -49,22 +49,22 @@ export const hasValidNumbers = (sample: TrafficSample): boolean =>
  *   fractional latency counts before they are rounded down, so that a count of 0.05 is recorded once in twenty samples
  *   instead of never.
  */
-export function fillTallyFromSample(tally: Tally, sample: TrafficSample, offset: number): void {
+export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: TrafficSample, offset: number): void {
   const { counts } = tally
   tally.clear()
   if (sample.IsInbound) {
-    counts[COUNTER_INDEX.DeniedAtCallee] = Math.round(sample.Denied)
-    counts[COUNTER_INDEX.DeniedRequests] = Math.round(Math.min(sample.Requests, sample.Denied))
+    counts[COUNTER_INDEX_BY_FIELD.DeniedAtCallee] = Math.round(sample.Denied)
+    counts[COUNTER_INDEX_BY_FIELD.DeniedRequests] = Math.round(Math.min(sample.Requests, sample.Denied))
     return
   }
-  counts[COUNTER_INDEX.OpenConnections] = Math.round(sample.OpenConnections)
-  counts[COUNTER_INDEX.Requests] = Math.round(sample.Requests)
-  counts[COUNTER_INDEX.Errors] = Math.round(sample.Errors)
-  counts[COUNTER_INDEX.Connections] = Math.round(sample.Connections)
-  counts[COUNTER_INDEX.FailedConnections] = Math.round(sample.FailedConnections)
-  counts[COUNTER_INDEX.BytesSent] = Math.round(sample.BytesSent)
-  counts[COUNTER_INDEX.BytesReceived] = Math.round(sample.BytesReceived)
-  counts[COUNTER_INDEX.DeniedAtCaller] = Math.round(sample.Denied)
+  counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = Math.round(sample.OpenConnections)
+  counts[COUNTER_INDEX_BY_FIELD.Requests] = Math.round(sample.Requests)
+  counts[COUNTER_INDEX_BY_FIELD.Errors] = Math.round(sample.Errors)
+  counts[COUNTER_INDEX_BY_FIELD.Connections] = Math.round(sample.Connections)
+  counts[COUNTER_INDEX_BY_FIELD.FailedConnections] = Math.round(sample.FailedConnections)
+  counts[COUNTER_INDEX_BY_FIELD.BytesSent] = Math.round(sample.BytesSent)
+  counts[COUNTER_INDEX_BY_FIELD.BytesReceived] = Math.round(sample.BytesReceived)
+  counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] = Math.round(sample.Denied)
   let carry = offset
   for (const { Ms, Count } of sample.Latency ?? []) {
     const whole = Math.floor(carry + Count)

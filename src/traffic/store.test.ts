@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_REPORT_SAMPLES } from './samples.ts'
+import { MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
 import { EVERYTHING, MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
-import { MAX_SERIES_STEPS, RETENTION_MARGIN_MS, seriesBounds, windowBounds } from './windows.ts'
+import { alignQueryWindow, chartStepBoundaries, MAX_SERIES_STEPS, RETENTION_MARGIN_MS } from './windows.ts'
 
 const peers = (count: number) => Array.from({ length: count }, (_, at) => sample(`peer-${at}`))
 
@@ -21,8 +21,8 @@ test('every window and step has exactly the reports that arrived in it, also whe
     const askedMs = fixture.nowMs - RETENTION_MARGIN_MS + 1000
     for (const minutes of [0.1, 1, 1.5, 5, 7, 15, 16, 60]) {
       const windowMs = minutes * MINUTE_MS
-      const earlier = windowBounds(askedMs, windowMs / 2, askedMs - windowMs / 2)
-      for (const bounds of [windowBounds(askedMs, windowMs), seriesBounds(askedMs, windowMs), earlier]) {
+      const earlier = alignQueryWindow(askedMs, windowMs / 2, askedMs - windowMs / 2)
+      for (const bounds of [alignQueryWindow(askedMs, windowMs), chartStepBoundaries(askedMs, windowMs), earlier]) {
         assert.ok(bounds.length >= 2 && bounds.length <= MAX_SERIES_STEPS + 1)
         const expected: Record<string, number> = {}
         for (const { ms, peer, requests } of sent) {
@@ -106,9 +106,9 @@ test('invalid samples are dropped one by one and leave nothing behind', () => {
 
 test('a huge report is cut off, and the periods that it affects are marked', () => {
   const fixture = new StoreFixture()
-  fixture.report('web', peers(MAX_REPORT_SAMPLES + 500))
+  fixture.report('web', peers(MAX_SAMPLES_PER_REPORT + 500))
   const { tallies, isTruncated } = fixture.read()
-  assert.deepEqual([tallies.length, isTruncated], [MAX_REPORT_SAMPLES, true])
+  assert.deepEqual([tallies.length, isTruncated], [MAX_SAMPLES_PER_REPORT, true])
   fixture.nowMs += MINUTE_MS
   assert.equal(fixture.read().isTruncated, false)
 })
@@ -186,7 +186,7 @@ test('the store keeps working when the clock is set back', () => {
 test('a series has the finest steps that are stored, at whatever second it is asked for', () => {
   for (let nowMs = 1_800_000_000_000; nowMs < 1_800_000_180_000; nowMs += 700) {
     const steps = [1, 5, 15, 60].map((minutes) => {
-      const [start = 0, next = 0] = seriesBounds(nowMs, minutes * 60_000)
+      const [start = 0, next = 0] = chartStepBoundaries(nowMs, minutes * 60_000)
       return (next - start) / 1000
     })
     assert.deepEqual(steps, [5, 20, 60, 180])

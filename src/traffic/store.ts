@@ -4,34 +4,45 @@
  *
  * The store has no timers. Instead, every report and query first removes expired data.
  */
-import type { EdgeCounters, TrafficSample } from '#codec'
+import type { TrafficEdgeCounters, TrafficSample } from '#codec'
+import {
+  COUNTER_FIELDS,
+  COUNTER_INDEX_BY_FIELD,
+  type CounterValues,
+  type EdgeServicePair,
+  TrafficAccumulator,
+} from './edge-counters.ts'
 import { TrafficHistory } from './history.ts'
 import { VarintWriter } from './packing.ts'
-import { Quota, type QuotaAccount, type QuotaLimits } from './quota.ts'
-import { fillTallyFromSample, hasValidNumbers, isValidTrafficPeer, MAX_REPORT_SAMPLES } from './samples.ts'
-import { COUNTER_FIELDS, COUNTER_INDEX, type CounterValues, type EdgeServicePair, Tally } from './tally.ts'
+import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
 import {
+  areSampleValuesInRange,
+  fillAccumulatorFromSample,
+  isValidTrafficPeer,
+  MAX_SAMPLES_PER_REPORT,
+} from './samples.ts'
+import {
+  formatTrafficForPrometheus,
   type PrometheusSeries,
+  PrometheusSeriesRegistry,
   type SeriesLimits,
   type ServiceReadAuthorizer,
-  TrafficTotals,
-  trafficPrometheusText,
 } from './totals.ts'
-import { REPORT_INTERVAL_MS } from './windows.ts'
+import { TRAFFIC_REPORT_INTERVAL_MS } from './windows.ts'
 
 /**
  * The identity of a proxy that reports traffic. Both fields must come from authentication, never from the untrusted
  * report.
  */
-export interface TrafficReporter {
+export interface ReportingProxyIdentity {
   /** The qualified name of the service that the proxy reports for: a sidecar's destination service, or the gateway. */
   readonly service: string
-  /** Identifies the proxy's instance in the datacenter: `proxyKey(node, proxy service ID)`. */
+  /** Identifies the proxy's instance in the datacenter: `proxyInstanceKey(node, proxy service ID)`. */
   readonly proxy: string
 }
 
-/** Builds the key that identifies a proxy instance (`TrafficReporter.proxy`). The node name is case-insensitive. */
-export const proxyKey = (node: string, serviceId: string): string => `${node.toLowerCase()}/${serviceId}`
+/** Builds the key that identifies a proxy instance (`ReportingProxyIdentity.proxy`). The node name is case-insensitive. */
+export const proxyInstanceKey = (node: string, serviceId: string): string => `${node.toLowerCase()}/${serviceId}`
 
 /**
  * Receives the traffic samples collected from proxies. A sample that is invalid or exceeds a limit is dropped and
@@ -43,7 +54,7 @@ export interface TrafficSink {
    * intervals. The report replaces all `OpenConnections` values that the proxy reported earlier. An empty
    * `PeerDatacenter` means this datacenter.
    */
-  report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void
+  report(reporter: ReportingProxyIdentity, samples: readonly TrafficSample[]): void
   /**
    * Records denied calls that are reported separately from the periodic reports. May be called at any frequency.
    * `OpenConnections` is ignored.
@@ -92,7 +103,7 @@ export interface TrafficStoreOptions {
 }
 
 /** How long a proxy is considered active after its last report. */
-const PROXY_TIMEOUT_MS = 3 * REPORT_INTERVAL_MS
+const PROXY_TIMEOUT_MS = 3 * TRAFFIC_REPORT_INTERVAL_MS
 /** The bytes charged to the quota for storing one proxy's open connection count for one upstream. */
 const OPEN_ENTRY_BYTES = 16
 const GOLDEN_RATIO = 0.6180339887498949
@@ -106,7 +117,7 @@ const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'denied
 interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
-  readonly accounts: Readonly<Record<keyof TrafficLimits, QuotaAccount>>
+  readonly accounts: Readonly<Record<keyof TrafficLimits, ServiceQuotaUsage>>
 }
 
 /**
@@ -146,8 +157,8 @@ const detached = (text: string): string => Buffer.from(text).toString()
 /** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly #options: TrafficStoreOptions
-  readonly #quotas: Readonly<Record<Resource | EdgeResource, Quota>>
-  readonly #totals: TrafficTotals
+  readonly #quotas: Readonly<Record<Resource | EdgeResource, FairShareQuota>>
+  readonly #totals: PrometheusSeriesRegistry
   readonly #services = new Map<string, Service>()
   /** All edges, in ascending order of ID. */
   readonly #edges = new Set<Edge>()
@@ -156,7 +167,7 @@ export class TrafficStore implements TrafficSink {
    * services.
    */
   readonly #proxies = new Map<string, Proxy>()
-  readonly #tally = new Tally()
+  readonly #tally = new TrafficAccumulator()
   readonly #history = new TrafficHistory<Edge>({
     all: () => this.#edges,
     resized: (edge, bytes) => this.#resized(edge, bytes),
@@ -166,17 +177,17 @@ export class TrafficStore implements TrafficSink {
 
   constructor(options: TrafficStoreOptions) {
     const { edges, deniedEdges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
-    this.#totals = new TrafficTotals(series)
+    this.#totals = new PrometheusSeriesRegistry(series)
     this.#options = options
     this.#quotas = {
-      edges: new Quota(edges),
-      deniedEdges: new Quota(deniedEdges),
-      bytes: new Quota(bytes),
-      proxies: new Quota(proxies),
+      edges: new FairShareQuota(edges),
+      deniedEdges: new FairShareQuota(deniedEdges),
+      bytes: new FairShareQuota(bytes),
+      proxies: new FairShareQuota(proxies),
     }
   }
 
-  report(reporter: TrafficReporter, samples: readonly TrafficSample[]): void {
+  report(reporter: ReportingProxyIdentity, samples: readonly TrafficSample[]): void {
     const nowMs = this.expire()
     const service = this.#service(reporter.service)
     const key = `${reporter.proxy}\0${reporter.service}`
@@ -211,7 +222,7 @@ export class TrafficStore implements TrafficSink {
    * one server's result needs merging, because an edge appears twice if both its source and its destination report to
    * this server.
    *
-   * @param bounds - the boundaries of the time intervals, from `windowBounds` or `seriesBounds`
+   * @param bounds - the boundaries of the time intervals, from `alignQueryWindow` or `chartStepBoundaries`
    * @param limit - the maximum number of records to return; `isTruncated` is set if there are more, or if the store
    *   dropped samples
    */
@@ -219,9 +230,9 @@ export class TrafficStore implements TrafficSink {
     bounds: readonly number[],
     selects: (edge: EdgeServicePair) => boolean = () => true,
     limit = Number.POSITIVE_INFINITY,
-  ): { tallies: EdgeCounters[]; isTruncated: boolean } {
+  ): { tallies: TrafficEdgeCounters[]; isTruncated: boolean } {
     this.expire()
-    const tallies: EdgeCounters[] = []
+    const tallies: TrafficEdgeCounters[] = []
     const packer = new VarintWriter()
     for (const [edge, Step, tally] of this.#history.read(bounds, [...this.#edges].filter(selects))) {
       if (tallies.length >= limit) return { tallies, isTruncated: true }
@@ -231,14 +242,14 @@ export class TrafficStore implements TrafficSink {
       const Latency = packer.length === 0 ? null : Buffer.from(packer.bytes.subarray(0, packer.length))
       const counts = {} as CounterValues
       for (const name of COUNTER_FIELDS)
-        counts[name] = Math.min(tally.counts[COUNTER_INDEX[name]] ?? 0, Number.MAX_SAFE_INTEGER)
+        counts[name] = Math.min(tally.counts[COUNTER_INDEX_BY_FIELD[name]] ?? 0, Number.MAX_SAFE_INTEGER)
       tallies.push({ Source, SourceDatacenter, Destination, DestinationDatacenter, Step, ...counts, Latency })
     }
     return { tallies, isTruncated: this.#truncatedMs >= (bounds[0] ?? 0) }
   }
 
   /** Returns the proxies that report to this server now. A shared sidecar is listed once for each of its services. */
-  reporters(): TrafficReporter[] {
+  reporters(): ReportingProxyIdentity[] {
     this.expire()
     return [...this.#proxies].map(([key, { service }]) => ({
       service: service.name,
@@ -249,7 +260,7 @@ export class TrafficStore implements TrafficSink {
   /** Returns the counters of the edges that a token may read, in the Prometheus text format. */
   prometheusText(reader: ServiceReadAuthorizer): string {
     this.expire()
-    return trafficPrometheusText(this.#totals.all(), reader)
+    return formatTrafficForPrometheus(this.#totals.all(), reader)
   }
 
   /** The store's current size, for metrics. While all values are 0, there is no need to call `expire()`. */
@@ -278,7 +289,7 @@ export class TrafficStore implements TrafficSink {
   #service(name: string): Service {
     let service = this.#services.get(name)
     if (service === undefined) {
-      const account = () => Quota.account(name)
+      const account = () => FairShareQuota.account(name)
       const accounts = {
         edges: account(),
         deniedEdges: account(),
@@ -300,9 +311,9 @@ export class TrafficStore implements TrafficSink {
   }
 
   #addAll(service: Service, samples: readonly TrafficSample[], proxy?: Proxy): void {
-    if (samples.length > MAX_REPORT_SAMPLES) this.#overLimit()
-    for (const sample of samples.slice(0, MAX_REPORT_SAMPLES)) {
-      if (hasValidNumbers(sample)) this.#add(service, sample, proxy)
+    if (samples.length > MAX_SAMPLES_PER_REPORT) this.#overLimit()
+    for (const sample of samples.slice(0, MAX_SAMPLES_PER_REPORT)) {
+      if (areSampleValuesInRange(sample)) this.#add(service, sample, proxy)
       else this.#options.onDropped?.('invalid')
     }
   }
@@ -312,8 +323,8 @@ export class TrafficStore implements TrafficSink {
     const datacenter = sample.PeerDatacenter || this.#options.datacenter
     const key = `${sample.IsInbound ? '<' : '>'}${datacenter}\0${sample.Peer}`
     let edge = service.edges.get(key)
-    fillTallyFromSample(tally, sample, edge?.offset ?? 0.5)
-    if (proxy === undefined) tally.counts[COUNTER_INDEX.OpenConnections] = 0
+    fillAccumulatorFromSample(tally, sample, edge?.offset ?? 0.5)
+    if (proxy === undefined) tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = 0
     if (tally.isEmpty) return
     if (edge === undefined && !isValidTrafficPeer(sample.Peer, datacenter)) {
       this.#options.onDropped?.('invalid')
@@ -332,14 +343,14 @@ export class TrafficStore implements TrafficSink {
     edge ??= this.#newEdge(service, detached(key))
     edge.offset = (edge.offset + GOLDEN_RATIO) % 1
     edge.series.add(sample, tally)
-    const open = tally.counts[COUNTER_INDEX.OpenConnections] ?? 0
+    const open = tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] ?? 0
     if (open > 0 && proxy !== undefined) {
       proxy.openEdges[proxy.openLength] = edge
       proxy.openCounts[proxy.openLength++] = open
       edge.open += open
       bytes.charge(service.accounts.bytes, OPEN_ENTRY_BYTES)
     }
-    tally.counts[COUNTER_INDEX.OpenConnections] = edge.open
+    tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = edge.open
     this.#history.add(edge, tally)
   }
 
@@ -398,7 +409,7 @@ export class TrafficStore implements TrafficSink {
     for (const edge of edges) {
       if (!this.#edges.has(edge)) continue
       this.#tally.clear()
-      this.#tally.counts[COUNTER_INDEX.OpenConnections] = edge.open
+      this.#tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = edge.open
       this.#history.add(edge, this.#tally)
     }
   }

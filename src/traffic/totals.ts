@@ -7,8 +7,13 @@
  */
 import { splitQualifiedName } from '#base'
 import type { TrafficSample } from '#codec'
-import { Quota, type QuotaAccount, type QuotaLimits } from './quota.ts'
-import { COUNTER_FIELDS, COUNTER_INDEX, type EdgeServicePair, type Tally } from './tally.ts'
+import {
+  COUNTER_FIELDS,
+  COUNTER_INDEX_BY_FIELD,
+  type EdgeServicePair,
+  type TrafficAccumulator,
+} from './edge-counters.ts'
+import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
 
 /** The label value that replaces service and datacenter names once the series limit is reached. */
 export const OVERFLOW_LABEL = '(other)'
@@ -40,7 +45,7 @@ export class PrometheusSeries {
     this.refund = refund
   }
 
-  add({ IsInbound, Latency }: TrafficSample, { counts }: Tally): void {
+  add({ IsInbound, Latency }: TrafficSample, { counts }: TrafficAccumulator): void {
     for (let at = 0; at < counts.length; at++) this.counts[at] = (this.counts[at] ?? 0) + (counts[at] ?? 0)
     if (IsInbound) return
     this.hasCaller = true
@@ -63,7 +68,7 @@ function endLabels(end: string, service: string, datacenter: string): string {
 const labelsOf = (ends: EdgeServicePair): string =>
   `${endLabels('source', ends.Source, ends.SourceDatacenter)},${endLabels('destination', ends.Destination, ends.DestinationDatacenter)}`
 
-/** The limits of `TrafficTotals`. */
+/** The limits of `PrometheusSeriesRegistry`. */
 export interface SeriesLimits {
   /** The quota for series that are labeled with both a source and a destination service. */
   readonly edgeSeries: QuotaLimits
@@ -79,15 +84,15 @@ export interface SeriesLimits {
 }
 
 /** Assigns each edge (a source and destination service) to a Prometheus series, within the cardinality limits. */
-export class TrafficTotals {
-  readonly #quotas: Readonly<Record<keyof SeriesLimits, Quota>>
+export class PrometheusSeriesRegistry {
+  readonly #quotas: Readonly<Record<keyof SeriesLimits, FairShareQuota>>
   readonly #series = new Map<string, PrometheusSeries>()
 
   constructor({ edgeSeries, deniedSeries, destinationSeries }: SeriesLimits) {
     this.#quotas = {
-      edgeSeries: new Quota(edgeSeries),
-      deniedSeries: new Quota(deniedSeries),
-      destinationSeries: new Quota(destinationSeries),
+      edgeSeries: new FairShareQuota(edgeSeries),
+      deniedSeries: new FairShareQuota(deniedSeries),
+      destinationSeries: new FairShareQuota(destinationSeries),
     }
   }
 
@@ -104,7 +109,7 @@ export class TrafficTotals {
    */
   acquire(
     ends: EdgeServicePair,
-    accounts: Readonly<Record<keyof SeriesLimits, QuotaAccount>>,
+    accounts: Readonly<Record<keyof SeriesLimits, ServiceQuotaUsage>>,
     own: 'edgeSeries' | 'deniedSeries',
   ): PrometheusSeries {
     const toDestination = { ...ends, Source: OVERFLOW_LABEL, SourceDatacenter: OVERFLOW_LABEL }
@@ -124,7 +129,7 @@ export class TrafficTotals {
     series.refund()
   }
 
-  #within(ends: EdgeServicePair, quota: Quota, account: QuotaAccount): PrometheusSeries | undefined {
+  #within(ends: EdgeServicePair, quota: FairShareQuota, account: ServiceQuotaUsage): PrometheusSeries | undefined {
     const known = this.#series.get(labelsOf(ends))
     if (known !== undefined || !quota.allows(account, 1)) return known
     quota.charge(account, 1)
@@ -149,7 +154,7 @@ export interface TrafficMetric {
   readonly lines: (series: PrometheusSeries) => readonly Line[]
 }
 
-const isHttp = (series: PrometheusSeries): boolean => series.counts[COUNTER_INDEX.Requests] !== 0
+const isHttp = (series: PrometheusSeries): boolean => series.counts[COUNTER_INDEX_BY_FIELD.Requests] !== 0
 const hasCaller = (series: PrometheusSeries): boolean => series.hasCaller
 
 function counter(
@@ -174,18 +179,19 @@ function histogramLines(series: PrometheusSeries): Line[] {
 }
 
 function denialLines(series: PrometheusSeries): Line[] {
-  const atCallee = series.counts[COUNTER_INDEX.DeniedAtCallee] ?? 0
+  const atCallee = series.counts[COUNTER_INDEX_BY_FIELD.DeniedAtCallee] ?? 0
   const lines: Line[] = atCallee > 0 ? [['', ',reporter="destination"', atCallee]] : []
-  if (series.hasCaller) lines.push(['', ',reporter="source"', series.counts[COUNTER_INDEX.DeniedAtCaller] ?? 0])
+  if (series.hasCaller)
+    lines.push(['', ',reporter="source"', series.counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] ?? 0])
   return lines
 }
 
-/** The metrics that `trafficPrometheusText` writes. */
+/** The metrics that `formatTrafficForPrometheus` writes. */
 export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
-  counter('hanse_traffic_requests_total', COUNTER_INDEX.Requests, isHttp, 'HTTP and gRPC requests.'),
+  counter('hanse_traffic_requests_total', COUNTER_INDEX_BY_FIELD.Requests, isHttp, 'HTTP and gRPC requests.'),
   counter(
     'hanse_traffic_errors_total',
-    COUNTER_INDEX.Errors,
+    COUNTER_INDEX_BY_FIELD.Errors,
     isHttp,
     'Failed requests: a 5xx response, a gRPC server error, no response, or a timeout.',
   ),
@@ -201,10 +207,15 @@ export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
     help: 'Requests, or TCP connections, that an intention denied.',
     lines: denialLines,
   },
-  counter('hanse_traffic_connections_total', COUNTER_INDEX.Connections, hasCaller, 'Connections that were opened.'),
+  counter(
+    'hanse_traffic_connections_total',
+    COUNTER_INDEX_BY_FIELD.Connections,
+    hasCaller,
+    'Connections that were opened.',
+  ),
   counter(
     'hanse_traffic_failed_connections_total',
-    COUNTER_INDEX.FailedConnections,
+    COUNTER_INDEX_BY_FIELD.FailedConnections,
     hasCaller,
     'Failed connection attempts.',
   ),
@@ -214,10 +225,15 @@ export const TRAFFIC_METRICS: readonly TrafficMetric[] = [
     help: 'Connections that are open.',
     lines: (series) => (series.hasCaller ? [['', '', [...series.edges].reduce((sum, { open }) => sum + open, 0)]] : []),
   },
-  counter('hanse_traffic_sent_bytes_total', COUNTER_INDEX.BytesSent, hasCaller, 'Bytes from the caller to the callee.'),
+  counter(
+    'hanse_traffic_sent_bytes_total',
+    COUNTER_INDEX_BY_FIELD.BytesSent,
+    hasCaller,
+    'Bytes from the caller to the callee.',
+  ),
   counter(
     'hanse_traffic_received_bytes_total',
-    COUNTER_INDEX.BytesReceived,
+    COUNTER_INDEX_BY_FIELD.BytesReceived,
     hasCaller,
     'Bytes from the callee to the caller.',
   ),
@@ -234,7 +250,7 @@ export interface ServiceReadAuthorizer {
  * its destination. Hidden series are not aggregated, because the aggregate would decrease whenever one of them expired,
  * and Prometheus would see a counter reset.
  */
-export function trafficPrometheusText(all: Iterable<PrometheusSeries>, reader: ServiceReadAuthorizer): string {
+export function formatTrafficForPrometheus(all: Iterable<PrometheusSeries>, reader: ServiceReadAuthorizer): string {
   const reads = (name: string) => (name === OVERFLOW_LABEL ? reader.serviceReadAll() : reader.serviceRead(name))
   const shown = [...all].filter(({ ends }) => reads(ends.Source) && reads(ends.Destination))
   let text = ''

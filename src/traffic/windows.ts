@@ -10,11 +10,11 @@ const SECOND_MS = 1000
 const MINUTE_MS = 60_000
 
 /** The interval at which proxies report. */
-export const REPORT_INTERVAL_MS = 5 * SECOND_MS
+export const TRAFFIC_REPORT_INTERVAL_MS = 5 * SECOND_MS
 /** The longest window of a query. */
-export const MAX_WINDOW_MS = 60 * MINUTE_MS
+export const MAX_QUERY_WINDOW_MS = 60 * MINUTE_MS
 
-const COARSEST = { slotMs: 3 * MINUTE_MS, ageMs: MAX_WINDOW_MS }
+const COARSEST = { slotMs: 3 * MINUTE_MS, ageMs: MAX_QUERY_WINDOW_MS }
 
 /**
  * The retention tiers. Traffic up to `ageMs` old is kept in slots of `slotMs`. Each slot length is a multiple of the
@@ -30,11 +30,11 @@ export const RETENTION_TIERS = [
 /** Extra retention beyond each tier's `ageMs`, to allow for query latency and clock skew between servers. */
 export const RETENTION_MARGIN_MS = 8 * SECOND_MS
 
-/** Maximum number of time intervals that `seriesBounds` returns. */
+/** Maximum number of time intervals that `chartStepBoundaries` returns. */
 export const MAX_SERIES_STEPS = 32
 
 /** Rounds a time down to the start of its slot. */
-export const slotStart = (ms: number, slotMs: number): number => Math.floor(ms / slotMs) * slotMs
+export const floorToTimeSlot = (ms: number, slotMs: number): number => Math.floor(ms / slotMs) * slotMs
 
 const slotMsAt = (ms: number, nowMs: number): number =>
   (RETENTION_TIERS.find(({ ageMs }) => nowMs - ms <= ageMs) ?? COARSEST).slotMs
@@ -43,7 +43,7 @@ const slotMsAt = (ms: number, nowMs: number): number =>
  * Aligns a query's time window to the boundaries of the stored slots, and returns its start and end. The window is
  * never empty. The server that receives the query computes the window once, so that all servers read the same period.
  */
-export function windowBounds(nowMs: number, windowMs: number, endMs = nowMs): [startMs: number, endMs: number] {
+export function alignQueryWindow(nowMs: number, windowMs: number, endMs = nowMs): [startMs: number, endMs: number] {
   const { start, end } = storedPeriod(nowMs, windowMs, endMs)
   return [start, end]
 }
@@ -54,17 +54,17 @@ export function windowBounds(nowMs: number, windowMs: number, endMs = nowMs): [s
  */
 function storedPeriod(nowMs: number, windowMs: number, endMs: number) {
   const latest = Math.min(endMs, nowMs)
-  const end = slotStart(latest, slotMsAt(latest, nowMs))
-  const start = end - Math.min(Math.max(windowMs, REPORT_INTERVAL_MS), MAX_WINDOW_MS)
+  const end = floorToTimeSlot(latest, slotMsAt(latest, nowMs))
+  const start = end - Math.min(Math.max(windowMs, TRAFFIC_REPORT_INTERVAL_MS), MAX_QUERY_WINDOW_MS)
   const slotMs = slotMsAt(start, nowMs)
-  return { start: slotStart(start, slotMs), end, slotMs }
+  return { start: floorToTimeSlot(start, slotMs), end, slotMs }
 }
 
 /** Returns the boundaries of consecutive steps for a chart. Only the last step may be shorter than the others. */
-export function seriesBounds(nowMs: number, windowMs: number, endMs = nowMs): number[] {
+export function chartStepBoundaries(nowMs: number, windowMs: number, endMs = nowMs): number[] {
   const { start, end, slotMs } = storedPeriod(nowMs, windowMs, endMs)
-  const stepMs = Math.max(REPORT_INTERVAL_MS, slotMs)
-  const last = start + slotStart(end - start, REPORT_INTERVAL_MS)
+  const stepMs = Math.max(TRAFFIC_REPORT_INTERVAL_MS, slotMs)
+  const last = start + floorToTimeSlot(end - start, TRAFFIC_REPORT_INTERVAL_MS)
   const bounds = []
   for (let at = start; at < last; at += stepMs) bounds.push(at)
   return [...bounds, last]

@@ -5,15 +5,15 @@
 import { HanseError } from '#base'
 import type { ProxiesReply, ProxiesRequest, QueryMeta } from '#codec'
 import {
-  allowsWithoutIntention,
   type CallOperation,
   type CallOptions,
-  type Endpoints,
-  type ReadArgs,
+  isDefaultIntentionAllow,
   type ReadOperation,
+  type ReadOperationArgs,
+  type RpcEndpoints,
 } from '#endpoints'
 import { netError } from '#net'
-import type { Fetched } from './facts.ts'
+import type { FetchResult } from './facts.ts'
 
 /** Data sources other than the RPC endpoints. */
 export interface TroubleshootSources {
@@ -27,7 +27,7 @@ export interface TroubleshootSources {
 export class TroubleshootClient {
   readonly datacenter: string
   readonly allowsWithoutIntention: boolean
-  readonly #endpoints: Endpoints
+  readonly #endpoints: RpcEndpoints
   readonly #caller: CallOptions
   readonly #others: TroubleshootSources
   /**
@@ -36,9 +36,9 @@ export class TroubleshootClient {
    */
   readonly #isAnonymous: boolean
 
-  private constructor(endpoints: Endpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {
+  private constructor(endpoints: RpcEndpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {
     this.datacenter = endpoints.datacenter
-    this.allowsWithoutIntention = allowsWithoutIntention(endpoints.acl)
+    this.allowsWithoutIntention = isDefaultIntentionAllow(endpoints.acl)
     this.#endpoints = endpoints
     this.#caller = caller
     this.#others = others
@@ -47,7 +47,7 @@ export class TroubleshootClient {
 
   /** @throws ACL_NOT_FOUND for an unknown token */
   static async for(
-    endpoints: Endpoints,
+    endpoints: RpcEndpoints,
     caller: CallOptions,
     others: TroubleshootSources,
   ): Promise<TroubleshootClient> {
@@ -56,25 +56,29 @@ export class TroubleshootClient {
     return new TroubleshootClient(endpoints, caller, others, enabled && defaultPolicy === 'deny' && !authenticated)
   }
 
-  read<A extends ReadArgs, R extends QueryMeta, T>(
+  read<A extends ReadOperationArgs, R extends QueryMeta, T>(
     operation: ReadOperation<A, R>,
     args: A,
     read: (reply: R) => T,
-  ): Promise<Fetched<T>> {
+  ): Promise<FetchResult<T>> {
     return settle(async () => {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
       return { value: read(reply), isPartial: reply.ResultsFilteredByACLs || this.#hidesFrom(args.Datacenter) }
     })
   }
 
-  call<A extends object, R, T>(operation: CallOperation<A, R>, args: A, read: (reply: R) => T): Promise<Fetched<T>> {
+  call<A extends object, R, T>(
+    operation: CallOperation<A, R>,
+    args: A,
+    read: (reply: R) => T,
+  ): Promise<FetchResult<T>> {
     return settle(async () => {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
       return { value: read(reply), isPartial: false }
     })
   }
 
-  proxies(args: ProxiesRequest): Promise<Fetched<ProxiesReply>> {
+  proxies(args: ProxiesRequest): Promise<FetchResult<ProxiesReply>> {
     return settle(async () => {
       return { value: await this.#others.proxies(args, this.#caller), isPartial: this.#hidesFrom(args.Datacenter) }
     })
@@ -93,7 +97,7 @@ export class TroubleshootClient {
   }
 }
 
-async function settle<T>(query: () => Promise<Fetched<T>>): Promise<Fetched<T>> {
+async function settle<T>(query: () => Promise<FetchResult<T>>): Promise<FetchResult<T>> {
   try {
     return await query()
   } catch (error) {

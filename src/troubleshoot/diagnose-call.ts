@@ -7,15 +7,15 @@ import type { IndexedCARoots, NodeService } from '#codec'
 import { diagnoseIntention } from './diagnose-intention.ts'
 import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
 import {
+  diagnoseFailedQuery,
   diagnoseRegistration,
   diagnoseSidecars,
-  failedQueryHop,
   preferHealthyNodes,
   sidecarRegistrationOf,
 } from './diagnose-service.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
-import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
-import { brokenHop, type Hop, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import { type CallFacts, type ClusterFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
+import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
 import { diagnoseRoutes } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
@@ -29,7 +29,7 @@ export interface CallDiagnosis {
   readonly Verdict: 'works' | 'broken' | 'unknown'
   /** A one-sentence summary. */
   readonly Text: string
-  readonly Hops: readonly Hop[]
+  readonly Hops: readonly HopDiagnosis[]
 }
 
 /** Diagnoses a call from its facts. */
@@ -52,17 +52,18 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
 }
 
 /** Removes duplicate hops, which occur when several Envoy clusters have the same finding. */
-function distinct(hops: readonly Hop[]): readonly Hop[] {
+function distinct(hops: readonly HopDiagnosis[]): readonly HopDiagnosis[] {
   return [...new Map(hops.map((hop) => [hop.Text, hop])).values()]
 }
 
-const hasNoBlockingHop = (hops: readonly Hop[]) => hops.every(({ State }) => State === 'works' || State === 'warning')
+const hasNoBlockingHop = (hops: readonly HopDiagnosis[]) =>
+  hops.every(({ State }) => State === 'works' || State === 'warning')
 
-function callerHops(facts: CallFacts): readonly Hop[] {
+function callerHops(facts: CallFacts): readonly HopDiagnosis[] {
   const { caller, nowMs, upstreamId, clusters: ways } = facts
   const registered = diagnoseRegistration(caller)
   if (!hasNoBlockingHop(registered)) return registered
-  const callerEndpoints = preferHealthyNodes(valueOr(caller.meshEndpoints, []))
+  const callerEndpoints = preferHealthyNodes(fetchedValueOr(caller.meshEndpoints, []))
   const clusters = ways.map(({ cluster }) => cluster)
   const concerns = (resource: string) =>
     resource === upstreamId || resource.startsWith(`${upstreamId}:`) || clusters.some((name) => resource.endsWith(name))
@@ -71,7 +72,7 @@ function callerHops(facts: CallFacts): readonly Hop[] {
   return [...registered, ...diagnoseSidecars(caller, callerEndpoints, { nowMs, concerns }), ...upstream]
 }
 
-function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): Hop {
+function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): HopDiagnosis {
   const { source, destination } = question
   const without = sidecars.find((sidecar) => !findUpstream(sidecar, question) && sidecar.Proxy.Mode !== 'transparent')
   if (without) {
@@ -96,19 +97,22 @@ function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['
   }
 }
 
-function caHops({ question: { datacenter }, authority, clusters: ways, nowMs }: CallFacts): readonly Hop[] {
+function caHops({ question: { datacenter }, authority, clusters: ways, nowMs }: CallFacts): readonly HopDiagnosis[] {
   const own = caHop(datacenter, authority, nowMs)
   if (own.State !== 'works') return [own]
   const others = new Map(
     ways.flatMap(({ targets }) => targets.map((each) => [each.target.Datacenter, each.authority] as const)),
   )
   others.delete(datacenter)
-  const hops = [...others].map(([name, theirs]) => trustHop(datacenter, valueOr(authority, undefined), name, theirs))
+  const hops = [...others].map(([name, theirs]) =>
+    trustHop(datacenter, fetchedValueOr(authority, undefined), name, theirs),
+  )
   return [own, ...hops]
 }
 
-function caHop(datacenter: string, result: Fetched<IndexedCARoots>, nowMs: number): Hop {
-  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${datacenter}`, result)
+function caHop(datacenter: string, result: FetchResult<IndexedCARoots>, nowMs: number): HopDiagnosis {
+  if (!('value' in result))
+    return diagnoseFailedQuery('certificate', `the certificate authority of ${datacenter}`, result)
   const { TrustDomain, Roots, ActiveRootID } = result.value
   const active = (Roots ?? []).find(({ ID }) => ID === ActiveRootID)
   if (!active) {
@@ -127,15 +131,15 @@ function trustHop(
   datacenter: string,
   own: IndexedCARoots | undefined,
   name: string,
-  result: Fetched<IndexedCARoots>,
-): Hop {
+  result: FetchResult<IndexedCARoots>,
+): HopDiagnosis {
   const [here, there] = [
     { name: datacenter, roots: own },
-    { name, roots: valueOr(result, undefined) },
+    { name, roots: fetchedValueOr(result, undefined) },
   ]
   const rejected = diagnoseIssuerTrust(here, there) ?? diagnoseIssuerTrust(there, here)
   if (rejected) return rejected
-  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${name}`, result)
+  if (!('value' in result)) return diagnoseFailedQuery('certificate', `the certificate authority of ${name}`, result)
   const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
     (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
   const theirs = result.value
@@ -146,20 +150,20 @@ function trustHop(
   return brokenHop('certificate', text, { Command: 'hanse federation status' })
 }
 
-function routingHops(facts: CallFacts): readonly Hop[] {
+function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
   const { question, routed, mayCallParent } = facts
   const { source, destination } = question
   const hops = [...(routed ? [] : chainHops(facts)), ...diagnoseRoutes(facts)]
-  if (mayCallParent === undefined || valueOr(mayCallParent, true)) return hops
+  if (mayCallParent === undefined || fetchedValueOr(mayCallParent, true)) return hops
   const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
   const Command = `hanse intention create -allow ${shellQuote(source)} ${shellQuote(destination)}`
   return [brokenHop('intention', text, { Command }), ...hops]
 }
 
-function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop[] {
+function chainHops({ question, chain, clusters: ways }: CallFacts): readonly HopDiagnosis[] {
   const { source, destination, target } = question
   const Command = `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}`
-  if (!('value' in chain)) return [failedQueryHop('chain', `the discovery chain of ${destination}`, chain)]
+  if (!('value' in chain)) return [diagnoseFailedQuery('chain', `the discovery chain of ${destination}`, chain)]
   const targets = ways.flatMap((way) => way.targets)
   if (targets.length === 0)
     return [brokenHop('chain', `the config entries of ${destination} resolve to no target`, { Command })]
@@ -182,7 +186,7 @@ function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: Targ
  * Diagnoses one Envoy cluster. Checks the target that receives the traffic: the first, in failover order, with a
  * healthy instance.
  */
-function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[] {
+function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly HopDiagnosis[] {
   const [first] = targets
   if (!first) return []
   const end = targets.find((each) => healthyInstancesOf(each).length > 0) ?? first
@@ -191,7 +195,7 @@ function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[
   return [warningHop('endpoints', text, { Hint: diagnoseTargetHealth(first).Text }), ...targetHops(facts, end)]
 }
 
-function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
+function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {
   const allowed = diagnoseIntention(facts, end)
   const gateways = diagnoseMeshGateways(facts, end)
   const registered = diagnoseRegistration(end.service)
@@ -207,9 +211,9 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
  * Checks that the source service's proxy has received the endpoints. A proxy receives only the endpoints that its ACL
  * token may read.
  */
-function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly Hop[] {
+function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly HopDiagnosis[] {
   const { source, destination } = question
-  const proxies = valueOr(caller.proxies, undefined)?.Proxies ?? []
+  const proxies = fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []
   const received = proxies.flatMap((proxy) => {
     const upstream = (proxy.Upstreams ?? []).find(({ ID }) => ID === upstreamId)
     return upstream ? [{ proxy, clusters: upstream.Clusters ?? [] }] : []

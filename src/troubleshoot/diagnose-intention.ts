@@ -6,23 +6,23 @@ import { foldCase, isWildcardName } from '#base'
 import type { Intention } from '#codec'
 import {
   authorizeRequest,
+  buildIntentionRules,
   evaluateIntentions,
-  intentionRules,
   isL7Protocol,
-  POD_MANAGED_BY,
+  POD_MANAGED_BY_META_VALUE,
   serviceSpiffeId,
 } from '#mesh'
-import { failedQueryHop, sidecarRegistrationOf } from './diagnose-service.ts'
-import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
-import { brokenHop, type Hop, shellQuote, unknownHop, workingHop } from './hop.ts'
+import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
+import { type CallFacts, fetchedValueOr, type TargetFacts } from './facts.ts'
+import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, workingHop } from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
-export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
+export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
-  if (!('value' in isAllowed)) return failedQueryHop('intention', `whether ${source} may call ${name}`, isAllowed)
+  if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
     const Hint = `to see which intention applies, use a token with intentions:read on "${name}"`
     if (isAllowed.value) return workingHop('intention', `${source} may call ${name}`, { Hint })
@@ -48,11 +48,11 @@ export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllo
     const text = `no intention allows ${source} to call ${name}`
     return brokenHop('intention', text, { Command: `hanse intention create -allow ${pair}` })
   }
-  const trustDomain = valueOr(facts.authority, undefined)?.TrustDomain ?? ''
+  const trustDomain = fetchedValueOr(facts.authority, undefined)?.TrustDomain ?? ''
   const rules = {
     TrustDomain: trustDomain,
     Public: {
-      Rules: intentionRules(trustDomain, intentions.value),
+      Rules: buildIntentionRules(trustDomain, intentions.value),
       DefaultAllow: facts.allowsWithoutIntention,
       Protocol: protocolOf(facts),
     },
@@ -82,13 +82,13 @@ export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllo
  */
 function needsIntentionToItself({ question, caller }: CallFacts, datacenter: string): boolean {
   if (foldCase(question.source) !== foldCase(question.destination) || datacenter !== question.datacenter) return false
-  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(sidecarRegistrationOf)
-  if (sidecars.some(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY)) return false
+  const sidecars = fetchedValueOr(caller.meshEndpoints, []).flatMap(sidecarRegistrationOf)
+  if (sidecars.some(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE)) return false
   return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
 }
 
 const protocolOf = ({ chain, routed }: CallFacts): string =>
-  routed ? 'http' : (valueOr(chain, undefined)?.Protocol ?? 'tcp')
+  routed ? 'http' : (fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp')
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 

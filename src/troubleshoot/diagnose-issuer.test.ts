@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { keyIdOf } from '#ca'
+import { subjectKeyIdOf } from '#ca'
 import { CARoot, createCertificateAuthority, IndexedCARoots, IssuerPolicy, MeshIssuer } from '#codec'
 import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
 
@@ -21,7 +21,7 @@ const dc2 = (SigningKeyID: string) => ({
 
 test('an issuer that is not recorded breaks a call only while the policy is enforced', () => {
   assert.equal(
-    diagnoseIssuerTrust(dc1({ Enforced: true, Issuers }), dc2(keyIdOf(new X509Certificate(CertPEM)))),
+    diagnoseIssuerTrust(dc1({ Enforced: true, Issuers }), dc2(subjectKeyIdOf(new X509Certificate(CertPEM)))),
     undefined,
   )
   assert.equal(diagnoseIssuerTrust(dc1({ Issuers }), dc2('01:02')), undefined)

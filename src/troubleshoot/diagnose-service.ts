@@ -3,8 +3,8 @@
  * configuration.
  */
 import type { CheckServiceNode, NodeService, ProxiesReply, ProxyStatus } from '#codec'
-import { type Fetched, type FetchFailure, type ServiceFacts, valueOr } from './facts.ts'
-import { brokenHop, type Hop, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import { type FetchFailure, type FetchResult, fetchedValueOr, type ServiceFacts } from './facts.ts'
+import { brokenHop, type HopDiagnosis, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
 
 /** The ID of the health check that every node with an agent has. */
 const NODE_CHECK = 'serfHealth'
@@ -22,11 +22,11 @@ function registerRemedy(name: string, datacenter: string) {
 }
 
 /** Checks that a service has instances and sidecars. If either is missing, further checks are pointless. */
-export function diagnoseRegistration(service: ServiceFacts): readonly Hop[] {
+export function diagnoseRegistration(service: ServiceFacts): readonly HopDiagnosis[] {
   const { name, datacenter, instances, meshEndpoints } = service
   if (!('value' in instances))
-    return [failedQueryHop('registration', `whether ${name} is registered in ${datacenter}`, instances)]
-  const endpoints = valueOr(meshEndpoints, [])
+    return [diagnoseFailedQuery('registration', `whether ${name} is registered in ${datacenter}`, instances)]
+  const endpoints = fetchedValueOr(meshEndpoints, [])
   const count = Math.max(instances.value.length, endpoints.length)
   if (count === 0) {
     if (instances.isPartial) return [filteredHop('registration', `instance of ${name} in ${datacenter}`, name)]
@@ -37,7 +37,7 @@ export function diagnoseRegistration(service: ServiceFacts): readonly Hop[] {
     `${name} is registered in ${datacenter}: ${pluralize(count, 'instance')}`,
   )
   if (!('value' in meshEndpoints))
-    return [registered, failedQueryHop('sidecar', `whether ${name} has a sidecar`, meshEndpoints)]
+    return [registered, diagnoseFailedQuery('sidecar', `whether ${name} has a sidecar`, meshEndpoints)]
   if (endpoints.length > 0) return [registered]
   if (meshEndpoints.isPartial)
     return [registered, filteredHop('sidecar', `sidecar of ${name}`, `${name}-sidecar-proxy`)]
@@ -46,11 +46,11 @@ export function diagnoseRegistration(service: ServiceFacts): readonly Hop[] {
 }
 
 /** Returns the hop for a query that failed. */
-export function failedQueryHop(
-  name: Hop['Name'],
+export function diagnoseFailedQuery(
+  name: HopDiagnosis['Name'],
   what: string,
   { error, isUnknownDatacenter: isNowhere }: FetchFailure,
-): Hop {
+): HopDiagnosis {
   if (isNowhere)
     return brokenHop(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
       Command: 'hanse catalog datacenters',
@@ -58,7 +58,7 @@ export function failedQueryHop(
   return unknownHop(name, `cannot check ${what}: ${error.message}`)
 }
 
-function filteredHop(name: Hop['Name'], what: string, service: string): Hop {
+function filteredHop(name: HopDiagnosis['Name'], what: string, service: string): HopDiagnosis {
   const Hint = `the token needs service:read on "${service}" and node:read on its node`
   return unknownHop(name, `no ${what} is visible with this token, although some may exist`, { Hint })
 }
@@ -74,10 +74,13 @@ type ProxyConnection =
   | { readonly kind: 'listens' }
   | { readonly kind: 'unknown'; readonly why: string }
 
-function connectionOf({ Node, Service, Checks }: CheckServiceNode, proxies: Fetched<ProxiesReply>): ProxyConnection {
+function connectionOf(
+  { Node, Service, Checks }: CheckServiceNode,
+  proxies: FetchResult<ProxiesReply>,
+): ProxyConnection {
   const node = Node?.Node ?? ''
   const id = Service?.ID ?? ''
-  const { Proxies, Servers, Silent }: ProxiesReply = valueOr(proxies, { Proxies: [], Servers: [], Silent: [] })
+  const { Proxies, Servers, Silent }: ProxiesReply = fetchedValueOr(proxies, { Proxies: [], Servers: [], Silent: [] })
   const proxy = (Proxies ?? []).find((each) => each.ID === id && each.Node === node)
   if (proxy) return { kind: 'follows', proxy }
   const silent = (Silent ?? []).map((server) => server.Node)
@@ -110,7 +113,7 @@ export function diagnoseSidecars(
   { name, proxies }: ServiceFacts,
   meshEndpoints: readonly CheckServiceNode[],
   { nowMs, concerns }: { readonly nowMs: number; readonly concerns: (resource: string) => boolean },
-): readonly Hop[] {
+): readonly HopDiagnosis[] {
   const sidecars = meshEndpoints.filter(isSidecar)
   if (sidecars.length === 0) {
     const isNative = meshEndpoints.some(({ Service }) => Service?.Connect.Native)
@@ -161,7 +164,7 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
   return `${who} ${all.length === 1 ? 'has its' : 'have their'} configuration (${what}${at})`
 }
 
-function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
+function absentHop(name: string, { Node, Service }: CheckServiceNode): HopDiagnosis {
   const id = Service?.Proxy.DestinationServiceID || name
   return brokenHop('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
     Hint: 'start the proxy on that node; if the proxy is already running, its log shows why it receives no configuration',
@@ -178,7 +181,10 @@ export function sidecarStartCommand(id: string): string {
   return `hanse connect proxy -sidecar-for ${shellQuote(id)}`
 }
 
-function nackHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: string) => boolean): readonly Hop[] {
+function nackHops(
+  { ID, Node, Refusals }: ProxyStatus,
+  concerns: (resource: string) => boolean,
+): readonly HopDiagnosis[] {
   return (Refusals ?? []).map(({ Kind, Names, Reason }) => {
     const names = Names ?? []
     const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()

@@ -5,10 +5,10 @@
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
-import { meshGatewayModeOf } from '#mesh'
-import { failedQueryHop, sidecarStartCommand } from './diagnose-service.ts'
-import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
-import { brokenHop, type Hop, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import { effectiveMeshGatewayMode } from '#mesh'
+import { diagnoseFailedQuery, sidecarStartCommand } from './diagnose-service.ts'
+import { type CallFacts, fetchedValueOr, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
+import { brokenHop, type HopDiagnosis, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
@@ -20,15 +20,15 @@ function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean 
 
 /** Returns the instances of a target that receive traffic. */
 export function healthyInstancesOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
-  return valueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
+  return fetchedValueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
 }
 
 /** Checks that a target has a healthy instance. */
-export function diagnoseTargetHealth(facts: TargetFacts): Hop {
+export function diagnoseTargetHealth(facts: TargetFacts): HopDiagnosis {
   const { target, chosen, service } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
-  if (!('value' in chosen)) return failedQueryHop('endpoints', `the health of ${where}`, chosen)
+  if (!('value' in chosen)) return diagnoseFailedQuery('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
     if (chosen.isPartial) return unknownHop('endpoints', `the instances of ${where} are not visible with this token`)
     const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
@@ -45,7 +45,7 @@ export function diagnoseTargetHealth(facts: TargetFacts): Hop {
       healthy.length === all ? pluralize(all, 'instance') : `${healthy.length} of ${pluralize(all, 'instance')}`
     return workingHop('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
   }
-  const { text, ...remedy } = failureOf(chosen.value, valueOr(service.instances, []))
+  const { text, ...remedy } = failureOf(chosen.value, fetchedValueOr(service.instances, []))
   const none =
     chosen.value.length === 1 ? `the only instance of ${where} is not healthy` : `no instance of ${where} is healthy`
   return brokenHop('endpoints', `${none}: ${text}`, remedy)
@@ -100,27 +100,36 @@ const START_GATEWAY =
   'hanse connect proxy -gateway=mesh -register -expose-servers -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443'
 
 /** Checks the mesh gateways on the path, as seen from both datacenters. */
-export function diagnoseMeshGateways(facts: CallFacts, { target, gateways: theirs }: TargetFacts): readonly Hop[] {
+export function diagnoseMeshGateways(
+  facts: CallFacts,
+  { target, gateways: theirs }: TargetFacts,
+): readonly HopDiagnosis[] {
   const { datacenter } = facts.question
   const { Datacenter } = target
   if (Datacenter === datacenter || target.Peer !== '') return []
-  const isByName = valueOr(facts.caller.meshEndpoints, []).some(
+  const isByName = fetchedValueOr(facts.caller.meshEndpoints, []).some(
     ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
   const mode =
-    target.MeshGateway.Mode === '' && isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : meshGatewayModeOf(target, datacenter)
+    target.MeshGateway.Mode === '' && isByName
+      ? IMPLICIT_UPSTREAM_GATEWAY_MODE
+      : effectiveMeshGatewayMode(target, datacenter)
   if (mode === 'none') {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
     return [warningHop('gateway', text, { Hint })]
   }
   const needed = mode === 'local' ? [datacenter, Datacenter] : [Datacenter]
-  return needed.map((name) => gatewayHop(facts, name, valueOr(theirs, {})))
+  return needed.map((name) => gatewayHop(facts, name, fetchedValueOr(theirs, {})))
 }
 
-function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string, theirs: GatewaysByDatacenter): Hop {
+function gatewayHop(
+  { question, gateways, deadGateways }: CallFacts,
+  of: string,
+  theirs: GatewaysByDatacenter,
+): HopDiagnosis {
   const { datacenter } = question
-  if (!('value' in gateways)) return failedQueryHop('gateway', `the mesh gateways of ${of}`, gateways)
+  if (!('value' in gateways)) return diagnoseFailedQuery('gateway', `the mesh gateways of ${of}`, gateways)
   const known = gateways.value[of] ?? []
   const side = of === datacenter ? 'lan' : 'wan'
   if (known.length === 0) {

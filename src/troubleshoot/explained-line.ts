@@ -3,7 +3,7 @@
  */
 
 /** One line of the explanation tree. The lines that follow at a greater depth are this line's children. */
-export interface ExplainedLine {
+export interface ExplanationLine {
   readonly Depth: number
   readonly Text: string
   /**

@@ -11,10 +11,10 @@ import type {
   ProxiesReply,
 } from '#codec'
 import type { MatchableRequest } from '#mesh'
-import type { PortRoutes, RoutedCall } from './routes/route-facts.ts'
+import type { PortRoutes, RouteMatchResult } from './routes/route-facts.ts'
 
 /** A query's result, or its error. */
-export type Fetched<T> =
+export type FetchResult<T> =
   | {
       readonly value: T
       /** Whether ACLs may have filtered the result, so that missing items may still exist. */
@@ -28,15 +28,15 @@ export type Fetched<T> =
     }
 
 /** A failed query. */
-export type FetchFailure = Extract<Fetched<unknown>, { readonly error: Error }>
+export type FetchFailure = Extract<FetchResult<unknown>, { readonly error: Error }>
 
 /** Returns a query's value, or `otherwise` if the query failed. */
-export function valueOr<T>(result: Fetched<T>, otherwise: T): T {
+export function fetchedValueOr<T>(result: FetchResult<T>, otherwise: T): T {
   return 'value' in result ? result.value : otherwise
 }
 
 /** The call between two services that is being diagnosed. */
-export interface CallQuery {
+export interface CallDiagnosisQuery {
   readonly source: string
   readonly destination: string
   /** The source service's datacenter. */
@@ -54,10 +54,10 @@ export interface CallQuery {
 export interface ServiceFacts {
   readonly name: string
   readonly datacenter: string
-  readonly instances: Fetched<readonly CheckServiceNode[]>
+  readonly instances: FetchResult<readonly CheckServiceNode[]>
   /** The service's mesh endpoints: sidecars, connect-native instances or terminating gateways. */
-  readonly meshEndpoints: Fetched<readonly CheckServiceNode[]>
-  readonly proxies: Fetched<ProxiesReply>
+  readonly meshEndpoints: FetchResult<readonly CheckServiceNode[]>
+  readonly proxies: FetchResult<ProxiesReply>
 }
 
 /** Mesh gateways by datacenter. */
@@ -68,14 +68,14 @@ export interface TargetFacts {
   readonly target: DiscoveryTarget
   readonly service: ServiceFacts
   /** The instances that match the target's subset. */
-  readonly chosen: Fetched<readonly CheckServiceNode[]>
-  readonly authority: Fetched<IndexedCARoots>
+  readonly chosen: FetchResult<readonly CheckServiceNode[]>
+  readonly authority: FetchResult<IndexedCARoots>
   /** The mesh gateways as seen from the target's datacenter. */
-  readonly gateways: Fetched<GatewaysByDatacenter>
+  readonly gateways: FetchResult<GatewaysByDatacenter>
   /** The destination's intentions, as enforced in the target's datacenter. */
-  readonly intentions: Fetched<readonly Intention[]>
+  readonly intentions: FetchResult<readonly Intention[]>
   /** The result of the intention check for the source service, in the target's datacenter. */
-  readonly isAllowed: Fetched<boolean>
+  readonly isAllowed: FetchResult<boolean>
 }
 
 /** One cluster that the call may be routed to, with its targets in failover order. */
@@ -86,30 +86,30 @@ export interface ClusterFacts {
 
 /** All facts about a call. */
 export interface CallFacts {
-  readonly question: CallQuery
+  readonly question: CallDiagnosisQuery
   readonly nowMs: number
   /** Whether a call is allowed if no intention matches. */
   readonly allowsWithoutIntention: boolean
   readonly caller: ServiceFacts
   /** The ID of the source service's upstream, such as `api?dc=dc2`. */
   readonly upstreamId: string
-  readonly authority: Fetched<IndexedCARoots>
-  readonly chain: Fetched<CompiledDiscoveryChain>
+  readonly authority: FetchResult<IndexedCARoots>
+  readonly chain: FetchResult<CompiledDiscoveryChain>
   /** The destination's ports that have Gateway API routes for the source. */
   readonly routedPorts: readonly PortRoutes[]
   /**
    * Set if Gateway API routes apply to the call. `clusters` then lists the clusters of the matching rule's backends.
    */
-  readonly routed: RoutedCall | undefined
+  readonly routed: RouteMatchResult | undefined
   /**
    * Whether intentions allow the source to call the parent Service of the Gateway API routes. If not, the source's
    * sidecar does not receive the routes. Set only if routes apply and the source has no explicit upstream for the
    * Service.
    */
-  readonly mayCallParent: Fetched<boolean> | undefined
+  readonly mayCallParent: FetchResult<boolean> | undefined
   readonly clusters: readonly ClusterFacts[]
   /** The mesh gateways as seen from the source service's datacenter. */
-  readonly gateways: Fetched<GatewaysByDatacenter>
+  readonly gateways: FetchResult<GatewaysByDatacenter>
   /** The errors that servers in the source service's datacenter got when dialing gateways, by "host:port". */
   readonly deadGateways: Readonly<Record<string, string>>
 }

@@ -11,11 +11,18 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { connectCa, federationState, health, intention } from '#endpoints'
-import { applyChainRouter, backendEntryNode, isL7Protocol } from '#mesh'
-import { gatherChain } from './chain/gather-chain.ts'
+import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol } from '#mesh'
+import { fetchUpstreamChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
-import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
-import { gatherRoutes } from './routes/gather-routes.ts'
+import {
+  type CallDiagnosisQuery,
+  type CallFacts,
+  type FetchResult,
+  fetchedValueOr,
+  type ServiceFacts,
+  type TargetFacts,
+} from './facts.ts'
+import { fetchGatewayApiRoutes } from './routes/gather-routes.ts'
 import { matchCallToRoute, whyRoutesAreIgnored } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
@@ -27,7 +34,7 @@ const MAX_CLUSTERS = 8
  * value.
  */
 export async function gatherCallFacts(
-  question: CallQuery,
+  question: CallDiagnosisQuery,
   client: TroubleshootClient,
   clock: Clock,
 ): Promise<CallFacts> {
@@ -38,22 +45,23 @@ export async function gatherCallFacts(
     gatewaysOf(client, datacenter),
     client.deadGateways(datacenter),
   ])
-  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(({ Service }) =>
+  const sidecars = fetchedValueOr(caller.meshEndpoints, []).flatMap(({ Service }) =>
     Service?.Kind === 'connect-proxy' ? [Service] : [],
   )
   const sidecar = sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
-  const trustDomain = valueOr(authority, undefined)?.TrustDomain ?? ''
-  const { id: upstreamId, overrides, chain } = await gatherChain(client, question, { sidecar, trustDomain })
-  const routedPorts = overrides.datacenter === datacenter ? (await gatherRoutes(client, question, sidecar)).ports : []
+  const trustDomain = fetchedValueOr(authority, undefined)?.TrustDomain ?? ''
+  const { id: upstreamId, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain })
+  const routedPorts =
+    overrides.datacenter === datacenter ? (await fetchGatewayApiRoutes(client, question, sidecar)).ports : []
   const routed = whyRoutesAreIgnored(caller) ? undefined : matchCallToRoute(routedPorts, question.request)
   const backends = (routed?.backends ?? []).filter(({ ClusterSet }) => !ClusterSet).slice(0, MAX_CLUSTERS)
   const ofBackends = backends.map(async ({ Service: destination }) => {
     const backend = { ...question, destination, target: '' }
-    const { chain: own } = await gatherChain(client, backend, { sidecar: undefined, trustDomain })
+    const { chain: own } = await fetchUpstreamChain(client, backend, { sidecar: undefined, trustDomain })
     // Skip the service-router in the backend's discovery chain, because the Gateway API route replaces that router.
-    return 'value' in own ? clustersFrom(own.value, backendEntryNode({ Chain: own.value })) : []
+    return 'value' in own ? clustersFrom(own.value, firstChainNodeAfterRouter({ Chain: own.value })) : []
   })
-  const ofChain = 'value' in chain && !routed ? routedClusters(chain.value, question) : []
+  const ofChain = 'value' in chain && !routed ? findClustersForRequest(chain.value, question) : []
   const found = [...ofChain, ...(await Promise.all(ofBackends)).flat()].slice(0, MAX_CLUSTERS)
   const isImplicit = sidecar !== undefined && !findUpstream(sidecar, question)
   const parent = { Service: question.destination, Datacenter: datacenter }
@@ -78,9 +86,9 @@ interface RoutedCluster {
  * Returns the clusters that a discovery chain routes the request to: a single cluster, or all clusters of a traffic
  * split.
  */
-export function routedClusters(
+export function findClustersForRequest(
   chain: CompiledDiscoveryChain,
-  { request }: Pick<CallQuery, 'request'>,
+  { request }: Pick<CallDiagnosisQuery, 'request'>,
 ): readonly RoutedCluster[] {
   return clustersFrom(chain, isL7Protocol(chain.Protocol) ? applyChainRouter(chain, request).node : chain.StartNode)
 }
@@ -126,7 +134,7 @@ const gatewaysOf = (client: TroubleshootClient, Datacenter: string) =>
 
 async function targetFacts(
   client: TroubleshootClient,
-  question: CallQuery,
+  question: CallDiagnosisQuery,
   target: DiscoveryTarget,
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
@@ -157,9 +165,9 @@ async function targetFacts(
 
 function allows(
   client: TroubleshootClient,
-  { source, datacenter }: CallQuery,
+  { source, datacenter }: CallDiagnosisQuery,
   { Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>,
-): Promise<Fetched<boolean>> {
+): Promise<FetchResult<boolean>> {
   const Check = {
     SourceNS: 'default',
     SourceName: source,

@@ -20,7 +20,7 @@ export type HopName =
 export type HopState = 'works' | 'warning' | 'broken' | 'unknown'
 
 /** One step in the path of a call. */
-export interface Hop {
+export interface HopDiagnosis {
   readonly Name: HopName
   readonly State: HopState
   /** A description of what the diagnosis found at this hop. */
@@ -31,11 +31,18 @@ export interface Hop {
   readonly Command: string
 }
 
-type Remedy = Partial<Pick<Hop, 'Hint' | 'Command'>>
+type Remedy = Partial<Pick<HopDiagnosis, 'Hint' | 'Command'>>
 
 const hopOf =
   (State: HopState) =>
-  (Name: HopName, Text: string, remedy: Remedy = {}): Hop => ({ Name, State, Text, Hint: '', Command: '', ...remedy })
+  (Name: HopName, Text: string, remedy: Remedy = {}): HopDiagnosis => ({
+    Name,
+    State,
+    Text,
+    Hint: '',
+    Command: '',
+    ...remedy,
+  })
 
 export const workingHop = hopOf('works')
 export const warningHop = hopOf('warning')

@@ -4,10 +4,10 @@
  */
 import { foldCase } from '#base'
 import { ConnectProxyConfig, NodeService, type ServiceConfigResponse, Upstream } from '#codec'
-import { type UpstreamQuery, upstreamQueries } from '#mesh'
-import type { CallQuery } from './facts.ts'
+import { buildUpstreamQueries, type UpstreamQuery } from '#mesh'
+import type { CallDiagnosisQuery } from './facts.ts'
 
-type UpstreamSelector = Pick<CallQuery, 'destination' | 'datacenter' | 'target'>
+type UpstreamSelector = Pick<CallDiagnosisQuery, 'destination' | 'datacenter' | 'target'>
 
 /**
  * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is no such upstream,
@@ -31,9 +31,9 @@ export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: Upstre
  * Returns the sidecar's upstream query for the destination service. A sidecar without an explicit upstream for that
  * service is assumed to call the service by name (transparent proxy).
  */
-export function upstreamQueryOf(
+export function sidecarUpstreamQuery(
   sidecar: NodeService | undefined,
-  call: UpstreamSelector & Pick<CallQuery, 'source'>,
+  call: UpstreamSelector & Pick<CallDiagnosisQuery, 'source'>,
   { trustDomain, defaults }: { readonly trustDomain: string; readonly defaults: ServiceConfigResponse },
 ): UpstreamQuery {
   const { source, destination, datacenter, target } = call
@@ -43,7 +43,7 @@ export function upstreamQueryOf(
   const implied = Upstream.of({ DestinationName: destination, Datacenter: target === datacenter ? '' : target })
   const upstream = (sidecar && findUpstream(sidecar, call)) ?? implied
   const proxy = { ...registered, Proxy: { ...registered.Proxy, Upstreams: [upstream] } }
-  const [question] = upstreamQueries({ datacenter, trustDomain, proxy, defaults })
+  const [question] = buildUpstreamQueries({ datacenter, trustDomain, proxy, defaults })
   if (!question) throw new TypeError('a service upstream must have a discovery chain')
   return question
 }

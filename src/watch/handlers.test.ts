@@ -11,7 +11,7 @@ import { PassThrough } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
-import { callHttpWatchHandler, type HttpHandler } from './http-handler.ts'
+import { callHttpWatchHandler, type HttpWatchHandlerConfig } from './http-handler.ts'
 import { runScriptWatchHandler } from './script-handler.ts'
 
 const ANSWER = { text: '{"a":1}', index: '7' }
@@ -87,7 +87,7 @@ async function listener(
   })
   const { port } = server.address() as AddressInfo
   const url = `${tls ? 'https' : 'http'}://127.0.0.1:${port}/secret-path`
-  const call = (more: Partial<HttpHandler> = {}, signal = never) =>
+  const call = (more: Partial<HttpWatchHandlerConfig> = {}, signal = never) =>
     callHttpWatchHandler(
       { url, method: 'POST', headers: {}, timeoutMs: 20_000, skipVerify: false, ...more },
       ANSWER,

@@ -6,7 +6,7 @@
  */
 import http from 'node:http'
 import https from 'node:https'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { withContentLength } from '#client'
 
 export const DEFAULT_HANDLER_TIMEOUT_MS = 10_000
@@ -14,7 +14,7 @@ export const DEFAULT_HANDLER_TIMEOUT_MS = 10_000
 const MAX_RESPONSE_BYTES = 65_536
 
 /** An HTTP handler's URL and request settings. The headers are added to the standard ones. */
-export interface HttpHandler {
+export interface HttpWatchHandlerConfig {
   readonly url: string
   readonly method: string
   readonly headers: Readonly<Record<string, readonly string[]>>
@@ -25,7 +25,7 @@ export interface HttpHandler {
 
 /** Sends a result to the handler once. @returns the failure, or undefined on success or cancellation */
 export function callHttpWatchHandler(
-  { url, method, headers, timeoutMs, skipVerify }: HttpHandler,
+  { url, method, headers, timeoutMs, skipVerify }: HttpWatchHandlerConfig,
   { text, index }: { readonly text: string; readonly index: string },
   signal: AbortSignal,
 ): Promise<string | undefined> {
@@ -60,5 +60,5 @@ export function callHttpWatchHandler(
 }
 
 function reasonOf(error: Error): string {
-  return codeOf(error) === 'ECONNREFUSED' ? 'connection refused' : messageOf(error)
+  return errorCodeOf(error) === 'ECONNREFUSED' ? 'connection refused' : errorMessageOf(error)
 }

@@ -3,7 +3,7 @@
  * configuration.
  */
 export { watchError } from './errors.ts'
-export { callHttpWatchHandler, DEFAULT_HANDLER_TIMEOUT_MS, type HttpHandler } from './http-handler.ts'
-export { runScriptWatchHandler, type ScriptHandler } from './script-handler.ts'
-export { queryOnce, runWatch } from './watch.ts'
-export { WATCH_TYPES, type WatchParameters, watchQueryOf } from './watch-types.ts'
+export { callHttpWatchHandler, DEFAULT_HANDLER_TIMEOUT_MS, type HttpWatchHandlerConfig } from './http-handler.ts'
+export { runScriptWatchHandler, type ScriptWatchHandlerConfig } from './script-handler.ts'
+export { runWatch, runWatchQueryOnce } from './watch.ts'
+export { buildWatchQuery, WATCH_TYPES, type WatchParameters } from './watch-types.ts'

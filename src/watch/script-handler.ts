@@ -2,13 +2,13 @@
  * Script watch handler: it receives the result as JSON on standard input, with the index in CONSUL_INDEX.
  */
 import type { Writable } from 'node:stream'
-import { runProgram } from '#base'
+import { runChildProcess } from '#base'
 
 /** Grace period between SIGTERM and SIGKILL. */
 const GRACE_MS = 2_000
 
 /** The command that a watch runs for each change: an argument list, or a command line for `sh -c`. */
-export interface ScriptHandler {
+export interface ScriptWatchHandlerConfig {
   readonly words: readonly string[]
   /** Whether to join the arguments and run them in a shell. */
   readonly shell: boolean
@@ -25,11 +25,11 @@ export interface ScriptIo {
 
 /** Runs the handler to completion. @returns the failure, or undefined on success or cancellation */
 export async function runScriptWatchHandler(
-  { words, shell }: ScriptHandler,
+  { words, shell }: ScriptWatchHandlerConfig,
   { text, index }: { readonly text: string; readonly index: string },
   { env, ...io }: ScriptIo,
 ): Promise<string | undefined> {
-  const end = await runProgram({
+  const end = await runChildProcess({
     ...io,
     words: shell ? ['sh', '-c', words.join(' ')] : words,
     env: { ...env, CONSUL_INDEX: index },

@@ -1,7 +1,7 @@
 /**
  * The watch types: the blocking query behind each type, and the part of its response that the handler receives.
  */
-import { type BlockingQuery, encodePathSegment, type Query } from '#client'
+import { type BlockingQuery, encodePathSegment, type QueryParams } from '#client'
 import { type JsonValue, parseGoJson } from '#codec'
 import { watchError } from './errors.ts'
 
@@ -21,7 +21,7 @@ export interface WatchParameters {
 
 /** The blocking query of a watch, with the function that extracts the handler's input from its response. */
 export interface WatchQuery extends BlockingQuery {
-  readonly query: Query
+  readonly query: QueryParams
   /** Extracts the handler's input. `body` is undefined if the resource does not exist. */
   pick(body: string | undefined): JsonValue
   /**
@@ -88,7 +88,7 @@ export const WATCH_TYPES: readonly string[] = Object.keys(TYPES)
 const keyPath = (key: string): string => key.split('/').map(encodePathSegment).join('/')
 
 /** Returns the blocking query for a watch. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
-export function watchQueryOf(parameters: WatchParameters): WatchQuery {
+export function buildWatchQuery(parameters: WatchParameters): WatchQuery {
   const { type = '' } = parameters
   if (type === '') throw watchError('WATCH_NO_TYPE', {})
   const make = Object.hasOwn(TYPES, type) ? TYPES[type] : undefined

@@ -5,8 +5,8 @@
  * An event watch passes only the events since the last call, and none on the first call, because existing events may
  * already have been handled.
  */
-import { type BackoffLimits, type Clock, messageOf, type Random } from '#base'
-import { blockingResponses, type ClientResponse, type SendQuery, watchWithRetry } from '#client'
+import { type BackoffLimits, type Clock, errorMessageOf, type Random } from '#base'
+import { type ClientResponse, type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
 import { encodeGoJson, type JsonValue } from '#codec'
 import type { WatchQuery } from './watch-types.ts'
 
@@ -20,7 +20,7 @@ const picked = ({ pick }: WatchQuery, { status, body }: ClientResponse): JsonVal
  * Queries once and returns the handler's input. @param ask - returns a response with status 200, or 404 if the resource
  * does not exist
  */
-export async function queryOnce(ask: SendQuery, query: WatchQuery): Promise<JsonValue> {
+export async function runWatchQueryOnce(ask: SendQuery, query: WatchQuery): Promise<JsonValue> {
   return picked(query, await ask(query.path, query.query))
 }
 
@@ -42,7 +42,7 @@ export async function runWatch(query: WatchQuery, options: WatchOptions): Promis
   const { handle, warn } = options
   let shown: string | undefined
   const newEventsOf = newEventsFilter(query.newsBy)
-  await watchWithRetry(() => blockingResponses(query, options), {
+  await watchWithRetry(() => watchBlockingQuery(query, options), {
     ...options,
     retry: RETRY,
     onValue: async ({ response, version }) => {
@@ -53,7 +53,7 @@ export async function runWatch(query: WatchQuery, options: WatchOptions): Promis
       shown = text
       await handle(text, version)
     },
-    onFailure: (error, pauseMs) => warn(`${messageOf(error)}, retry in ${Math.ceil(pauseMs / 1_000)}s`),
+    onFailure: (error, pauseMs) => warn(`${errorMessageOf(error)}, retry in ${Math.ceil(pauseMs / 1_000)}s`),
   })
 }
 

@@ -1,5 +1,5 @@
 /**
- * Adds the filter chains of every InboundGroup after the first (for example, of additional services) to a sidecar's
+ * Adds the filter chains of every InboundPortGroup after the first (for example, of additional services) to a sidecar's
  * public listener.
  *
  * Each group is first rendered as a separate listener with only its own service's extensions, and then merged. A
@@ -9,8 +9,8 @@ import { isDeepStrictEqual } from 'node:util'
 import type { SidecarConfig } from '#mesh'
 import { inboundGroupExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withDualStack } from './resources/dual-stack.ts'
-import { portClusters, publicListener } from './resources/inbound.ts'
-import { type InboundGroup, inboundGroups, servicesDisabledByEscapeHatch } from './resources/inbound-groups.ts'
+import { inboundPortClusters, publicListener } from './resources/inbound.ts'
+import { groupInboundPorts, type InboundPortGroup, servicesDisabledByEscapeHatch } from './resources/inbound-groups.ts'
 import { CLOSE_CONNECTION_CHAIN, inboundFilterChainMatching } from './resources/inbound-selection.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
@@ -20,21 +20,21 @@ import type { RenderContext } from './resources/render-context.ts'
  * Merges the additional port groups into the public listener.
  * @param resources - the sidecar's resources, with the extensions of its primary service already applied
  */
-export function withAdditionalInboundGroups(
+export function mergeInboundPortGroups(
   proxyConfig: SidecarConfig,
   resources: ProxyResources,
   settings: ListenerSettings,
   context: RenderContext,
 ): ProxyResources {
   const { Name } = proxyConfig.Public
-  const report = ({ Service }: InboundGroup['service'], reason: string) =>
+  const report = ({ Service }: InboundPortGroup['service'], reason: string) =>
     context.onProblem({ kind: 'listeners', names: [Name], reason: `service "${Service}": ${reason}` })
   for (const service of servicesDisabledByEscapeHatch(proxyConfig)) {
     report(service, 'not served: escape hatches for inbound traffic support only one service per sidecar')
   }
-  const [first, ...further] = inboundGroups(proxyConfig)
+  const [first, ...further] = groupInboundPorts(proxyConfig)
   if (further.length === 0) return resources
-  const listenerOf = (ports: InboundGroup['ports']) =>
+  const listenerOf = (ports: InboundPortGroup['ports']) =>
     withListenerSettings(withDualStack(proxyConfig, publicListener(proxyConfig, ports)), settings)
   const own = resources.listeners.find(({ name }) => name === Name)
   const frame = own ?? listenerOf([])
@@ -43,7 +43,7 @@ export function withAdditionalInboundGroups(
     const plain = listenerOf(ports)
     const { listeners, clusters } = withExtensions(
       inboundGroupExtensionContext(proxyConfig, group),
-      { secrets: [], clusters: portClusters(ports), endpoints: [], listeners: [plain], routes: [] },
+      { secrets: [], clusters: inboundPortClusters(ports), endpoints: [], listeners: [plain], routes: [] },
       { ...context, onProblem: ({ reason }) => report(service, reason) },
     )
     const [listener] = listeners

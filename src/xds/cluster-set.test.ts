@@ -16,16 +16,16 @@ import {
   NodeService,
   ServiceExport,
 } from '#codec'
-import { entryFromValue, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
+import { decodeEntryValue, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
-import { MessageWriter } from './messages.ts'
+import { EnvoyMessageCodec } from './messages.ts'
 import { orderAggregateClusterMembers } from './resources/cluster-set.ts'
-import { resourcesFor } from './resources-for.ts'
+import { renderDesiredResources } from './resources-for.ts'
 
-const messages = await MessageWriter.load()
+const messages = await EnvoyMessageCodec.load()
 const Service = 'shop_api'
 const sidecar = (DestinationServiceName: string, Mode = '') =>
   NodeService.of({
@@ -64,7 +64,7 @@ async function importing(
     tx.putService(NODE, sidecar(Service))
     const own = { ...named, ID: 'api', Service, AppliesToVirtualIPs: true, Ports: portsOf(protocols['dc1']) }
     tx.putKubernetesService(KubernetesService.of(own))
-    for (const entry of entries) tx.putConfigEntry(entryFromValue(entry))
+    for (const entry of entries) tx.putConfigEntry(decodeEntryValue(entry))
     for (const [Datacenter, protocol] of Object.entries(protocols)) {
       const KubernetesServices = [FederatedKubernetesService.of({ Service, Ports: portsOf(protocol) })]
       if (Datacenter === 'dc1') tx.putServiceExport(exported)
@@ -77,7 +77,7 @@ async function importing(
   const upstream = config.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID.includes('?clusterset=80'))
   const render = (policy: ProxyIssuerPolicy | null = null) => {
     const envoy = { version: '1.40.0', tls: 'BoringSSL' }
-    const { clusters, endpoints, listeners, routes } = resourcesFor(withIssuerPolicy(config, policy), {
+    const { clusters, endpoints, listeners, routes } = renderDesiredResources(withIssuerPolicy(config, policy), {
       envoy,
       messages,
       onProblem() {},

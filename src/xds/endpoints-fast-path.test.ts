@@ -7,9 +7,9 @@ import { NodeService } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
-import { endpointsOnlyUpdate } from './endpoints-fast-path.ts'
-import { MessageWriter } from './messages.ts'
-import { resourcesFor } from './resources-for.ts'
+import { tryEndpointsOnlyUpdate } from './endpoints-fast-path.ts'
+import { EnvoyMessageCodec } from './messages.ts'
+import { renderDesiredResources } from './resources-for.ts'
 
 test('instance changes update only endpoints, unless an extension or a DNS cluster is involved', async (context) => {
   const datacenters = await federation(['dc1'])
@@ -22,23 +22,23 @@ test('instance changes update only endpoints, unless an extension or a DNS clust
   await registerSidecar(datacenter, 'api', { port: 1 })
   await registerSidecar(datacenter, 'db', { port: 2 })
   await registerSidecar(datacenter, 'web', { upstreams: ['api', 'db'] })
-  const messages = await MessageWriter.load()
+  const messages = await EnvoyMessageCodec.load()
   const onProblem = () => assert.fail('unexpected problem')
   const whole = (proxyConfig: ProxyConfig) =>
-    resourcesFor(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
+    renderDesiredResources(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
   const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
 
   const first = await next()
   const { endpoints, ...others } = whole(first.proxyConfig)
   const before = { proxyConfig: first.proxyConfig, endpoints }
   const [second] = await Promise.all([next(first.hash), check(datacenter, 'api', 'critical')])
-  const now = endpointsOnlyUpdate(second.proxyConfig, before)
+  const now = tryEndpointsOnlyUpdate(second.proxyConfig, before)
   assert.notDeepEqual(now, endpoints)
   assert.deepEqual({ ...others, endpoints: now }, whole(second.proxyConfig))
 
   // An extension has modified the endpoints.
   const changed = { proxyConfig: first.proxyConfig, endpoints: endpoints.map((each) => ({ ...each })) }
-  assert.equal(endpointsOnlyUpdate(second.proxyConfig, changed), undefined)
+  assert.equal(tryEndpointsOnlyUpdate(second.proxyConfig, changed), undefined)
 
   // A hostname requires a DNS cluster.
   const named = datacenter.state.write((tx) => {
@@ -47,5 +47,5 @@ test('instance changes update only endpoints, unless an extension or a DNS clust
   })
   const [third] = await Promise.all([next(second.hash), named])
   const known = { proxyConfig: second.proxyConfig, endpoints: whole(second.proxyConfig).endpoints }
-  assert.equal(endpointsOnlyUpdate(third.proxyConfig, known), undefined)
+  assert.equal(tryEndpointsOnlyUpdate(third.proxyConfig, known), undefined)
 })

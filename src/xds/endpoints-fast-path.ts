@@ -3,7 +3,7 @@
  * other resources are not regenerated.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
 import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
@@ -21,7 +21,7 @@ export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
  * @returns undefined if anything else differs. Also undefined if user configuration, such as an extension, had modified
  *   one of the affected EDS resources.
  */
-export function endpointsOnlyUpdate(
+export function tryEndpointsOnlyUpdate(
   proxyConfig: ProxyConfig,
   before: RenderedEndpoints,
 ): ProxyResources['endpoints'] | undefined {
@@ -49,7 +49,7 @@ export function endpointsOnlyUpdate(
 }
 
 /** Whether the inputs of outlier detection are unchanged, memoized by the old and the new version of a cluster. */
-const sameOutlierInputs = new IdentityMemo<boolean>()
+const sameOutlierInputs = new ObjectIdentityMemo<boolean>()
 
 /** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */
 function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluster, now: ResolvedCluster): boolean {
@@ -66,7 +66,7 @@ function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluste
 type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment])[]
 
 /** Memoized by the old and the new version of a cluster, which many proxies share. */
-const replacements = new IdentityMemo<Replacements | undefined>()
+const replacements = new ObjectIdentityMemo<Replacements | undefined>()
 
 function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
   const withoutEndpoints = ({ Targets, ...cluster }: ResolvedCluster) => [

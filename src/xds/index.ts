@@ -3,11 +3,11 @@
  */
 
 export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
-export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-creation.ts'
-export { isInjectableToken, loginSecret, type ProxyLogin } from './bootstrap/login.ts'
+export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation.ts'
+export { bearerTokenSdsResponse, isValidForCredentialInjector, type ProxyLoginSettings } from './bootstrap/login.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
-export type { DeltaDependencies } from './delta/serve-delta.ts'
-export { DELTA_PATH, loadXdsHandlers } from './on-demand.ts'
+export type { DeltaXdsDependencies } from './delta/serve-delta.ts'
+export { DELTA_ADS_METHOD_PATH, loadXdsHandlers } from './on-demand.ts'
 export type { TelemetryDefaults } from './resources/telemetry.ts'
-export { ACCESS_LOG_PATH, METRICS_PATH } from './traffic/protocol.ts'
+export { STREAM_ACCESS_LOGS_METHOD_PATH, STREAM_METRICS_METHOD_PATH } from './traffic/protocol.ts'
 export { ENVOY_VERSIONS } from './versions.ts'

@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ProxyConfig, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
-import { MessageWriter } from './messages.ts'
+import { EnvoyMessageCodec } from './messages.ts'
 import type { ProxyResources } from './resources/kinds.ts'
-import { resourcesFor } from './resources-for.ts'
-import { withRevocation } from './revocation/revocation.ts'
+import { renderDesiredResources } from './resources-for.ts'
+import { withConnectionRevocation } from './revocation/revocation.ts'
 import { proxyConfigOf, readScenario } from './testing/scenario-fixture.ts'
 
-const messages = await MessageWriter.load()
+const messages = await EnvoyMessageCodec.load()
 const issuer = (Datacenter: string, generation = 1) => {
   const Subject = `CN=${Datacenter}.${generation}`
   return { Datacenter, Subject, CertPEM: Subject }
@@ -23,7 +23,7 @@ const ENFORCED: ProxyIssuerPolicy = {
 function render(config: ProxyConfig, change: Partial<ProxyIssuerPolicy> | null): ProxyResources {
   const withPolicy = withIssuerPolicy(config, change && { ...ENFORCED, ...change })
   const context = { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem: () => assert.fail() }
-  return withRevocation(withPolicy, resourcesFor(withPolicy, context))
+  return withConnectionRevocation(withPolicy, renderDesiredResources(withPolicy, context))
 }
 
 /** Returns the names of the SDS secrets that verify a mesh identity. */

@@ -8,26 +8,31 @@
  */
 import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
 import {
-  checksIssuers,
   httpIssuerFilter,
-  L4_ISSUER_MIN_ENVOY_VERSION,
+  MIN_ENVOY_FOR_L4_ISSUER_CHECK,
   networkIssuerFilters,
+  requiresIssuerCheck,
 } from './resources/issuer-rbac.ts'
 import {
   isMeshTls,
-  issuerSecrets,
   trustAllIssuers,
   trustAllowedCallerIssuers,
+  trustedIssuerSdsSecrets,
   trustUpstreamIssuers,
 } from './resources/issuer-secrets.ts'
 import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
-import { connectionManagerOf, type Manager, mapFilterChains } from './resources/listener-settings.ts'
+import {
+  connectionManagerOf,
+  type HttpConnectionManagerConfig,
+  mapFilterChains,
+} from './resources/listener-settings.ts'
 import { type EnvoyBuild, isVersionAtLeast } from './resources/render-context.ts'
 
 export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources, envoy: EnvoyBuild): ProxyResources {
-  if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !checksIssuers(config.IssuerPolicy)) return resources
+  if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))
+    return resources
   const policy = config.IssuerPolicy
-  const l4 = isVersionAtLeast(envoy.version, L4_ISSUER_MIN_ENVOY_VERSION)
+  const l4 = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)
     ? networkIssuerFilters(config.TrustDomain, policy)
     : []
   const checked = (chain: FilterChain): FilterChain => {
@@ -47,7 +52,7 @@ export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources,
   return {
     ...resources,
     listeners,
-    secrets: [...resources.secrets, ...issuerSecrets(config, policy, resources.clusters)],
+    secrets: [...resources.secrets, ...trustedIssuerSdsSecrets(config, policy, resources.clusters)],
     clusters: resources.clusters.map((cluster) => trustUpstreamIssuers(config, cluster)),
   }
 }
@@ -59,7 +64,7 @@ function withHttpIssuerFilter(filter: Filter, policy: ProxyIssuerPolicy): Filter
   const upgrade_configs = manager.upgrade_configs?.map((upgrade) =>
     upgrade.filters?.length ? { ...upgrade, filters: [first, ...upgrade.filters] } : upgrade,
   )
-  const changed: Manager = {
+  const changed: HttpConnectionManagerConfig = {
     http_filters: [first, ...(manager.http_filters ?? [])],
     ...(upgrade_configs && { upgrade_configs }),
   }

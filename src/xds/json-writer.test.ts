@@ -15,12 +15,12 @@ import {
 } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
-import { JsonWriter } from './json-writer.ts'
+import { JsonToProtobufEncoder } from './json-writer.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
 import { readScenario, SCENARIOS } from './testing/scenario-fixture.ts'
 
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')))
-const writer = new JsonWriter(registry)
+const writer = new JsonToProtobufEncoder(registry)
 
 function assertWritten(type: DescMessage, message: object): void {
   // Field order may differ, and zero values may be omitted.

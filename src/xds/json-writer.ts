@@ -45,7 +45,7 @@ const ANY = 'google.protobuf.Any'
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
 
 /** Encodes messages whose types are in a registry. */
-export class JsonWriter {
+export class JsonToProtobufEncoder {
   readonly #registry: Registry
   /** By message type, then by JSON field name. */
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()

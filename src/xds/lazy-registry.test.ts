@@ -7,7 +7,7 @@ import { createFileRegistry, type DescMessage, fromBinary } from '@bufbuild/prot
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { seededRandom, shuffled } from '#base'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
-import { lazyRegistry } from './lazy-registry.ts'
+import { createLazyProtobufRegistry } from './lazy-registry.ts'
 
 const SET = Buffer.from(DESCRIPTORS, 'base64')
 const ALL = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, SET))].filter((type) => type.kind === 'message')
@@ -15,10 +15,10 @@ const ALL = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, SET))].fi
 const fieldsOf = (type: DescMessage | undefined) =>
   type?.fields.map((field) => [field.name, field.number, field.message?.typeName, field.enum?.typeName])
 
-test('lazyRegistry() resolves every Envoy message in any lookup order, to a single descriptor', () => {
+test('createLazyProtobufRegistry() resolves every Envoy message in any lookup order, to a single descriptor', () => {
   const inner = ALL.filter(({ parent }) => parent !== undefined)
   for (const order of [shuffled(inner, seededRandom(1)), shuffled(ALL, seededRandom(2))]) {
-    const registry = lazyRegistry(SET)
+    const registry = createLazyProtobufRegistry(SET)
     for (const expected of order) {
       const type = registry.getMessage(expected.typeName)
       assert.deepEqual(fieldsOf(type), fieldsOf(expected), expected.typeName)
@@ -29,8 +29,8 @@ test('lazyRegistry() resolves every Envoy message in any lookup order, to a sing
   }
 })
 
-test('lazyRegistry() loads only the dependencies of a message, and nothing for an unknown name', () => {
-  const registry = lazyRegistry(SET)
+test('createLazyProtobufRegistry() loads only the dependencies of a message, and nothing for an unknown name', () => {
+  const registry = createLazyProtobufRegistry(SET)
   for (const name of ['', '.', 'envoy', 'envoy.config.cluster.v3.Nothing', 'a.'.repeat(100_000)]) {
     assert.equal(registry.getMessage(name), undefined)
   }

@@ -6,18 +6,18 @@
 import { createFileRegistry, createMutableRegistry, type DescFile, fromBinary, type Registry } from '@bufbuild/protobuf'
 import { nestedTypes } from '@bufbuild/protobuf/reflect'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
-import { DescriptorNames, DescriptorSet } from '#codec'
+import { FileDescriptorNames, FileDescriptorSet } from '#codec'
 
 /**
  * Creates a registry that parses descriptors on demand.
  * @param set - a FileDescriptorSet that includes all dependencies of its files
  */
-export function lazyRegistry(set: Buffer): Registry {
+export function createLazyProtobufRegistry(set: Buffer): Registry {
   const unread = new Map<string, Uint8Array>()
   /** Maps the full name of each top-level message to the name of the proto file that defines the message. */
   const fileNames = new Map<string, string>()
-  for (const file of DescriptorSet.decode(set).files ?? []) {
-    const { name, packageName, messages } = DescriptorNames.decode(file)
+  for (const file of FileDescriptorSet.decode(set).files ?? []) {
+    const { name, packageName, messages } = FileDescriptorNames.decode(file)
     unread.set(name, file)
     for (const message of messages ?? []) fileNames.set(`${packageName}.${message.name}`, name)
   }

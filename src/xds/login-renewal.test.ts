@@ -3,14 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RENEWAL_LOGIN_META } from '#acl'
+import { TOKEN_RENEWAL_META_KEY } from '#acl'
 import { ManualClock, seededRandom, silentLogger } from '#base'
 import type { ACLLoginRequest } from '#codec'
-import type { Endpoints } from '#endpoints'
+import type { RpcEndpoints } from '#endpoints'
 import type { GrpcCall } from '#net'
-import { loginMetadata } from './bootstrap/login.ts'
+import { loginGrpcMetadata } from './bootstrap/login.ts'
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, TOKEN_METADATA_KEY } from './login-metadata.ts'
-import { LoginRenewal } from './login-renewal.ts'
+import { LoginTokenRenewer } from './login-renewal.ts'
 
 test("a bootstrap's login meta arrives unchanged, and damaged meta never fails the stream or drops the renewal mark", async () => {
   const logins: ACLLoginRequest[] = []
@@ -20,16 +20,16 @@ test("a bootstrap's login meta arrives unchanged, and damaged meta never fails t
       logins.push(request)
       return { SecretID: 'renewed' }
     },
-  } as unknown as Endpoints
-  const renewal = new LoginRenewal({ endpoints, clock: new ManualClock(0, 0), log: silentLogger })
+  } as unknown as RpcEndpoints
+  const renewal = new LoginTokenRenewer({ endpoints, clock: new ManualClock(0, 0), log: silentLogger })
   const random = seededRandom(36)
   const any = <T>(...items: readonly T[]): T => items[random.int(items.length)] as T
-  const text = () => any('pod', 'uid', RENEWAL_LOGIN_META, 'constructor', '', 'a/b', '"\\\n', 'ü😀')
+  const text = () => any('pod', 'uid', TOKEN_RENEWAL_META_KEY, 'constructor', '', 'a/b', '"\\\n', 'ü😀')
   const encoded = (json: string) => Buffer.from(json).toString('base64url')
   for (let round = 0; round < 1_000; round++) {
     const meta = Object.fromEntries(Array.from({ length: random.int(4) }, () => [text(), text()]))
     const metadata = new Map(
-      loginMetadata({ method: 'pods', meta, bearerTokenFile: '' }).map(({ key, value }) => [key, value]),
+      loginGrpcMetadata({ method: 'pods', meta, bearerTokenFile: '' }).map(({ key, value }) => [key, value]),
     )
     const intact = metadata.get(LOGIN_META_METADATA_KEY) ?? ''
     const at = random.int(intact.length)
@@ -48,9 +48,9 @@ test("a bootstrap's login meta arrives unchanged, and damaged meta never fails t
     const token = (await renewal.withValidToken(call)).metadata(TOKEN_METADATA_KEY)
     const Meta = logins.pop()?.Auth?.Meta
     assert.equal(token, Meta ? 'renewed' : 'lost', sent)
-    if (sent === intact) assert.deepEqual(Meta, { ...meta, [RENEWAL_LOGIN_META]: 'true' })
+    if (sent === intact) assert.deepEqual(Meta, { ...meta, [TOKEN_RENEWAL_META_KEY]: 'true' })
     if (!Meta) continue
-    assert.equal(Meta[RENEWAL_LOGIN_META], 'true')
+    assert.equal(Meta[TOKEN_RENEWAL_META_KEY], 'true')
     assert.ok(
       Object.values(Meta).every((value) => typeof value === 'string'),
       sent,

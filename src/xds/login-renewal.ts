@@ -4,10 +4,10 @@
  * new token, which never leaves the server.
  */
 import { createHash } from 'node:crypto'
-import { RENEWAL_LOGIN_META } from '#acl'
-import { type Clock, type Logger, messageOf } from '#base'
+import { TOKEN_RENEWAL_META_KEY } from '#acl'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import { ACLLoginRequest, map, parseGoJson, string } from '#codec'
-import { acl, type Endpoints } from '#endpoints'
+import { acl, type RpcEndpoints } from '#endpoints'
 import { type GrpcCall, RateLimitedLog } from '#net'
 import {
   LOGIN_BEARER_METADATA_KEY,
@@ -33,21 +33,21 @@ interface RecentLogin {
   readonly secret: Promise<string | undefined>
 }
 
-/** The dependencies of `LoginRenewal`. */
-export interface LoginRenewalDependencies {
-  readonly endpoints: Endpoints
+/** The dependencies of `LoginTokenRenewer`. */
+export interface LoginTokenRenewerDependencies {
+  readonly endpoints: RpcEndpoints
   readonly clock: Clock
   readonly log: Logger
 }
 
 /** Obtains a new ACL token for an xDS stream whose token no longer exists. */
-export class LoginRenewal {
-  readonly #dependencies: LoginRenewalDependencies
+export class LoginTokenRenewer {
+  readonly #dependencies: LoginTokenRenewerDependencies
   readonly #warnings: RateLimitedLog
   /** Recent logins, keyed by a hash of the credential, oldest first. */
   readonly #recent = new Map<string, RecentLogin>()
 
-  constructor(dependencies: LoginRenewalDependencies) {
+  constructor(dependencies: LoginTokenRenewerDependencies) {
     this.#dependencies = dependencies
     this.#warnings = new RateLimitedLog(dependencies.log, dependencies.clock)
   }
@@ -97,7 +97,7 @@ export class LoginRenewal {
       const Auth = {
         AuthMethod: call.metadata(LOGIN_METHOD_METADATA_KEY),
         BearerToken: call.metadata(LOGIN_BEARER_METADATA_KEY),
-        Meta: { ...map(string).fromJson(json, 'Meta', { unknownKeys: 'refuse' }), [RENEWAL_LOGIN_META]: 'true' },
+        Meta: { ...map(string).fromJson(json, 'Meta', { unknownKeys: 'refuse' }), [TOKEN_RENEWAL_META_KEY]: 'true' },
       }
       const token = await endpoints.call(acl.login, ACLLoginRequest.of({ Auth }), { remoteAddress })
       log.info("repeated a pod's ACL login, because the token that its Envoy sent is not recognized", {
@@ -106,7 +106,7 @@ export class LoginRenewal {
       })
       return token.SecretID
     } catch (error) {
-      const facts = { from: remoteAddress, error: messageOf(error) }
+      const facts = { from: remoteAddress, error: errorMessageOf(error) }
       this.#warnings.warn(
         remoteAddress,
         "failed to repeat a pod's ACL login after its Envoy sent an unrecognized token",

@@ -16,14 +16,14 @@ import {
 import { reflect } from '@bufbuild/protobuf/reflect'
 import type { EnvoyMessages } from './definitions/types.ts'
 import { xdsError } from './errors.ts'
-import { JsonWriter } from './json-writer.ts'
-import { lazyRegistry } from './lazy-registry.ts'
-import { patch } from './patch.ts'
+import { JsonToProtobufEncoder } from './json-writer.ts'
+import { createLazyProtobufRegistry } from './lazy-registry.ts'
+import { patchMessageField } from './patch.ts'
 
 /** The full name of an Envoy message type. */
-export type MessageName = keyof EnvoyMessages
+export type EnvoyMessageName = keyof EnvoyMessages
 /** An Envoy message in JSON form, by its full name. */
-export type Message<N extends MessageName> = EnvoyMessages[N]
+export type Message<N extends EnvoyMessageName> = EnvoyMessages[N]
 
 /** A google.protobuf.Any in JSON form. */
 export type AnyMessage = { readonly '@type': string; readonly [field: string]: unknown }
@@ -31,32 +31,32 @@ export type AnyMessage = { readonly '@type': string; readonly [field: string]: u
 const TYPE_URL = 'type.googleapis.com/'
 
 /** Returns the type URL of a message type. */
-export const typeUrlOf = (name: MessageName): string => `${TYPE_URL}${name}`
+export const typeUrlOf = (name: EnvoyMessageName): string => `${TYPE_URL}${name}`
 
 /** Wraps a message as an Any. */
-export const typed = <N extends MessageName>(name: N, message: Message<N>): AnyMessage => ({
+export const packAny = <N extends EnvoyMessageName>(name: N, message: Message<N>): AnyMessage => ({
   '@type': typeUrlOf(name),
   ...message,
 })
 
 /** Encodes Envoy messages as protobuf, and parses user-supplied JSON messages. */
-export class MessageWriter {
+export class EnvoyMessageCodec {
   readonly #registry: Registry
-  readonly #writer: JsonWriter
+  readonly #writer: JsonToProtobufEncoder
 
   private constructor(registry: Registry) {
     this.#registry = registry
-    this.#writer = new JsonWriter(registry)
+    this.#writer = new JsonToProtobufEncoder(registry)
   }
 
   /** Loads the descriptors of all messages. */
-  static async load(): Promise<MessageWriter> {
+  static async load(): Promise<EnvoyMessageCodec> {
     const { DESCRIPTORS } = await import('./definitions/descriptors.ts')
-    return new MessageWriter(lazyRegistry(Buffer.from(DESCRIPTORS, 'base64')))
+    return new EnvoyMessageCodec(createLazyProtobufRegistry(Buffer.from(DESCRIPTORS, 'base64')))
   }
 
   /** Encodes a message as protobuf. Throws XDS_MESSAGE_INVALID for an unknown field or invalid value */
-  bytes<N extends MessageName>(name: N, message: Message<N>): Uint8Array {
+  bytes<N extends EnvoyMessageName>(name: N, message: Message<N>): Uint8Array {
     return this.#with(name, (schema) => this.#writer.bytes(schema, message))
   }
 
@@ -65,7 +65,7 @@ export class MessageWriter {
    *
    * @throws XDS_MESSAGE_INVALID
    */
-  decoded<N extends MessageName>(name: N, bytes: Uint8Array): Message<N> {
+  decoded<N extends EnvoyMessageName>(name: N, bytes: Uint8Array): Message<N> {
     return this.#with(name, (schema) => this.#written<N>(schema, fromBinary(schema, bytes)))
   }
 
@@ -75,7 +75,7 @@ export class MessageWriter {
    * @returns the message with the field names from Envoy's documentation
    * @throws XDS_MESSAGE_INVALID
    */
-  read<N extends MessageName>(name: N, text: string): Message<N> {
+  read<N extends EnvoyMessageName>(name: N, text: string): Message<N> {
     return this.#with(name, (schema) => {
       const { '@type': type = typeUrlOf(name), ...message }: Readonly<Record<string, unknown>> = JSON.parse(text)
       if (type !== typeUrlOf(name)) throw new Error(`unexpected type ${JSON.stringify(type)}`)
@@ -90,10 +90,15 @@ export class MessageWriter {
    * @param value - undefined removes the field
    * @throws XDS_MESSAGE_INVALID if the path names no field, or passes through a list, a map or an Any
    */
-  patched<N extends MessageName>(name: N, message: Message<N>, path: readonly string[], value: unknown): Message<N> {
+  patched<N extends EnvoyMessageName>(
+    name: N,
+    message: Message<N>,
+    path: readonly string[],
+    value: unknown,
+  ): Message<N> {
     return this.#with(name, (schema) => {
       const parsed = this.#parsed(schema, message)
-      patch(reflect(schema, parsed), path, value, this.#registry)
+      patchMessageField(reflect(schema, parsed), path, value, this.#registry)
       return this.#written<N>(schema, parsed)
     })
   }
@@ -102,12 +107,12 @@ export class MessageWriter {
     return fromJson(schema, message as JsonValue, { registry: this.#registry })
   }
 
-  #written<N extends MessageName>(schema: DescMessage, message: MessageOfLibrary): Message<N> {
+  #written<N extends EnvoyMessageName>(schema: DescMessage, message: MessageOfLibrary): Message<N> {
     // The cast is safe: the schema and the TypeScript type are generated from the same definition.
     return toJson(schema, message, { registry: this.#registry, useProtoFieldName: true }) as unknown as Message<N>
   }
 
-  #with<T>(name: MessageName, use: (schema: DescMessage) => T): T {
+  #with<T>(name: EnvoyMessageName, use: (schema: DescMessage) => T): T {
     const schema = this.#registry.getMessage(name)
     if (!schema) throw xdsError('XDS_MESSAGE_INVALID', { name, problem: 'unknown message type' })
     try {

@@ -3,7 +3,7 @@
  */
 
 /** The gRPC method for delta xDS (ADS). */
-export const DELTA_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources'
+export const DELTA_ADS_METHOD_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources'
 
 /** Loads the handlers for the gRPC ports. */
 export const loadXdsHandlers = () => import('./handlers.ts')

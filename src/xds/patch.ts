@@ -11,7 +11,12 @@ const ANY = 'google.protobuf.Any'
  *
  * @throws Error if the path names no field, or passes through a list, a map or an Any
  */
-export function patch(message: ReflectMessage, path: readonly string[], value: unknown, registry: Registry): void {
+export function patchMessageField(
+  message: ReflectMessage,
+  path: readonly string[],
+  value: unknown,
+  registry: Registry,
+): void {
   const [name = '', ...rest] = path
   const field = message.fields.find((each) => each.name === name)
   if (!field) throw new Error(`${message.desc.name} has no field ${JSON.stringify(name)}`)
@@ -25,7 +30,7 @@ export function patch(message: ReflectMessage, path: readonly string[], value: u
   if (field.fieldKind !== 'message') throw new Error(`"${name}" has no fields`)
   if (value === undefined && !message.isSet(field)) return
   const inner = message.isSet(field) ? message.get(field) : reflect(field.message)
-  patch(inner as ReflectMessage, rest, value, registry)
+  patchMessageField(inner as ReflectMessage, rest, value, registry)
   message.set(field, inner)
 }
 

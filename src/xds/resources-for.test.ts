@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
-import { typed } from './messages.ts'
+import { packAny } from './messages.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { connectionManagerOf } from './resources/listener-settings.ts'
 import type { EnvoyBuild } from './resources/render-context.ts'
@@ -79,7 +79,7 @@ const managerAt = (listener: Listener) =>
   )[0]
 
 const MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'
-const ROUTER = { name: 'router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) }
+const ROUTER = { name: 'router', typed_config: packAny('envoy.extensions.filters.http.router.v3.Router', {}) }
 const ownListener = (manager: object, more: object = {}) =>
   JSON.stringify({
     name: 'own',

@@ -4,24 +4,24 @@
  *
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { ProxyConfig, SidecarConfig } from '#mesh'
-import { withAdditionalInboundGroups } from './additional-inbound-groups.ts'
+import { mergeInboundPortGroups } from './additional-inbound-groups.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { gatewayExtensionContext, sidecarExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
-import { jsonObject } from './resources/access-logs.ts'
+import { tryParseJsonObject } from './resources/access-logs.ts'
 import { withAlternateSecretPaths, withSafeFileWatches } from './resources/certificate-files.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHybridKeyExchange } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
-import { renderResources } from './resources/render.ts'
+import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
-import { accessLogsOf, defaultTracingOf, type TelemetryDefaults } from './resources/telemetry.ts'
+import { buildDefaultTracing, effectiveAccessLogSettings, type TelemetryDefaults } from './resources/telemetry.ts'
 
 /** Returns the desired resources for an Envoy. */
-export function resourcesFor(
+export function renderDesiredResources(
   proxyConfig: ProxyConfig,
   context: RenderContext,
   telemetry?: TelemetryDefaults,
@@ -29,10 +29,10 @@ export function resourcesFor(
   for (const what of 'Unsupported' in proxyConfig ? proxyConfig.Unsupported : []) {
     context.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
-  const tracer = defaultTracingOf(proxyConfig, telemetry)
+  const tracer = buildDefaultTracing(proxyConfig, telemetry)
   const settings = {
     ...settingsOf(proxyConfig, context),
-    accessLogs: accessLogsOf(proxyConfig, telemetry),
+    accessLogs: effectiveAccessLogSettings(proxyConfig, telemetry),
     meshTracing: tracer?.tracing,
   }
   const resources = withHybridKeyExchange(customized(proxyConfig, settings, context), context.envoy)
@@ -43,7 +43,7 @@ export function resourcesFor(
  * Returns the resources without access logs, tracing and optional extensions, none of which affect security. These
  * resources are the fallback after a NACK, because one of the omitted features may have caused the NACK.
  */
-export function fallbackResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
+export function renderFallbackResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   const settings = {
     accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
     maxHeadersKb: maxHeadersKb(proxyConfig),
@@ -72,7 +72,7 @@ function withUserSettings(
   settings: ListenerSettings,
   context: RenderContext,
 ): ProxyResources {
-  const resources = withSafeFileWatches(renderResources(proxyConfig), context.envoy)
+  const resources = withSafeFileWatches(renderBaseResources(proxyConfig), context.envoy)
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
   if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
   if (proxyConfig.Kind !== 'connect-proxy') {
@@ -80,7 +80,7 @@ function withUserSettings(
   }
   const { publicListener, ...overridden } = withEscapeHatches(proxyConfig, { ...resources, listeners }, context)
   const extended = withExtensions(sidecarExtensionContext(proxyConfig, publicListener), overridden, context)
-  return withAdditionalInboundGroups(proxyConfig, extended, settings, context)
+  return mergeInboundPortGroups(proxyConfig, extended, settings, context)
 }
 
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
@@ -94,7 +94,7 @@ function settingsOf(proxyConfig: ProxyConfig, { messages, onProblem }: RenderCon
   const { AccessLogs, Config } = proxyConfig
   const tracing = Config['envoy_listener_tracing_json']
   const settings = { accessLogs: AccessLogs, maxHeadersKb: maxHeadersKb(proxyConfig) }
-  if (AccessLogs.JSONFormat !== '' && !jsonObject(AccessLogs.JSONFormat)) {
+  if (AccessLogs.JSONFormat !== '' && !tryParseJsonObject(AccessLogs.JSONFormat)) {
     onProblem({
       kind: 'listeners',
       names: [],
@@ -105,7 +105,7 @@ function settingsOf(proxyConfig: ProxyConfig, { messages, onProblem }: RenderCon
   try {
     return { ...settings, tracing: messages.read(TRACING, tracing) }
   } catch (error) {
-    onProblem({ kind: 'listeners', names: [], reason: `envoy_listener_tracing_json: ${messageOf(error)}` })
+    onProblem({ kind: 'listeners', names: [], reason: `envoy_listener_tracing_json: ${errorMessageOf(error)}` })
     return settings
   }
 }

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import type { ResourceKind } from './resources/kinds.ts'
-import { REMOTE_GATEWAY_SETTINGS } from './resources/mesh-gateway.ts'
-import { ADS, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
+import { REMOTE_GATEWAY_CLUSTER_SETTINGS } from './resources/mesh-gateway.ts'
+import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
@@ -37,7 +37,7 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
   }
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
     return resources.map((cluster) =>
-      isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...REMOTE_GATEWAY_SETTINGS } : cluster,
+      isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...REMOTE_GATEWAY_CLUSTER_SETTINGS } : cluster,
     )
   }
   if (scenario.name === 'ingress-http' && kind === 'routes') {
@@ -62,7 +62,7 @@ function withOutboundRds(recorded: Recorded): Recorded {
     if (!value?.route_config || !value.stat_prefix.startsWith('upstream.')) return value
     const { route_config: inline, ...manager } = value
     routes.push({ ...inline, validate_clusters: true })
-    return { ...manager, rds: { config_source: ADS, route_config_name: inline.name } }
+    return { ...manager, rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: inline.name } }
   })
   return { ...recorded, listeners, routes }
 }

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { env } from 'node:process'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '#base'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -32,7 +32,7 @@ const registration = (Service: object) => ({ Node: NODE, Address: LOOPBACK, Serv
 const put = (path: string, body: object) => datacenter.client.expect('PUT', path, { body })
 
 before(async () => {
-  const free = [...(await freePorts(28))]
+  const free = [...(await findFreePorts(28))]
   const next = () => free.pop() ?? 0
   const own = { http: next(), dns: next(), server: next(), serf_lan: next(), serf_wan: next(), grpc: next() }
   ports = {

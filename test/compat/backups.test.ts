@@ -9,7 +9,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { S3mini } from 's3mini'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -39,7 +39,7 @@ const inDirectory = () => readdirSync(at('backups')).filter((name) => name.endsW
 const inBucket = async () => (await bucket.listObjects('/', 'hanse/')) ?? []
 
 async function startSeaweedFs(): Promise<string> {
-  const ports = await freePorts(8)
+  const ports = await findFreePorts(8)
   const credentials = [{ accessKey: S3_KEY.accessKeyId, secretKey: S3_KEY.secretAccessKey }]
   const actions = ['Admin', 'Read', 'Write', 'List']
   writeFileSync(at('s3.json'), JSON.stringify({ identities: [{ name: 'hanse', credentials, actions }] }))

@@ -11,7 +11,7 @@ import { createServer, request, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { HttpClient } from '#client'
 import { IndexedCARoots, IssuedCert } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -69,7 +69,7 @@ export class ChaosWorld {
   }
 
   async start(): Promise<void> {
-    const [gateway = 0] = await freePorts(1)
+    const [gateway = 0] = await findFreePorts(1)
     const dc1 = await this.#datacenter('dc1')
     const dc2 = await this.#datacenter('dc2', [`${LOOPBACK}:${gateway}`])
     this.#datacenters = [dc1, dc2]
@@ -84,7 +84,7 @@ export class ChaosWorld {
     ]) {
       await dc1.client.expect('PUT', '/v1/config', { body })
     }
-    const [webApi = 0, shopApi = 0, apiWeb = 0] = await freePorts(3)
+    const [webApi = 0, shopApi = 0, apiWeb = 0] = await findFreePorts(3)
     this.#ports.set('web api', webApi).set('shop api', shopApi).set('api web', apiWeb)
     const to = (DestinationName: string, Datacenter: string, LocalBindPort: number) => [
       { DestinationName, Datacenter, LocalBindPort },
@@ -106,13 +106,13 @@ export class ChaosWorld {
   }
 
   async #datacenter(name: string, primaryGateways?: readonly string[]): Promise<Datacenter> {
-    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
     const ports = { http, dns, server, serf_lan, serf_wan, grpc }
     return this.#bed.make({ name, ports, ...(primaryGateways ? { primaryGateways } : {}) })
   }
 
   async #startEnvoy(datacenter: Datacenter, id: string, port: number, ...words: readonly string[]): Promise<Proxy> {
-    const [adminPort = 0] = await freePorts(1)
+    const [adminPort = 0] = await findFreePorts(1)
     const at = ['-http-addr', `${LOOPBACK}:${datacenter.ports.http}`, '-admin-bind', `${LOOPBACK}:${adminPort}`]
     const command = [HANSE, 'connect', 'envoy', '-envoy-binary', ENVOY, ...at, ...words]
     const name = `Envoy of ${id} in ${datacenter.name}`
@@ -126,7 +126,7 @@ export class ChaosWorld {
   }
 
   async #startGateway(datacenter: Datacenter, wanted?: number): Promise<Proxy> {
-    const port = wanted ?? (await freePorts(1))[0] ?? 0
+    const port = wanted ?? (await findFreePorts(1))[0] ?? 0
     const id = `gateway-${++this.#gatewaysMade}`
     const words = ['-gateway=mesh', '-register', '-expose-servers', '-proxy-id', id]
     const made = await this.#startEnvoy(datacenter, id, port, ...words, '-address', `${LOOPBACK}:${port}`)
@@ -153,7 +153,7 @@ export class ChaosWorld {
   async addInstance(instance: Instance): Promise<void> {
     const { id, service, datacenter, upstreams: Upstreams } = instance
     const applicationPort = this.#applicationPort ?? (await this.#startApplication(id))
-    const [Port = 0] = await freePorts(1)
+    const [Port = 0] = await findFreePorts(1)
     const Checks = [{ Name: 'Sidecar Listening', TCP: `${LOOPBACK}:${Port}`, Interval: '1s' }]
     const Connect = { SidecarService: { Port, Proxy: { Upstreams }, Checks } }
     const body = { ID: id, Name: service, Address: LOOPBACK, Port: applicationPort, Connect }

@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -46,7 +46,7 @@ async function serve(text: string): Promise<{ server: Server; port: number }> {
 }
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await freePorts(14)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await findFreePorts(14)
   const [named = 0, web = 0, api = 0, upstream = 0, webAdmin = 0, apiAdmin = 0, gateway = 0, gatewayAdmin = 0] = more
   at = { named, web, api, upstream, webAdmin, apiAdmin, gateway, gatewayAdmin }
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc }, token: TOKEN })

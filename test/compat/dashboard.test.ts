@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { HttpClient } from '#client'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import { type Dashboard, readDashboard } from '../support/grafana.ts'
 import { HANSE, type Program, Programs } from '../support/programs.ts'
@@ -43,7 +43,7 @@ const scrape = (job: string, path: string, ports: readonly number[]) => ({
 })
 
 async function startPrometheus(): Promise<void> {
-  const [port = 0] = await freePorts(1)
+  const [port = 0] = await findFreePorts(1)
   const folder = join(root, 'prometheus')
   const config = join(folder, 'prometheus.json')
   mkdirSync(folder)
@@ -94,7 +94,7 @@ before(async () => {
   const [primary] = datacenters
   const api = `${LOOPBACK}:${primary?.ports.http}`
   // Add a built-in gateway, whose traffic the servers report. Envoy exports its own metrics.
-  const [gateway] = await freePorts(1)
+  const [gateway] = await findFreePorts(1)
   const words = ['connect', 'proxy', '-gateway=mesh', '-register', '-expose-servers', '-proxy-id', 'built-in']
   programs.start('gateway', [HANSE, ...words, '-address', `${LOOPBACK}:${gateway}`, '-http-addr', api])
   // The other datacenter's service stays TCP.

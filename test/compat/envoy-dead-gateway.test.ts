@@ -8,7 +8,7 @@ import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { startService } from '../support/envoy-service.ts'
@@ -29,7 +29,7 @@ let upstream = 0
 let gateway = 0
 
 async function datacenterAt(name: string, primaryGateways: readonly string[] = []): Promise<Datacenter> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   return bed.make({ name, ports, ...(primaryGateways.length > 0 ? { primaryGateways } : {}) })
 }
@@ -50,7 +50,7 @@ async function ask(path = '/'): Promise<string> {
 }
 
 before(async () => {
-  const [first = 0, sidecar = 0, web = 0, ...more] = await freePorts(5)
+  const [first = 0, sidecar = 0, web = 0, ...more] = await findFreePorts(5)
   ;[upstream = 0, gateway = 0] = more
   dc1 = await datacenterAt('dc1')
   dc2 = await datacenterAt('dc2', [`${LOOPBACK}:${first}`])

@@ -8,7 +8,7 @@ import { connect, createServer as createTcpServer } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { ACLToken, IndexedCARoots, TrafficSummary } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -25,7 +25,7 @@ const put = (path: string, body: object) => datacenter.client.expect('PUT', path
 const write = (Kind: string, Name: string, body: object) => put('/v1/config', { Kind, Name, ...body })
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const tokens = { initial_management: MANAGEMENT, agent: MANAGEMENT }
   datacenter = await bed.make({
     ...{ name: 'dc1', token: MANAGEMENT, ports: { http, dns, server, serf_lan, serf_wan, grpc } },
@@ -103,7 +103,7 @@ describe('Envoy reports denials', { concurrency: true }, () => {
 
     test(`the ${version}est, as a terminating gateway`, async () => {
       const [exit = '', legacy = ''] = named('exit', 'legacy')
-      const [Port = 0] = await freePorts(1)
+      const [Port = 0] = await findFreePorts(1)
       const Service = { Service: legacy, Port: ports.http }
       await put('/v1/catalog/register', { Node: 'external', Address: LOOPBACK, Service })
       await write('service-defaults', legacy, { Protocol: 'http' })
@@ -122,7 +122,7 @@ describe('Envoy reports denials', { concurrency: true }, () => {
 
     test(`the ${version}est, as a transparent proxy`, async () => {
       const [client = ''] = named('client')
-      const [Port = 0, OutboundListenerPort = 0] = await freePorts(2)
+      const [Port = 0, OutboundListenerPort = 0] = await findFreePorts(2)
       const transparent = { Mode: 'transparent', TransparentProxy: { OutboundListenerPort } }
       const proxy = { DestinationServiceName: client, LocalServicePort: 1, ...transparent }
       await put('/v1/agent/service/register', { Kind: 'connect-proxy', Name: `${client}-proxy`, Port, Proxy: proxy })

@@ -19,8 +19,8 @@ import {
   createServer as createTlsServer,
   type TLSSocket,
 } from 'node:tls'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
-import { freePorts } from '#local'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -36,12 +36,12 @@ let envoy: Envoy
 let ports: Record<'http' | 'https' | 'mutual' | 'lenient' | 'late' | 'tcp', number>
 
 const [ca, otherCa] = ['one', 'other'].map((commonName) => createCertificateAuthority({ commonName, days: 1 })) as [
-  PemPair,
-  PemPair,
+  PemCertAndKey,
+  PemCertAndKey,
 ]
 const issue = (name: string, by = ca) =>
   createCertificate({ ca: by, commonName: name, dnsNames: [name], days: 1, serverAuth: true, clientAuth: true })
-const asOptions = ({ certPem, keyPem }: PemPair) => ({ cert: certPem, key: keyPem })
+const asOptions = ({ certPem, keyPem }: PemCertAndKey) => ({ cert: certPem, key: keyPem })
 const lateMount = () => join(bed.root, 'late')
 
 /** The requests that the applications have received, as `<application> <URL>`. */
@@ -209,7 +209,7 @@ function gatewayRecord(): object {
 }
 
 /** Replaces the files of the late certificate as the kubelet does, and then links to them. */
-function mountLate(version: string, pair?: PemPair): void {
+function mountLate(version: string, pair?: PemCertAndKey): void {
   mkdirSync(join(lateMount(), version), { recursive: true })
   if (pair) writeFileSync(join(lateMount(), version, 'tls.crt'), pair.certPem)
   if (pair) writeFileSync(join(lateMount(), version, 'tls.key'), pair.keyPem)
@@ -253,7 +253,7 @@ async function askHttp2(socket: Socket, sent: Record<string, string>) {
 }
 
 before(async () => {
-  const free = [...(await freePorts(13))]
+  const free = [...(await findFreePorts(13))]
   const next = () => free.pop() ?? 0
   ports = { http: next(), https: next(), mutual: next(), lenient: next(), late: next(), tcp: next() }
   const own = { http: next(), dns: next(), server: next(), serf_lan: next(), serf_wan: next(), grpc: next() }

@@ -9,8 +9,8 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '#base'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -33,7 +33,7 @@ let first: Envoy
 const upstreams = new Map<string, number>()
 
 async function datacenterAt(name: string, primaryGateways?: readonly string[]): Promise<Datacenter> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   return bed.make({ name, ports, ...(primaryGateways ? { primaryGateways } : {}) })
 }
@@ -99,7 +99,7 @@ class Callers {
         if (failing) this.failures.push({ service, reason: failing.reason, ms: performance.now() - failing.sinceMs })
         failing = undefined
       } catch (error) {
-        failing ??= { sinceMs: startedMs, reason: messageOf(error) }
+        failing ??= { sinceMs: startedMs, reason: errorMessageOf(error) }
       }
       await delay(10)
     }
@@ -124,7 +124,7 @@ class Callers {
 
 before(async () => {
   names = await serveNames()
-  const [port = 0, second = 0, ...more] = await freePorts(8)
+  const [port = 0, second = 0, ...more] = await findFreePorts(8)
   gatewayPort = second
   dc1 = await datacenterAt('dc1')
   dc2 = await datacenterAt('dc2', [`${LOOPBACK}:${port}`])

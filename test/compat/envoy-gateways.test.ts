@@ -9,7 +9,7 @@ import { createServer, request, type Server } from 'node:http'
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -64,7 +64,7 @@ const intend = (Name: string, source: string, Action: string) =>
   write({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action }] })
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await freePorts(15)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await findFreePorts(15)
   const [sidecar = 0, exit = 0, ready = 0, other = 0] = more.splice(0, 4)
   ;[ingress = 0, api = 0, outside = 0, queried = 0, stored = 0] = more
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })

@@ -13,9 +13,9 @@ import { Agent, request } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { PROXIES } from '#client'
+import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { IndexedCARoots } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -69,13 +69,13 @@ async function call(service: string, agent = newAgent()): Promise<number | 'clos
 const gets = (service: string, status: number | 'closed') =>
   eventually(`${service} is ${status}`, async () => assert.equal(await call(service), status))
 
-const proxies = async () => (await datacenter.client.get(PROXIES)).Proxies ?? []
+const proxies = async () => (await datacenter.client.get(CONNECTED_PROXIES_RESOURCE)).Proxies ?? []
 const refusals = async () => (await proxies()).flatMap(({ Refusals }) => Refusals ?? []).map(({ Reason }) => Reason)
 const stat = async (name: string) =>
   Number(/: (\d+)/.exec(String((await envoy.admin.request('GET', `/stats?filter=${name}$`)).body))?.[1])
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, gateway = 0] = await freePorts(7)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, gateway = 0] = await findFreePorts(7)
   port = gateway
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()

@@ -10,7 +10,7 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect, type TLSSocket } from 'node:tls'
 import { IndexedCARoots } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf, startService } from '../support/envoy-service.ts'
@@ -31,7 +31,7 @@ const agents: Agent[] = []
 const sockets: TLSSocket[] = []
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
@@ -151,7 +151,7 @@ async function startExit(Name: string, services: readonly string[]) {
     await client.expect('PUT', '/v1/catalog/register', { body: { Node: 'far', Address: LOOPBACK, Service } })
   }
   await write({ Kind: 'terminating-gateway', Name, Services: services.map((name) => ({ Name: name })) })
-  const [Port = 0] = await freePorts(1)
+  const [Port = 0] = await findFreePorts(1)
   const body = { Kind: 'terminating-gateway', Name, Address: LOOPBACK, Port }
   await client.expect('PUT', '/v1/agent/service/register', { body })
   const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name })

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
 import { HttpClient, nonNullList } from '#client'
 import { ACLTokenListStub } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -29,7 +29,7 @@ async function runningPod(
 ) {
   const bed = new TestBed()
   context.after(() => bed.stop())
-  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, adminPort = 0, Port = 0] = await freePorts(7)
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, adminPort = 0, Port = 0] = await findFreePorts(7)
   const servers = await testServers(context, {
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
     ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },

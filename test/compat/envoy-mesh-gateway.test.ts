@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -13,7 +13,7 @@ const bed = new TestBed()
 after(() => bed.stop())
 
 async function datacenterAt(name: string, primaryGateways?: readonly string[]): Promise<Datacenter> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   return bed.make({ name, ports, ...(primaryGateways ? { primaryGateways } : {}) })
 }
@@ -32,7 +32,7 @@ async function startGateway(datacenter: Datacenter, port: number): Promise<Envoy
 }
 
 test('servers federate through Envoy gateways, which get their configuration before the federation exists', async () => {
-  const [first = 0, second = 0] = await freePorts(2)
+  const [first = 0, second = 0] = await findFreePorts(2)
   const dc1 = await datacenterAt('dc1')
   const dc2 = await datacenterAt('dc2', [`127.0.0.1:${first}`])
   for (const datacenter of [dc1, dc2]) datacenter.startServer()

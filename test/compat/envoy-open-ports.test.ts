@@ -15,7 +15,7 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -43,7 +43,7 @@ async function ask(port: number, path: string): Promise<string> {
 }
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await freePorts(10)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await findFreePorts(10)
   const [inbound = 0] = more
   ready = more[1] ?? 0
   exposed = more[2] ?? 0

@@ -13,7 +13,7 @@ import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -50,7 +50,7 @@ async function ask(port: number, path: string, options: object = {}): Promise<st
 }
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
@@ -74,7 +74,7 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
     const at = (target: string) => ports.get(target) ?? 0
 
     before(async () => {
-      const free = [...(await freePorts(20))]
+      const free = [...(await findFreePorts(20))]
       ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
       const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
       await listening(createServer(application), app)

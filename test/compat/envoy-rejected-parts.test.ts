@@ -9,11 +9,11 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { after, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { serveGrpc } from '#net'
-import { DELTA_PATH } from '#xds'
+import { DELTA_ADS_METHOD_PATH } from '#xds'
 import {
-  addressOf,
+  buildEnvoyAddress,
   FedStream,
   type FilterChain,
   httpConnectionManager,
@@ -54,11 +54,11 @@ for (const [name, binary] of [
   ['oldest', OLD_ENVOY],
 ] as const) {
   test(`only the invalid parts are closed, at startup and on updates: the ${name} Envoy`, async (context) => {
-    const [port = 0] = await freePorts(1)
+    const [port = 0] = await findFreePorts(1)
     const fed = await FedStream.load()
     const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[], fields: RouteConfiguration = {}) => {
       const listener = {
-        ...{ name: 'shared', address: addressOf({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
+        ...{ name: 'shared', address: buildEnvoyAddress({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
         default_filter_chain: {
           filters: [httpConnectionManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })],
         },
@@ -68,7 +68,7 @@ for (const [name, binary] of [
     const server = createServer((socket) =>
       serveGrpc(socket, (call) => fed.serve(call), {
         remote: { address: LOOPBACK, port: 0 },
-        streamed: new Set([DELTA_PATH]),
+        streamed: new Set([DELTA_ADS_METHOD_PATH]),
       }),
     )
     await once(server.listen(0, LOOPBACK), 'listening')

@@ -8,8 +8,8 @@ import { createServer as createHttp2Server, connect as http2Connect } from 'node
 import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
-import { freePorts } from '#local'
-import { HEADLESS_SERVICE_CONFIG, LOCAL_FALLBACK_ADDRESS_CONFIG } from '#mesh'
+import { findFreePorts } from '#local'
+import { HEADLESS_SERVICE_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -22,7 +22,7 @@ let datacenter: Datacenter
 const ports = { one: 0, two: 0, three: 0, database: 0, grpc: 0, websocket: 0 }
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
@@ -207,7 +207,7 @@ for (const [version, binary] of [
         createTcpServer((socket) => void socket.write(GREETING)),
         '127.0.0.2',
       )
-      const proxy = { Config: { [LOCAL_FALLBACK_ADDRESS_CONFIG]: '127.0.0.2' } }
+      const proxy = { Config: { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: '127.0.0.2' } }
       await pod.register(
         { name: cache, port: ports.database },
         { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }], proxy },
@@ -221,7 +221,7 @@ for (const [version, binary] of [
     test('a deny for a service also closes the headless Service on its port, unless that has an intention', async () => {
       const [redis = '', headless = '', other = ''] = named('redis', 'redis-headless', 'redis-other')
       const port = ports.database
-      const proxy = { Config: { [HEADLESS_SERVICE_CONFIG]: true } }
+      const proxy = { Config: { [HEADLESS_SERVICE_CONFIG_KEY]: true } }
       await pod.register({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
       const [denied, kept] = [await greeted(headless), await greeted(other)]
       await intend(redis, { Action: 'deny' })
@@ -259,9 +259,9 @@ for (const [version, binary] of [
 
     test('Envoy tries the fallback address if the application refuses the local address', async () => {
       const [api = '', shop = ''] = named('local', 'bound')
-      const [ListenerPort = 0] = await freePorts(1)
+      const [ListenerPort = 0] = await findFreePorts(1)
       const bound = await responder('bound', '127.0.0.2')
-      const Config = { [LOCAL_FALLBACK_ADDRESS_CONFIG]: '127.0.0.2' }
+      const Config = { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: '127.0.0.2' }
       const Expose = { Paths: [{ Path: '/live', ListenerPort, LocalPathPort: bound }] }
       await pod.register(
         { name: api, ...httpPort(bound), proxy: { Config, Expose } },

@@ -7,7 +7,7 @@ import { createServer, request } from 'node:http'
 import { createServer as createHttp2Server } from 'node:http2'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -45,7 +45,7 @@ const writeDefaults = (entry: object) =>
   })
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await freePorts(12)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await findFreePorts(12)
   const [otlp, app, apiPort, webPort] = more
   ;[upstream = 0, exposed = 0] = more.slice(4)
   await once(collector.listen(otlp, LOOPBACK), 'listening')

@@ -10,8 +10,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '#client'
 import { ACLToken, IssuedCert, ProxyDefaults } from '#codec'
-import { freePorts } from '#local'
-import { computeTrafficStats, mergeEdgeCounters, windowBounds } from '#traffic'
+import { findFreePorts } from '#local'
+import { alignQueryWindow, computeTrafficStats, mergeEdgeCounters } from '#traffic'
 import { buildBootstrap } from '#xds'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -31,10 +31,10 @@ async function startMesh(context: TestContext) {
     bootstrap_expect: 2,
     gossip_lan: {},
   })
-  const grpcPorts = await freePorts(2)
+  const grpcPorts = await findFreePorts(2)
   const started: TestServer[] = []
   for (const [index, grpc] of grpcPorts.entries()) {
-    const [http, server, serf_lan, serf_wan] = await freePorts(4)
+    const [http, server, serf_lan, serf_wan] = await findFreePorts(4)
     const ports = { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
     started.push(await servers.start(`s${index}`, { ports }))
   }
@@ -63,7 +63,7 @@ async function startMesh(context: TestContext) {
   }
   /** Returns the figures of a service's calls, by callee. */
   const callsOf = (service: string) => {
-    const bounds = windowBounds(Date.now(), WINDOW_MS)
+    const bounds = alignQueryWindow(Date.now(), WINDOW_MS)
     const tallies = started.flatMap(
       ({ agent }) => agent.core.traffic!.read(bounds, ({ Source }) => Source === service).tallies,
     )
@@ -82,7 +82,7 @@ async function startCaller(
 ) {
   const bed = new TestBed()
   context.after(() => bed.stop())
-  const [Port, adminPort = 0, ...ports] = await freePorts(2 + UPSTREAMS.length)
+  const [Port, adminPort = 0, ...ports] = await findFreePorts(2 + UPSTREAMS.length)
   const proxyId = `${service}-sidecar-proxy`
   const Upstreams = UPSTREAMS.map((DestinationName, index) => ({ DestinationName, LocalBindPort: ports[index] }))
   const Service = {

@@ -10,7 +10,7 @@ import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -114,12 +114,12 @@ const httpRoute = (...Rules: readonly object[]) =>
   write('http-route', 'api', { Parents: [{ Kind: 'api-gateway', Name: 'gateway' }], Rules })
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
   const entries = [...HOPS, ...OTHERS, 'twin' as const]
-  const [sidecar, ingress, gateway, ...free] = await freePorts(3 + entries.length)
+  const [sidecar, ingress, gateway, ...free] = await findFreePorts(3 + entries.length)
   for (const [index, entry] of entries.entries()) ports.set(entry, free[index]!)
 
   await write('proxy-defaults', 'global', { Config: { protocol: 'http' } })
@@ -400,7 +400,7 @@ test("each service of an API gateway's rule keeps its own filters", async (conte
 })
 
 test('a terminating gateway applies timeouts and hash policies and ejects a broken instance, when other services share its port', async () => {
-  const [Port] = await freePorts(1)
+  const [Port] = await findFreePorts(1)
   await startInstance('legacy', 'legacy-a', 'external')
   await startInstance('legacy', 'legacy-b', 'external')
   // Envoy sees this port as the original destination port of every connection to the transparent listener.

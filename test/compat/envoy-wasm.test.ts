@@ -11,7 +11,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { OLD_ENVOY } from '../support/envoy.ts'
 import { identityOf, startService } from '../support/envoy-service.ts'
@@ -30,7 +30,7 @@ const store = createServer((asked, answer) => answer.end(modules.get(asked.url ?
 let datacenter: Datacenter
 
 before(async () => {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()

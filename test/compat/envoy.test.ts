@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
 import { IndexedCARoots, IssuedCert } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -69,7 +69,7 @@ before(async () => {
   const { Roots } = await datacenter.client.get(ROOTS)
   roots = (Roots ?? []).map((root) => root.RootCert)
   const [web, api] = [await leafOf('web'), await leafOf('api')]
-  const [free = 0] = await freePorts(1)
+  const [free = 0] = await findFreePorts(1)
   port = free
   const folder = join(bed.root, 'envoy')
   mkdirSync(folder)

@@ -10,8 +10,8 @@ import { Agent } from 'node:https'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
-import { createCertificateAuthority, type PemPair } from '#codec'
-import { freePorts } from '#local'
+import { createCertificateAuthority, type PemCertAndKey } from '#codec'
+import { findFreePorts } from '#local'
 import { serviceSpiffeId } from '#mesh'
 import { eventually } from '../support/eventually.ts'
 import {
@@ -39,14 +39,19 @@ const allow = (HTTP: object) => ({ Action: 'allow', HTTP })
 const permit = (...Permissions: readonly object[]) => world.intend([{ Name: 'web', Permissions }])
 const admin = async (id: string, path: string) => String((await world.envoys.get(id)!.admin.request('GET', path)).body)
 
-async function assertStatus(status: number, sent: Request, as: Partial<PemPair> = web, listeners = world.inbound) {
+async function assertStatus(
+  status: number,
+  sent: Request,
+  as: Partial<PemCertAndKey> = web,
+  listeners = world.inbound,
+) {
   for (const to of listeners)
     assert.equal((await send(to, sent, as)).status, status, `${to.name}: ${JSON.stringify(sent)}`)
 }
 
 before(async () => {
   await world.start('allow')
-  const [ingress = 0, api = 0, ...ready] = await freePorts(4)
+  const [ingress = 0, api = 0, ...ready] = await findFreePorts(4)
   const Services = [{ Name: 'api', Hosts: [EDGE_HOST.host] }]
   await world.write({
     Kind: 'ingress-gateway',
@@ -346,7 +351,7 @@ test("a terminating gateway applies the resolver's timeout and load balancer, to
 })
 
 test("Envoy rejects an instance that presents another service's certificate, and keeps its last configuration without a token", async () => {
-  const [Port = 0, toBank = 0, toApi = 0] = await freePorts(3)
+  const [Port = 0, toBank = 0, toApi = 0] = await findFreePorts(3)
   await world.write({ Kind: 'service-defaults', Name: 'bank', Protocol: 'http' })
   await world.registerExternal({
     Kind: 'connect-proxy',

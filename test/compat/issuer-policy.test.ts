@@ -9,16 +9,16 @@ import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect as connectTcp, type Server } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { connect, createServer as createTlsServer, type TLSSocket } from 'node:tls'
-import { keyPem } from '#ca'
+import { privateKeyToPem } from '#ca'
 import {
   createCertificateAuthority,
   encodeMeshSubject,
   FederationMember,
   MeshIssuer,
-  type PemPair,
+  type PemCertAndKey,
   signerFromPem,
 } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { serviceSpiffeId } from '#mesh'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -56,7 +56,7 @@ const respelled = (of: TestIssuer, name: string) => ({
 })
 
 /** What dc3 can sign in order to pass for a service of dc2. */
-const FORGERIES: Readonly<Record<string, PemPair>> = {
+const FORGERIES: Readonly<Record<string, PemCertAndKey>> = {
   'a false datacenter': leafOf(dc3, [id('dc2')]),
   'a false datacenter in upper case': leafOf(dc3, [id('DC2')]),
   'a percent-encoded datacenter': leafOf(dc3, [id('dc2').replace('dc2', '%64c2')]),
@@ -77,7 +77,7 @@ interface Inbound {
   readonly seesIssuer: boolean
 }
 
-function dial({ port, protocol, servername = '' }: Inbound, { certPem, keyPem }: PemPair, session?: Buffer) {
+function dial({ port, protocol, servername = '' }: Inbound, { certPem, keyPem }: PemCertAndKey, session?: Buffer) {
   const options = { host: LOOPBACK, port, servername, cert: certPem, key: keyPem, rejectUnauthorized: false, session }
   return new HeldConnection(connect(options), protocol)
 }
@@ -92,8 +92,12 @@ async function listening(t: TestContext, server: Server): Promise<number> {
 async function startMesh(t: TestContext) {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const [http = 0, rpc = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(21)
-  const ca_config = { cluster_id: CLUSTER_ID, private_key: keyPem(root.signer.key), root_cert: root.signer.certPem }
+  const [http = 0, rpc = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(21)
+  const ca_config = {
+    cluster_id: CLUSTER_ID,
+    private_key: privateKeyToPem(root.signer.key),
+    root_cert: root.signer.certPem,
+  }
   const ports = { http, server: rpc, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
   const servers = await testServers(t, { bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } })
   const { agent, client } = await servers.start('server')
@@ -217,11 +221,11 @@ test('every data plane enforces the issuer policy', async (t) => {
   t.after(() => {
     for (const { socket } of held) socket.destroy()
   })
-  const expect = async (works: boolean, what: string, as: PemPair, listeners: readonly Inbound[] = inbound) => {
+  const expect = async (works: boolean, what: string, as: PemCertAndKey, listeners: readonly Inbound[] = inbound) => {
     for (const to of listeners) assert.equal(await worksOnce(dial(to, as)), works, `${what} at ${to.name}`)
   }
   const soon = (...args: Parameters<typeof expect>) => eventually(args[1], () => expect(...args))
-  const hold = async (as: PemPair, listeners: readonly Inbound[]) => {
+  const hold = async (as: PemCertAndKey, listeners: readonly Inbound[]) => {
     const connections = listeners.map((to) => ({ to, connection: dial(to, as) }))
     held.push(...connections.map(({ connection }) => connection))
     const assertAll = async (works: boolean) => {
@@ -231,7 +235,7 @@ test('every data plane enforces the issuer policy', async (t) => {
     return assertAll
   }
   const callDb = (port: number) => new HeldConnection(connectTcp(port, LOOPBACK), 'tcp')
-  const expectDb = async (works: boolean, what: string, { certPem: cert, keyPem: key }: PemPair) => {
+  const expectDb = async (works: boolean, what: string, { certPem: cert, keyPem: key }: PemCertAndKey) => {
     db.setSecureContext({ cert, key })
     for (const { name, port } of upstreams) {
       // An earlier failure may have ejected the only endpoint for a moment.

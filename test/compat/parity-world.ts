@@ -11,8 +11,8 @@ import { type Agent, createServer, type IncomingHttpHeaders, request, type Serve
 import { request as requestTls } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
-import { freePorts } from '#local'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
+import { findFreePorts } from '#local'
 import { serviceSpiffeId } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -56,7 +56,7 @@ export interface Response {
 }
 
 /** Sends one request: with TLS if `as` is given, even without a certificate in it. */
-export async function send(to: Listener, sent: Request, as?: Partial<PemPair>, agent?: Agent): Promise<Response> {
+export async function send(to: Listener, sent: Request, as?: Partial<PemCertAndKey>, agent?: Agent): Promise<Response> {
   const options = { host: LOOPBACK, port: to.port, ...sent, agent: agent ?? false }
   const outgoing = as ? requestTls({ ...options, ...tlsOptions(to, as) }) : request(options)
   try {
@@ -69,7 +69,7 @@ export async function send(to: Listener, sent: Request, as?: Partial<PemPair>, a
   }
 }
 
-export const tlsOptions = ({ servername = '' }: Listener, { certPem, keyPem }: Partial<PemPair>) => ({
+export const tlsOptions = ({ servername = '' }: Listener, { certPem, keyPem }: Partial<PemCertAndKey>) => ({
   ...{ cert: certPem, key: keyPem, servername },
   rejectUnauthorized: false,
 })
@@ -100,7 +100,7 @@ export class ParityWorld {
 
   async start(defaultPolicy: 'allow' | 'deny'): Promise<void> {
     const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, exit = 0, ...ports] =
-      await freePorts(16)
+      await findFreePorts(16)
     const ca_config = { cluster_id: CLUSTER_ID, private_key: this.#root.keyPem, root_cert: this.#root.certPem }
     this.datacenter = await this.bed.make({
       ...{ name: 'dc1', token: ROOT_TOKEN, ports: { http, dns, server, serf_lan, serf_wan, grpc } },
@@ -194,11 +194,11 @@ export class ParityWorld {
   }
 
   /** A certificate for a URI, by default signed by the mesh's root. */
-  certificate(uri: string, ca = this.#root): PemPair {
+  certificate(uri: string, ca = this.#root): PemCertAndKey {
     return createCertificate({ ca, commonName: 'caller', dnsNames: [], ipAddresses: [], uris: [uri], days: 1 })
   }
 
-  leaf(service: string): PemPair {
+  leaf(service: string): PemCertAndKey {
     return this.certificate(serviceSpiffeId(TRUST_DOMAIN, 'dc1', service))
   }
 
@@ -220,7 +220,7 @@ export class ParityWorld {
 export const serverName = (service: string): string => `${service}.default.dc1.internal.${TRUST_DOMAIN}`
 
 /** Waits until a request gets a status. */
-export const responds = (to: Listener, sent: Request, as: Partial<PemPair> | undefined, status: number) =>
+export const responds = (to: Listener, sent: Request, as: Partial<PemCertAndKey> | undefined, status: number) =>
   eventually(`${to.name} responds to ${sent.path} with ${status}`, async () =>
     assert.equal((await send(to, sent, as)).status, status),
   )

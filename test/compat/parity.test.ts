@@ -10,7 +10,7 @@ import { Agent as TlsAgent } from 'node:https'
 import { after, before, describe, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { type Random, seededRandom } from '#base'
-import type { PemPair } from '#codec'
+import type { PemCertAndKey } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import { rounds } from '../support/long.ts'
 import { type Listener, LOOPBACK, ParityWorld, type Request, send, tlsOptions } from './parity-world.ts'
@@ -211,7 +211,7 @@ async function compareRoutes(world: ParityWorld, cases: Cases, revision: number,
 }
 
 /** Whether each request is denied over HTTP/2. The application speaks HTTP/1.1, so the others get a 5xx. */
-async function deniedOverHttp2(to: Listener, as: PemPair, requests: readonly Request[]): Promise<boolean[]> {
+async function deniedOverHttp2(to: Listener, as: PemCertAndKey, requests: readonly Request[]): Promise<boolean[]> {
   const socket = connectTls({ host: LOOPBACK, port: to.port, ...tlsOptions(to, as) })
   const session = connect('https://api', { createConnection: () => socket }).on('error', () => undefined)
   try {

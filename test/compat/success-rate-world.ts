@@ -19,9 +19,9 @@ import type { TestContext } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { IssuedCert, type TrafficStats } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { fetchSidecarConfig, reportSidecarTraffic, Sidecar } from '#proxy'
-import { computeTrafficStats, mergeEdgeCounters, windowBounds } from '#traffic'
+import { alignQueryWindow, computeTrafficStats, mergeEdgeCounters } from '#traffic'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -182,7 +182,7 @@ function application({ protocol }: Callee, { CertPEM: cert, PrivateKeyPEM: key }
 
 /** Starts everything. The callers' own services deny the action `denied`. */
 export async function startWorld(context: TestContext, callees: readonly Callee[]) {
-  const [http, server, serf_lan, serf_wan, grpc = 0, refusing, ...free] = await freePorts(
+  const [http, server, serf_lan, serf_wan, grpc = 0, refusing, ...free] = await findFreePorts(
     6 + CALLERS.length * (1 + callees.length),
   )
   const ports = { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
@@ -244,7 +244,7 @@ export async function startWorld(context: TestContext, callees: readonly Callee[
     /** Returns the figures of a caller's calls to some services. */
     figures(caller: string, services: readonly string[]): TrafficStats {
       const { tallies } = agent.core.traffic!.read(
-        windowBounds(Date.now(), WINDOW_MS),
+        alignQueryWindow(Date.now(), WINDOW_MS),
         ({ Source, Destination }) => Source === caller && services.includes(Destination),
       )
       return computeTrafficStats(mergeEdgeCounters(tallies), WINDOW_MS)

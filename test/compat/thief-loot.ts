@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { createServer, type TLSSocket } from 'node:tls'
 import { systemClock } from '#base'
-import { decode, encode, FederationTrust, type PemPair, type Struct, signerFromPem, TrustSecret } from '#codec'
+import { decode, encode, FederationTrust, type PemCertAndKey, type Struct, signerFromPem, TrustSecret } from '#codec'
 import { dialTls, RpcConnectionPool, type TlsIdentity } from '#net'
 import { readArchive } from '#snapshot'
 import { StoredSigningCa } from '#state'
@@ -24,7 +24,7 @@ export interface Loot {
   /** The mesh intermediate, with its key. */
   readonly issuer: TestIssuer
   /** The certificate and key that the servers present to other datacenters. */
-  readonly server: PemPair
+  readonly server: PemCertAndKey
   /** The CAs that verify the servers of other datacenters. */
   readonly serverCas: string
   readonly credential: string
@@ -63,7 +63,7 @@ export function possibleTokens(text: string): readonly string[] {
 }
 
 /** Takes the place of a stopped server, and records what other datacenters send to it. */
-export async function listenAsServer({ ports }: Datacenter, { certPem: cert, keyPem: key }: PemPair) {
+export async function listenAsServer({ ports }: Datacenter, { certPem: cert, keyPem: key }: PemCertAndKey) {
   const sockets = new Set<TLSSocket>()
   let received = ''
   const server = createServer({ cert, key, ALPNCallback: ({ protocols }) => protocols[0] }, (socket) => {

@@ -14,7 +14,7 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import type { AddressInfo, Server } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, newCa } from '../support/datacenter.ts'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -35,7 +35,7 @@ async function listening(server: Server): Promise<number> {
 const put = ({ client }: Datacenter, path: string, body: object) => client.expect('PUT', `/v1/${path}`, { body })
 
 async function startDatacenters(bed: TestBed) {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(9)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(9)
   const gateways = { dc1: free[0] ?? 0, dc2: free[1] ?? 0, dc3: free[2] ?? 0 }
   const dc1 = await bed.make({
     ...{ name: 'dc1', token: ROOT_TOKEN, ports: { http, dns, server, serf_lan, serf_wan, grpc } },
@@ -76,7 +76,7 @@ async function configure(dc1: Datacenter): Promise<void> {
 
 /** Registers a service with a sidecar. @returns the local port of each upstream, which is named `service.datacenter` */
 async function register(datacenter: Datacenter, Name: string, application: Server, upstreams: readonly string[] = []) {
-  const [port = 0, ...ports] = await freePorts(1 + upstreams.length)
+  const [port = 0, ...ports] = await findFreePorts(1 + upstreams.length)
   const Upstreams = upstreams.map((upstream, index) => {
     const [DestinationName, Datacenter] = upstream.split('.')
     return { DestinationName, Datacenter, LocalBindPort: ports[index] }

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { connect } from 'node:tls'
-import { keyPem } from '#ca'
+import { privateKeyToPem } from '#ca'
 import {
   ACLToken,
   ACLTokenBatchGetRequest,
@@ -27,14 +27,14 @@ import {
   FederationStateResponse,
   IndexedCARoots,
   IndexedFederationStates,
-  type PemPair,
+  type PemCertAndKey,
   RenewServerCertRequest,
   type Struct,
   string,
   TrustRecordRequest,
 } from '#codec'
 import { serviceSni, serviceSpiffeId } from '#mesh'
-import { PACKET_ALPN } from '#net'
+import { GOSSIP_PACKET_ALPN } from '#net'
 import type { Datacenter } from '../support/datacenter.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually, seconds } from '../support/eventually.ts'
@@ -112,7 +112,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
   const loot = await steal(dc3, join(bed.root, 'dc3'))
   const issuers: TestIssuer[] = [loot.issuer]
   let known = [loot.text, ofDc3.invitation].join('\n')
-  const asServer = (pair: PemPair) => ({ ...pair, caPem: loot.serverCas })
+  const asServer = (pair: PemCertAndKey) => ({ ...pair, caPem: loot.serverCas })
   const serversOf = (datacenter: 'dc1' | 'dc2') => ({ datacenter, gatewayPort: gateways[datacenter] })
   const rpc = <A>(
     method: string,
@@ -123,7 +123,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
   ) => callServer(at, asServer(as), method, [schema, { Token: loot.credential, ...args }])
   const id = (datacenter: string, service: string) => serviceSpiffeId(TrustDomain, datacenter, service)
   /** Connects to a service through the public address of its datacenter's mesh gateway. */
-  const dial = ({ service, datacenter, protocol }: Service, { certPem: cert, keyPem: key }: PemPair) => {
+  const dial = ({ service, datacenter, protocol }: Service, { certPem: cert, keyPem: key }: PemCertAndKey) => {
     const servername = serviceSni(TrustDomain, { service, datacenter, subset: '' })
     const options = { host: LOOPBACK, port: gateways[datacenter], servername, cert, key, rejectUnauthorized: false }
     return new HeldConnection(connect(options), protocol)
@@ -184,7 +184,8 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
     for (const as of forgeries(id('dc2', 'web'))) assert.equal(await dial(DB, as).isGreeted(), false)
   })
 
-  const serve = (server: typeof shop, { certPem: cert, keyPem: key }: PemPair) => server.setSecureContext({ cert, key })
+  const serve = (server: typeof shop, { certPem: cert, keyPem: key }: PemCertAndKey) =>
+    server.setSecureContext({ cert, key })
   const reach = (name: string, works: boolean) =>
     Promise.all(
       [ofApi(name), ofWeb(name)].map(async (port) => {
@@ -212,7 +213,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
     const State = { ...ownState, Datacenter: 'dc2' }
     await assert.rejects(rpc('FederationState.Apply', FederationStateRequest, { Op: 'upsert', State }), onlyDc2)
     assert.equal((await stateOf('dc2'))?.MeshGateways?.[0]?.Service?.Port, gateways.dc2)
-    const meshCa = { certPem: loot.issuer.signer.certPem, keyPem: keyPem(loot.issuer.signer.key) }
+    const meshCa = { certPem: loot.issuer.signer.certPem, keyPem: privateKeyToPem(loot.issuer.signer.key) }
     const names = { commonName: 'server.dc2.consul', dnsNames: ['server.dc2.consul'], ipAddresses: [], uris: [] }
     for (const ca of [ofDc3.ca, meshCa]) {
       const made = createCertificate({ ca, ...names, days: 1, serverAuth: true, clientAuth: true })
@@ -299,7 +300,7 @@ test('a thief with all that dc3 held acts only as dc3, and not at all after the 
     ]
     for (const [name, connection] of mesh) assert.ok(await connection.works(), name)
     const dials = (['dc1', 'dc2'] as const).flatMap((name) =>
-      [RPC_ALPN, PACKET_ALPN].map((alpn) => dialServer(serversOf(name), asServer(loot.server), alpn)),
+      [RPC_ALPN, GOSSIP_PACKET_ALPN].map((alpn) => dialServer(serversOf(name), asServer(loot.server), alpn)),
     )
     const servers = (await Promise.all(dials)).map((socket) => new HeldConnection(socket, 'tcp'))
     await eventually('dc3 is in gossip', async () => (await dc2.wanMembers()).get('server-dc3.dc3') === 1)

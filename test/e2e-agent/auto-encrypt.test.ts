@@ -10,7 +10,12 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { ConnectionOptions } from 'node:tls'
-import { createCertificate, createCertificateAuthority, createCertificateRequest, type RequestOptions } from '#codec'
+import {
+  type CertificateRequestOptions,
+  createCertificate,
+  createCertificateAuthority,
+  createCertificateRequest,
+} from '#codec'
 import { call, openTls, type Value } from '../support/auto-encrypt.ts'
 import { CompanyPki } from '../support/company-ca.ts'
 import { eventually } from '../support/eventually.ts'
@@ -66,7 +71,8 @@ async function tokenWith(name: string, Rules: string): Promise<string> {
   return JSON.parse((await put('/v1/acl/token', { Policies: [{ Name: name }] })).text).SecretID
 }
 
-const request = (names: Partial<RequestOptions>) => createCertificateRequest({ key, uris: [AGENT], ...names })
+const request = (names: Partial<CertificateRequestOptions>) =>
+  createCertificateRequest({ key, uris: [AGENT], ...names })
 
 /** Requests a certificate, as an agent without one does. */
 async function sign(CSR: string, more: { readonly Datacenter?: string; readonly Token?: string } = {}) {
@@ -147,7 +153,7 @@ test('an agent with node:write gets a certificate for its node and the CA roots,
 })
 
 const weak = generateKeyPairSync('rsa', { modulusLength: 1024 }).privateKey
-const REFUSED: readonly (readonly [string, Partial<RequestOptions>, object, RegExp])[] = [
+const REFUSED: readonly (readonly [string, Partial<CertificateRequestOptions>, object, RegExp])[] = [
   ['no token', {}, { Token: '' }, /Permission denied.*node:write/],
   ['an unknown token', {}, { Token: 'none' }, /ACL not found/],
   ['another datacenter', {}, { Datacenter: 'dc2' }, /datacenter "dc2": this server is in datacenter "dc1"/],

@@ -9,7 +9,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { systemClock } from '#base'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import {
   type Finished,
   runProgram,
@@ -231,19 +231,19 @@ const daysAgo = (days: number) => ({
 })
 const NOW = daysAgo(0)
 
-function authority(when = NOW): PemPair {
+function authority(when = NOW): PemCertAndKey {
   return createCertificateAuthority({ days: 3650 }, when)
 }
 
-function certificate(ca: PemPair, when = NOW): PemPair {
+function certificate(ca: PemCertAndKey, when = NOW): PemCertAndKey {
   const dnsNames = ['server.dc1.consul', 's1.server.dc1.consul', 'localhost']
   const commonName = 'server.dc1.consul'
   return createCertificate({ ca, commonName, dnsNames, days: 30, serverAuth: true, clientAuth: true }, when)
 }
 
 interface Identity {
-  readonly ca: PemPair
-  readonly cert: PemPair
+  readonly ca: PemCertAndKey
+  readonly cert: PemCertAndKey
   readonly key?: string
 }
 

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { HttpClient } from '#client'
 import { parseFederationSecret, parseInvitation, renderInvitation } from '#federation'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { newCa } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -63,7 +63,7 @@ test('datacenters join by invitation', async (t) => {
   dc2.startGateway(await bed.address())
   await eventually('dc1 reads dc2', () => dc1.reads('dc2'))
 
-  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0] = await freePorts(4)
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(4)
   const dc3 = new HttpClient({ address: `127.0.0.1:${http}`, token: MANAGEMENT })
   t.after(() => dc3.close())
   let startDc3 = () => start('false', http)
@@ -138,7 +138,10 @@ test('datacenters join by invitation', async (t) => {
     assert.match(await refusal(dc1.client, 'invitation', { Datacenter: 'a.b' }), /the name must be 1 to 64 characters/)
     assert.match(await refusal(dc1.client, 'invitation', { Datacenter: 'dc4', TTL: '48h' }), /at most 24h/)
     assert.match(await refusal(dc3, 'invitation', { Datacenter: 'dc2' }), /Run the command in the primary/)
-    assert.match(await refusal(dc3, 'grant', { Datacenter: 'dc3', ConfigWritePrefixes: [''] }), /Run the command in the primary/)
+    assert.match(
+      await refusal(dc3, 'grant', { Datacenter: 'dc3', ConfigWritePrefixes: [''] }),
+      /Run the command in the primary/,
+    )
     assert.match(await refusal(dc1.client, 'grant', { Datacenter: 'dc2' }), /did not join by invitation/)
     writeFileSync(join(bed.root, 'expired'), expired)
     assert.match(await run('hanse federation join -invitation-file expired -config-dir never', http, 1), /expired at/)

@@ -9,7 +9,7 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -201,7 +201,7 @@ test('services with only their own service tokens can call each other once an in
   app.listen(0, '127.0.0.1')
   await once(app, 'listening')
   t.after(() => app.close())
-  const [upstream = 0, webSidecar = 0, apiSidecar = 0] = await freePorts(3)
+  const [upstream = 0, webSidecar = 0, apiSidecar = 0] = await findFreePorts(3)
   const proxyDefaults = { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } }
   await dc1.client.json('PUT', '/v1/config', { body: proxyDefaults })
   const upstreams = [{ DestinationName: 'api', Datacenter: 'dc2', LocalBindPort: upstream }]

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { HttpClient, TRAFFIC } from '#client'
+import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { eventually } from '../support/eventually.ts'
 import { HANSE, type Program, Programs } from '../support/programs.ts'
 
@@ -38,7 +38,7 @@ test('the demo has HTTP, TCP and denied calls between datacenters', async () => 
   await eventually(
     'the primary shows the traffic',
     async () => {
-      const { Edges } = await operator.get(TRAFFIC)
+      const { Edges } = await operator.get(TRAFFIC_SUMMARY_RESOURCE)
       const figures = (from: string, to: string) =>
         Edges?.find(({ Source, Destination }) => Source === from && Destination === to)?.Figures ??
         assert.fail(`no edge from ${from} to ${to}`)
@@ -59,7 +59,7 @@ test("a sidecar's token cannot report for another service, and bad reports are r
   assert.equal(await report(own, { Samples: [{ ...sample, Source: 'shop-web' }] }), 400)
   assert.equal(await report(own, { Samples: Array(2001).fill(sample) }), 400)
   assert.equal(await report(own, { Samples: [{ Peer: 'x'.repeat(1 << 20) }] }), 413)
-  const { Edges } = await operator.get(TRAFFIC)
+  const { Edges } = await operator.get(TRAFFIC_SUMMARY_RESOURCE)
   assert.equal(
     Edges?.some(({ Destination }) => Destination === 'reported'),
     false,
@@ -67,7 +67,9 @@ test("a sidecar's token cannot report for another service, and bad reports are r
   assert.equal(await report(own, {}), 200)
   assert.equal(await report(own, { Samples: [sample] }), 200)
   await eventually('the own report counts', async () => {
-    const edge = (await operator.get(TRAFFIC)).Edges?.find(({ Destination }) => Destination === 'reported')
+    const edge = (await operator.get(TRAFFIC_SUMMARY_RESOURCE)).Edges?.find(
+      ({ Destination }) => Destination === 'reported',
+    )
     assert.equal(edge?.Source, 'hello-dc1')
   })
 })

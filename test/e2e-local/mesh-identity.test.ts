@@ -7,7 +7,7 @@ import { X509Certificate } from 'node:crypto'
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { IndexedCARoots, type PemPair, splitPem } from '#codec'
+import { IndexedCARoots, type PemCertAndKey, splitPem } from '#codec'
 import { CompanyPki } from '../support/company-ca.ts'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
@@ -83,7 +83,7 @@ async function reissued(datacenters: readonly Datacenter[], change: () => Promis
 }
 
 /** Replaces the files as the kubelet updates a mounted Secret. */
-function mount({ certPem, keyPem }: PemPair): void {
+function mount({ certPem, keyPem }: PemCertAndKey): void {
   const version = join(secret, `..${process.hrtime.bigint()}`)
   mkdirSync(version, { recursive: true })
   writeFileSync(join(version, 'tls.crt'), certPem)
@@ -144,7 +144,7 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   const settings = [...documented.matchAll(/(\w+) += "\/etc\/hanse\/(.+)"/g)]
   const files = Object.fromEntries(settings.map(([, name = '', path = '']) => [name, join(bed.root, path)]))
   const connect = { enabled: true, enable_mesh_gateway_wan_federation: true, ...files }
-  const isActive = async ({ certPem }: PemPair) => {
+  const isActive = async ({ certPem }: PemCertAndKey) => {
     for (const where of [dc1, dc2]) {
       const { Roots, ActiveRootID } = await rootsOf(where)
       assert.equal(Roots?.find(({ ID }) => ID === ActiveRootID)?.RootCert, splitPem(certPem)[0])
@@ -181,6 +181,8 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
 
   // An ordinary rotation must not wait for new files.
   const [rotate = ''] = new Page('docs/trust/identity.md').commands('hanse federation rotate mesh-root')
-  await reissued([dc1, dc2], async () => assert.match(await hanse(dc1, rotate), /only the intermediate CAs are rotated/))
+  await reissued([dc1, dc2], async () =>
+    assert.match(await hanse(dc1, rotate), /only the intermediate CAs are rotated/),
+  )
   await isActive(renewed)
 })

@@ -68,7 +68,8 @@ test('both sides report a gossip key that only the primary has', async () => {
   const dc2 = await secondary({ name: 'dc2', label: 'keyless', gossipKey: undefined })
   await names(dc2, {
     code: 'GOSSIP_KEY_MISSING_HERE',
-    message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1".* has a key, but datacenter "dc2" has none$/,
+    message:
+      /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1".* has a key, but datacenter "dc2" has none$/,
     hint: /set "encrypt" in datacenter "dc2" to the primary's key/,
   })
   await names(encrypted, {

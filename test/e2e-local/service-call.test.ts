@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { Agent, createServer as createHttpServer, type RequestListener, request, type Server } from 'node:http'
 import { createServer as createHttpsServer, type ServerOptions } from 'node:https'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -67,7 +67,7 @@ after(async () => {
 async function serve(where: Datacenter, name: string): Promise<void> {
   const { server, port } = await listen(`${name} in ${where.name}`)
   backends.push(server)
-  const [Port = 0] = await freePorts(1)
+  const [Port = 0] = await findFreePorts(1)
   await where.client.expect('PUT', '/v1/agent/service/register', {
     body: { Name: name, Port: port, Address: LOOPBACK, Connect: { SidecarService: { Port } } },
   })
@@ -76,7 +76,7 @@ async function serve(where: Datacenter, name: string): Promise<void> {
 
 /** Starts a caller whose sidecar has an upstream in another datacenter. @returns the upstream's local port */
 async function startCaller(where: Datacenter, name: string, target: Datacenter, called = 'api'): Promise<number> {
-  const [Port = 0, LocalBindPort = 0] = await freePorts(2)
+  const [Port = 0, LocalBindPort = 0] = await findFreePorts(2)
   const Upstreams = [{ DestinationName: called, Datacenter: target.name, LocalBindPort }]
   await where.client.expect('PUT', '/v1/agent/service/register', {
     body: { Name: name, Port: 9, Address: LOOPBACK, Connect: { SidecarService: { Port, Proxy: { Upstreams } } } },
@@ -165,7 +165,7 @@ test('an L7 intention allows one path and denies others on the same connection',
 test('a named port of a service is reachable through both gateways until it is removed', async () => {
   const [usual, admin] = [await listen('shop'), await listen('admin of shop')]
   backends.push(usual.server, admin.server)
-  const [sidecar = 0, web = 0, whole = 0, named = 0] = await freePorts(4)
+  const [sidecar = 0, web = 0, whole = 0, named = 0] = await findFreePorts(4)
   const register = (where: Datacenter, body: object) =>
     where.client.expect('PUT', '/v1/agent/service/register', { body: { Address: LOOPBACK, ...body } })
   const shop = (Ports: readonly object[]) =>
@@ -256,7 +256,7 @@ test('a service outside of the mesh is called through the terminating gateway of
 })
 
 test('a sidecar that is started before its agent waits for it', async () => {
-  const [port = 0] = await freePorts(1)
+  const [port = 0] = await findFreePorts(1)
   const words = ['connect', 'proxy', '-sidecar-for', 'web', '-http-addr', `${LOOPBACK}:${port}`]
   const sidecar = bed.programs.start('early sidecar', [HANSE, ...words])
   await sidecar.says('waiting for the agent')

@@ -9,7 +9,7 @@ import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { seededRandom } from '#base'
 import { HttpClient } from '#client'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -143,7 +143,7 @@ test('a snapshot moves a datacenter and its CA to a new server, in memory or on 
   const onDisk = await bed.make({ name: 'dc1', label: 'moved' })
   onDisk.startServer()
   await onDisk.ready()
-  const [http = 0, server = 0, serf_lan = 0] = await freePorts(3)
+  const [http = 0, server = 0, serf_lan = 0] = await findFreePorts(3)
   const ports = `ports { http = ${http} server = ${server} serf_lan = ${serf_lan} serf_wan = -1 dns = -1 grpc_tls = -1 }`
   const inMemory = bed.programs.start('server in memory', [HANSE, 'agent', '-dev', '-hcl', ports])
   await inMemory.says('serving: ')

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { createServer, type Server, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { committed, follow, hasErrorCode, loaded, put } from '../../src/store/testing/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -18,7 +18,7 @@ const sockets = new Set<Socket>()
 let refused = ''
 
 before(async () => {
-  const [silentPort, refusedPort] = await freePorts(2)
+  const [silentPort, refusedPort] = await findFreePorts(2)
   refused = `http://127.0.0.1:${refusedPort}`
   silent = createServer((socket) => {
     sockets.add(socket)

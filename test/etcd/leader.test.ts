@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { HttpClient } from '#client'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { etcdBinary } from '../support/etcd.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { HANSE, type Program, Programs } from '../support/programs.ts'
@@ -35,7 +35,7 @@ const start = ({ name, file }: Pick<Server, 'name' | 'file'>) =>
 before(async () => {
   const names = ['s1', 's2', 's3']
   const ports = new Map<string, readonly number[]>()
-  for (const name of names) ports.set(name, await freePorts(6))
+  for (const name of names) ports.set(name, await findFreePorts(6))
   const retryJoin = names.map((name) => `127.0.0.1:${ports.get(name)?.[2]}`)
   for (const name of names) {
     const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, client_port = 0, peer_port = 0] = ports.get(name) ?? []

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import {
   committed,
   content,
@@ -65,11 +65,11 @@ test("at etcd's quota an engine rejects writes with STORE_FULL, still reads, and
         const value = Buffer.alloc(VALUE_BYTES, at)
         // Reuse the same keys, so that history fills etcd.
         const tried = await one.commit({ writes: [{ key: `k/${at % KEYS}`, value }] }).catch((error: unknown) => error)
-        if (codeOf(tried) !== undefined) return tried
+        if (errorCodeOf(tried) !== undefined) return tried
       }
       return undefined
     }
-    assert.equal(codeOf(await fill()), 'STORE_FULL')
+    assert.equal(errorCodeOf(await fill()), 'STORE_FULL')
     const before = await loaded(two)
     assert.equal(before.records.length, KEYS)
     await assert.rejects(two.commit({ writes: [{ key: 'k/0', value: Buffer.alloc(1) }] }), hasErrorCode('STORE_FULL'))

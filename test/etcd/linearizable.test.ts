@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { codeOf, seededRandom } from '#base'
+import { errorCodeOf, seededRandom } from '#base'
 import { EtcdCluster } from '../support/etcd.ts'
 import { rounds } from '../support/long.ts'
 import { compact, leaderOf } from './admin.ts'
@@ -100,7 +100,7 @@ for (const [what, { calls, verdict }] of Object.entries(HISTORIES)) {
 
 /** Maps an error to the outcome of the call. */
 function outcomeOf(error: unknown): Outcome {
-  const code = codeOf(error)
+  const code = errorCodeOf(error)
   if (code === 'STORE_UNREACHABLE') return 'unknown'
   throw error
 }

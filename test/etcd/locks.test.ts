@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf, Metrics, silentLogger, systemClock } from '#base'
+import { errorCodeOf, Metrics, silentLogger, systemClock } from '#base'
 import { DirEntry, HealthCheck, Node, Session } from '#codec'
 import { State, type WriteTx } from '#state'
 import { EtcdCluster } from '../support/etcd.ts'
@@ -36,7 +36,7 @@ async function insist<T>(state: State, work: (tx: WriteTx) => T): Promise<T> {
     try {
       return (await state.write(work)).value
     } catch (error) {
-      if (codeOf(error) === undefined) throw error
+      if (errorCodeOf(error) === undefined) throw error
       await new Promise((resolve) => setTimeout(resolve, 20))
     }
   }

@@ -2,7 +2,7 @@
  * In-memory replica of one engine's data: subscribes to the change stream, and reloads if the stream is lost.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import type { EtcdEngine } from '#store'
 
 const RETRY_MS = 20
@@ -48,7 +48,7 @@ export class Mirror {
       try {
         return await this.#follow()
       } catch (error) {
-        if (codeOf(error) === 'STORE_CLOSED') return
+        if (errorCodeOf(error) === 'STORE_CLOSED') return
         await delay(RETRY_MS)
       }
     }

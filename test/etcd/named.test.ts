@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { etcdBinary } from '../support/etcd.ts'
 import { EtcdDatacenter, makeCa, makeCertificate } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 
 test('servers share an external etcd with TLS, survive its outage, and do not touch foreign data', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4', 's5', 's6'])
-  const [client = 0, admin = 0, peer = 0, nobody = 0] = await freePorts(4)
+  const [client = 0, admin = 0, peer = 0, nobody = 0] = await findFreePorts(4)
   const endpoint = `https://127.0.0.1:${client}`
   const paths = makeCertificate(dc.root, dc.ca, 'etcd.example.com')
   const args = [

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import type { EtcdEngine } from '#store'
 import { committed, follow, hasErrorCode, loaded, put, textOf } from '../../src/store/testing/contract-fixture.ts'
 import { EtcdCluster, type EtcdProcess } from '../support/etcd.ts'
@@ -78,7 +78,7 @@ for (const [what, replace] of Object.entries(OTHERS)) {
       await delay(2_500)
       await assert.rejects(engine.barrier(), hasErrorCode('STORE_OTHER_ETCD'))
       assert.ok(engine.staleMs() > 2_000, `the engine reports a staleness of ${engine.staleMs()} ms`)
-      assert.equal(codeOf(follower.lost), undefined, 'subscribers were told to reload from the wrong etcd')
+      assert.equal(errorCodeOf(follower.lost), undefined, 'subscribers were told to reload from the wrong etcd')
       assert.equal(follower.batches.length, 1, 'subscribers received foreign data')
 
       await member.signal('SIGKILL')
@@ -110,7 +110,7 @@ test('an engine skips an endpoint that belongs to another etcd cluster', async (
     await committed(engine, { writes: [put('a', '1')] })
     await cluster.members[0]?.signal('SIGKILL')
     await assert.rejects(engine.commit({ writes: [put('a', 'astray')] }), (error) =>
-      ['STORE_OTHER_ETCD', 'STORE_UNREACHABLE'].includes(codeOf(error) ?? ''),
+      ['STORE_OTHER_ETCD', 'STORE_UNREACHABLE'].includes(errorCodeOf(error) ?? ''),
     )
     cluster.members[0]?.start()
     await eventually('the engine resumes', () => committed(engine, { writes: [put('a', '2')] }))

@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { leaderOf } from './admin.ts'
@@ -26,7 +26,7 @@ test('Patroni elects a PostgreSQL leader through Hanse, and fails over when the 
   try {
     await leaderOf(cluster)
     servers = await Servers.start(['s1', 's2', 's3'], cluster.endpoints)
-    const ports = await freePorts(4)
+    const ports = await findFreePorts(4)
     for (const [at, name] of ['p1', 'p2'].entries()) {
       nodes.push(
         new Patroni({

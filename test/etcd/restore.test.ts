@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import type { EtcdEngine, KeyValueRecord } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { rounds } from '../support/long.ts'
@@ -69,7 +69,7 @@ test(`${RESTORES} restores are atomic for servers that write and read concurrent
         assert.ok(result.ok, 'a write conflicted with its own retry')
         writes++
       } catch (error) {
-        assert.equal(codeOf(error), 'STORE_REPLACED')
+        assert.equal(errorCodeOf(error), 'STORE_REPLACED')
         refusals++
       }
     }
@@ -86,8 +86,8 @@ test(`${RESTORES} restores are atomic for servers that write and read concurrent
         last = number
       } catch (error) {
         // The data that a load is reading may be garbage-collected.
-        if (codeOf(error) === undefined) throw error
-        assert.ok(['STORE_REPLACED', 'STORE_HISTORY_GONE'].includes(codeOf(error) ?? ''), String(error))
+        if (errorCodeOf(error) === undefined) throw error
+        assert.ok(['STORE_REPLACED', 'STORE_HISTORY_GONE'].includes(errorCodeOf(error) ?? ''), String(error))
       }
     }
   }

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { openEtcd } from '#store'
+import { openEtcdEngine } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { restoreByAnotherServer } from '../support/restore-scenario.ts'
@@ -15,7 +15,7 @@ const cluster = await EtcdCluster.start(1)
 after(() => cluster.stop())
 
 const on = (prefix: string) => (writer: string) =>
-  openEtcd({
+  openEtcdEngine({
     endpoints: cluster.endpoints,
     identity: () => undefined,
     datacenter: 'dc1',

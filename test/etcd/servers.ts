@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Reply, ServerProcess, type Settings, temporaryDirectory } from '../e2e-agent/server-process.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -23,7 +23,7 @@ export class Servers {
   /** Starts a server for each name, and waits until they have a leader. */
   static async start(names: readonly string[], endpoints: readonly string[], more: Settings = {}): Promise<Servers> {
     const servers = new Servers(names)
-    const ports = await freePorts(names.length * 2)
+    const ports = await findFreePorts(names.length * 2)
     const lan = (at: number) => ports[at * 2] ?? 0
     for (const [at, name] of names.entries()) {
       servers.#settings.set(name, {

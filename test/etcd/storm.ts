@@ -13,8 +13,8 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Clock, codeOf, type Logger, messageOf, silentLogger, systemClock, systemRandom } from '#base'
-import { type ChangeBatch, type EtcdEngine, openEtcd } from '#store'
+import { type Clock, errorCodeOf, errorMessageOf, type Logger, silentLogger, systemClock, systemRandom } from '#base'
+import { type ChangeBatch, type EtcdEngine, openEtcdEngine } from '#store'
 import { eventually } from '../support/eventually.ts'
 
 /** Error codes after which the outcome of a write is unknown. */
@@ -53,7 +53,7 @@ export function openEngine(
     ...limits
   }: { readonly log?: Logger | undefined; readonly clock?: Clock; readonly maxReplyBytes?: number } = {},
 ) {
-  return openEtcd({
+  return openEtcdEngine({
     ...limits,
     endpoints,
     identity: () => undefined,
@@ -117,7 +117,7 @@ class Side {
       try {
         return await this.follow()
       } catch (error) {
-        if (codeOf(error) === 'STORE_CLOSED') return
+        if (errorCodeOf(error) === 'STORE_CLOSED') return
         await delay(RETRY_MS)
       }
     }
@@ -201,9 +201,9 @@ export class Storm {
     try {
       return { value: await call() }
     } catch (error) {
-      const code = codeOf(error) ?? 'none'
+      const code = errorCodeOf(error) ?? 'none'
       this.#errors.set(code, (this.#errors.get(code) ?? 0) + 1)
-      if (!this.#allowed.has(code)) this.#faults.push(`${what} failed: ${messageOf(error)}`)
+      if (!this.#allowed.has(code)) this.#faults.push(`${what} failed: ${errorMessageOf(error)}`)
       await delay(RETRY_MS)
       return { code }
     }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Clock, type Logger, silentLogger, systemClock, systemRandom } from '#base'
-import { type Engine, EtcdMaintenance, type KeyValueRecord } from '#store'
+import { EtcdMaintenance, type KeyValueRecord, type StoreEngine } from '#store'
 import { committed, loaded, put } from '../../src/store/testing/contract-fixture.ts'
 import { EtcdCluster, oldEtcd } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -68,7 +68,7 @@ async function lookAfter(t: TestContext, cluster: EtcdCluster, heard: Heard = {}
 /** Reuses the same four keys, so that only the history grows. */
 const large = (at: number) => ({ key: `k/${at % 4}`, value: Buffer.alloc(VALUE_BYTES, at) })
 
-async function fill(engine: Engine): Promise<void> {
+async function fill(engine: StoreEngine): Promise<void> {
   const write = async () => {
     for (let at = 0; ; at++) await committed(engine, { writes: [large(at)] })
   }

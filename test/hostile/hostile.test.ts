@@ -12,9 +12,9 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { createCertificate } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -51,8 +51,8 @@ let calm: Times
 let usualBytes: ReadonlyMap<Program, number>
 
 before(async () => {
-  const [gatewayPort = 0, sidecarPort = 0, callerPort = 0, upstream = 0] = await freePorts(4)
-  const [http = 0, https = 0, dns = 0, rpc = 0, gossip = 0, serf_wan = 0] = await freePorts(6)
+  const [gatewayPort = 0, sidecarPort = 0, callerPort = 0, upstream = 0] = await findFreePorts(4)
+  const [http = 0, https = 0, dns = 0, rpc = 0, gossip = 0, serf_wan = 0] = await findFreePorts(6)
   const file = (name: string) => join(bed.root, 'dc1', name)
   const identity = { ca_file: file('ca.pem'), cert_file: file('cert.pem'), key_file: file('key.pem') }
   dc1 = await bed.make({
@@ -191,7 +191,7 @@ for (const name of Object.keys(ATTACKS)) {
         context.diagnostic(told(borne))
         problems = complaints(borne)
       } catch (error) {
-        problems = [`${messageOf(error)}: ${messageOf(error instanceof Error ? error.cause : undefined)}`]
+        problems = [`${errorMessageOf(error)}: ${errorMessageOf(error instanceof Error ? error.cause : undefined)}`]
       }
       if (problems.length === 0) return
       context.diagnostic(`round ${round}: ${problems.join('; ')}`)

@@ -9,13 +9,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { addServerBlock, buildNodeLocalCorefile } from '#kubernetes'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
 import { testServers } from '../support/servers.ts'
 
 test('CoreDNS serves an expired answer only while the servers are down', async (context) => {
-  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await freePorts(6)
+  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(6)
   const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
   const server = await (await testServers(context)).start('s1', { ports })
   const names = ['idle', 'down', 'polled']
@@ -47,7 +47,7 @@ test('CoreDNS serves an expired answer only while the servers are down', async (
 })
 
 test('the block for NodeLocal DNSCache answers on each address of the cache', async (context) => {
-  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await freePorts(6)
+  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(6)
   const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
   const server = await (await testServers(context)).start('s1', { ports })
   await server.client.expect('PUT', '/v1/agent/service/register', { body: { Name: 'api', Address: '10.1.0.1' } })

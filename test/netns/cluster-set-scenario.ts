@@ -9,7 +9,7 @@ import { createServer } from 'node:http'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
 import { IndexedCARoots, IndexedMultiClusterServices } from '#codec'
-import { endpointSelectionSni } from '#mesh'
+import { sniForEndpointSelector } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { startEnvoy } from '../support/envoy.ts'
 import { identityOf, startService } from '../support/envoy-service.ts'
@@ -120,7 +120,7 @@ async function awaitGateways(service: string, port = ''): Promise<void> {
   const identity = await identityOf(world.dc1, 'redis')
   const gateways = { dc2: [...Object.values(GATEWAY_PORTS), ...DC1_GATEWAYS], dc3: DC1_GATEWAYS }
   for (const [datacenter, ports] of Object.entries(gateways)) {
-    const servername = endpointSelectionSni(TrustDomain, { service, datacenter, subset: '', host: '', port })
+    const servername = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
     for (const gateway of ports) {
       await eventually(`port ${gateway} leads to ${servername}`, async () => {
         const socket = connect({ ...identity, host: '127.0.0.1', port: gateway, servername })

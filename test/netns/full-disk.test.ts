@@ -8,8 +8,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { codeOf, silentLogger, systemClock, systemRandom } from '#base'
-import { openEtcd } from '#store'
+import { errorCodeOf, silentLogger, systemClock, systemRandom } from '#base'
+import { openEtcdEngine } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -38,7 +38,7 @@ test('when etcd runs out of disk, writes fail with an error code, acknowledged w
   if (before === undefined) delete process.env.TMPDIR
   else process.env.TMPDIR = before
   t.after(() => cluster.stop())
-  const engine = await openEtcd({
+  const engine = await openEtcdEngine({
     endpoints: cluster.endpoints,
     identity: () => undefined,
     datacenter: 'dc1',
@@ -61,7 +61,7 @@ test('when etcd runs out of disk, writes fail with an error code, acknowledged w
     }
   }
   t.diagnostic(`rejected after ${answered.length} writes: ${refused}`)
-  assert.ok(['STORE_FULL', 'STORE_UNREACHABLE'].includes(codeOf(refused) ?? ''), String(refused))
+  assert.ok(['STORE_FULL', 'STORE_UNREACHABLE'].includes(errorCodeOf(refused) ?? ''), String(refused))
   assert.ok(answered.length > 10)
 
   mount('-o', 'remount,size=600m')

@@ -12,7 +12,7 @@ import type { Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { createSecureContext, createServer, type TLSSocket } from 'node:tls'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { DEFERRED_CLUSTER_CREATION } from '#xds'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -46,7 +46,7 @@ function redirectClients(): void {
 }
 
 export async function startDatacenter(name: string, gateway: number): Promise<Datacenter> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   const made = await bed.make({ name, ports, ...(name === 'dc1' ? {} : { primaryGateways: ['127.0.0.1:8443'] }) })
   made.startServer()

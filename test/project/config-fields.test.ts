@@ -35,7 +35,7 @@ test('every configuration field is read outside the code that builds and validat
   assert.deepEqual(
     unread.sort(),
     Object.keys(RULES_ONLY),
-    'use the field, or list it as having no effect in config/keys-known.ts',
+    'use the field, or list it as having no effect in config/keys-ignored.ts',
   )
 })
 

@@ -2,7 +2,7 @@
  * Unused setting check: the code must read each configuration field, not only build and validate it.
  *
  * If Hanse accepted a key and silently ignored it, users could not tell that it has no effect. Such keys belong in
- * config/keys-known.ts, which produces a warning.
+ * config/keys-ignored.ts, which produces a warning.
  */
 import type { Tree } from './checkout.ts'
 import { codeOnly } from './source-text.ts'

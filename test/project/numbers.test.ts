@@ -4,7 +4,7 @@
  */
 import { test } from 'node:test'
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
-import { MAX_LEAFS } from '#ca'
+import { MAX_CACHED_LEAF_CERTS } from '#ca'
 import { DEFAULT_QUERY_TIMEOUTS } from '#endpoints'
 import { MAX_PENDING_CONNECTIONS } from '#net'
 import { CONFIG_GRACE_PERIODS_MS } from '#proxy'
@@ -20,7 +20,7 @@ test('the limits page has the current limits for connections, blocking queries, 
     ['| Connections that have not sent a request', count(MAX_PENDING_CONNECTIONS)],
     ['| Wait time of a blocking query', `${DEFAULT_QUERY_TIMEOUTS.maxMs / MINUTE_MS} minutes`],
     ['| Transaction', `${DEFAULT_TXN_MAX_BYTES / 1024} KiB`, count(MAX_TRANSACTION_KEYS)],
-    ['| Cached leaf certificates', count(MAX_LEAFS)],
+    ['| Cached leaf certificates', count(MAX_CACHED_LEAF_CERTS)],
   ])
 })
 

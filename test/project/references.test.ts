@@ -25,7 +25,7 @@ test('annotations are found in accessor calls and constants, and an unknown argu
     const NAME = 'constant'
     const KEY = 'consul.hashicorp.com/key'
     annotations.bool('literal', false)
-    new Annotations(labels).text(NAME)
+    new AnnotationReader(labels).text(NAME)
     annotations.group('meta-')
     for (const size of ['min', 'max']) annotations.int(\`\${size}-size\`, 0)
     annotations.text(computed)`

@@ -7,7 +7,7 @@ import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -42,7 +42,7 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     })
     await once(application, 'listening')
     const { port } = application.address() as AddressInfo
-    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await freePorts(15)
+    const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(15)
     const [toShop = 0, toMail = 0, ingress = 0, edge = 0] = free.splice(0, 4)
     const options = { name: 'dc1', label: release, ports: { http, dns, server, serf_lan, serf_wan, grpc } }
     let datacenter = await bed.make({ ...options, serverProgram: unpackRelease(release, bed.root) })

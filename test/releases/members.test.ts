@@ -51,5 +51,8 @@ test('a secondary whose primary runs an earlier release says why it cannot leave
   const [, dc2] = await mixed(context, 'dc1')
   await preventsEviction(dc2, 'dc1')
   const { status, body } = await dc2.client.request('PUT', '/v1/federation/leave')
-  assert.match(`${status} ${body}`, /^501 .*primary "dc1" does not maintain a list of member datacenters, because .* an earlier release/)
+  assert.match(
+    `${status} ${body}`,
+    /^501 .*primary "dc1" does not maintain a list of member datacenters, because .* an earlier release/,
+  )
 })

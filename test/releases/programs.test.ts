@@ -8,8 +8,8 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, test } from 'node:test'
-import { messageOf } from '#base'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -21,7 +21,7 @@ after(() => bed.stop())
 
 /** Registers a service with a sidecar, and starts the sidecar. */
 async function serve(datacenter: Datacenter, name: string, port: number, upstreams: readonly object[]): Promise<void> {
-  const [sidecarPort] = await freePorts(1)
+  const [sidecarPort] = await findFreePorts(1)
   const sidecar = { Port: sidecarPort, Proxy: { Upstreams: upstreams, MeshGateway: { Mode: 'local' } } }
   const body = { Name: name, Port: port, Address: '127.0.0.1', Connect: { SidecarService: sidecar } }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
@@ -54,7 +54,7 @@ for (const release of RELEASES) {
     await readEachOther([dc1, dc2])
 
     const { port } = hello.address() as AddressInfo
-    const [toDc2 = 0, toDc1 = 0] = await freePorts(2)
+    const [toDc2 = 0, toDc1 = 0] = await findFreePorts(2)
     const upstream = (name: string, dc: string, localPort: number) => ({
       DestinationName: name,
       Datacenter: dc,
@@ -72,7 +72,7 @@ for (const release of RELEASES) {
         assert.equal(await reply.text(), 'hello')
       }).catch((error: unknown) => {
         const said = bed.programs.started.map(({ name, output }) => `${name}:\n${output.slice(-1_500)}`)
-        throw new Error([messageOf(error), ...said].join('\n\n'))
+        throw new Error([errorMessageOf(error), ...said].join('\n\n'))
       })
     }
 

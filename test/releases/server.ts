@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HttpClient } from '#client'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import type { Program, Programs } from '../support/programs.ts'
 
@@ -41,7 +41,7 @@ export class Place {
   }
 
   static async make(directory: string, more: object = {}): Promise<Place> {
-    return new Place(directory, await freePorts(4), more)
+    return new Place(directory, await findFreePorts(4), more)
   }
 
   get address(): string {

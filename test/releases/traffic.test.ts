@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, test } from 'node:test'
-import { HttpClient, TRAFFIC } from '#client'
-import { freePorts } from '#local'
+import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
+import { findFreePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { ENVOY, type Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -30,13 +30,13 @@ let builtIn: Program
 let upstreamPorts: readonly number[]
 
 async function makeDatacenter(name: string, options: object): Promise<Datacenter> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   return bed.make({ name, ports: { http, dns, server, serf_lan, serf_wan, grpc }, ...options })
 }
 
 /** Registers a service whose sidecar has one upstream. @returns the upstream's local port */
 async function register({ client }: Datacenter, Name: string, DestinationName: string, Datacenter: string) {
-  const [Port, LocalBindPort = 0] = await freePorts(2)
+  const [Port, LocalBindPort = 0] = await findFreePorts(2)
   const proxy = {
     Upstreams: [{ DestinationName, Datacenter, LocalBindPort }],
     MeshGateway: { Mode: 'local' },
@@ -111,7 +111,7 @@ test('calls work in both directions, and a query marks the earlier datacenter an
     )
   }
   await eventually('the call from dc1 appears', async () => {
-    const { Datacenters, Edges } = await current.client.get(TRAFFIC)
+    const { Datacenters, Edges } = await current.client.get(TRAFFIC_SUMMARY_RESOURCE)
     assert.deepEqual(
       Datacenters?.map(({ Datacenter, Status, Detail, SilentServices }) => [
         Datacenter,

@@ -12,8 +12,8 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
-import { messageOf } from '#base'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { findFreePorts } from '#local'
 import { type Datacenter, type DatacenterOptions, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -41,7 +41,7 @@ after(async () => {
   await bed.stop()
 })
 const gateways = { dc1: await bed.address(), dc2: await bed.address() }
-const [upstream = 0, ...sidecarPorts] = await freePorts(3)
+const [upstream = 0, ...sidecarPorts] = await findFreePorts(3)
 const running = new Map<string, Program[]>()
 
 function optionsOf(name: 'dc1' | 'dc2'): Partial<DatacenterOptions> & { name: string } {
@@ -75,7 +75,7 @@ async function upgrade({ name, ports }: Datacenter): Promise<Datacenter> {
 
 function call(): Promise<string> {
   const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(15_000) }
-  return fetch(`http://127.0.0.1:${upstream}`, options).then((response) => response.text(), messageOf)
+  return fetch(`http://127.0.0.1:${upstream}`, options).then((response) => response.text(), errorMessageOf)
 }
 
 async function run(datacenter: Datacenter, line: string): Promise<string> {

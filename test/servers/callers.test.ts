@@ -7,9 +7,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
-import { messageOf, systemClock, systemRandom } from '#base'
-import { createCertificate, MsgpackWriter, writeValue } from '#codec'
-import { dialTls, FIRST_BYTE, RpcConnectionPool, type TlsIdentity } from '#net'
+import { errorMessageOf, systemClock, systemRandom } from '#base'
+import { createCertificate, MsgpackWriter, writeMsgpackValue } from '#codec'
+import { dialTls, PROTOCOL_BYTE, RpcConnectionPool, type TlsIdentity } from '#net'
 import { newCa, newGossipKey } from '../support/datacenter.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
 
@@ -50,9 +50,9 @@ after(async () => {
   for (const cleanup of cleanups.reverse()) await cleanup()
 })
 
-function bodyOf(value: Parameters<typeof writeValue>[1]): Buffer {
+function bodyOf(value: Parameters<typeof writeMsgpackValue>[1]): Buffer {
   const writer = new MsgpackWriter()
-  writeValue(writer, value)
+  writeMsgpackValue(writer, value)
   return writer.finish()
 }
 
@@ -69,7 +69,7 @@ async function call(identity: TlsIdentity, method: string, body: Buffer, native 
       const to = { host, port, servername, verifyName: servername, identity, signal }
       if (native) return dialTls({ ...to, alpn })
       const stream = await dialTls({ ...to, tlsByte: true })
-      stream.write(Buffer.from([FIRST_BYTE.multiplex]))
+      stream.write(Buffer.from([PROTOCOL_BYTE.multiplex]))
       return stream
     },
   })
@@ -77,7 +77,7 @@ async function call(identity: TlsIdentity, method: string, body: Buffer, native 
     await pool.call({ target: { datacenter: 'dc2', node: 's1' }, method, body, timeoutMs: 10_000 })
     return 'done'
   } catch (error) {
-    return messageOf(error)
+    return errorMessageOf(error)
   } finally {
     pool.close()
   }

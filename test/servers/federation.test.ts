@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { messageOf, systemClock, systemRandom } from '#base'
+import { errorMessageOf, systemClock, systemRandom } from '#base'
 import { createCertificate } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { newCa, newGossipKey } from '../support/datacenter.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { HANSE, Programs } from '../support/programs.ts'
@@ -95,7 +95,7 @@ async function reads(server: TestServer, dc: string): Promise<void> {
 }
 
 before(async () => {
-  const [a = 0, b = 0, c = 0, d = 0] = await freePorts(4)
+  const [a = 0, b = 0, c = 0, d = 0] = await findFreePorts(4)
   dc1 = await datacenter('dc1', [a, b])
   dc2 = await datacenter('dc2', [c, d], [`127.0.0.1:${a}`, `127.0.0.1:${b}`])
   const took = await eventually(
@@ -215,7 +215,7 @@ test('no request fails during a rolling restart of the other datacenter', async 
           assert.equal(status, 200, String(body))
         } else await reads(server, 'dc2')
       } catch (error) {
-        failures.push(`${phase} ${turn % 4 === 3 ? 'write' : 'read'}: ${messageOf(error).split('\n')[0]}`)
+        failures.push(`${phase} ${turn % 4 === 3 ? 'write' : 'read'}: ${errorMessageOf(error).split('\n')[0]}`)
       }
       asked++
       await delay(10)

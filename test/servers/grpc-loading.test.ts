@@ -8,7 +8,7 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { parseHostPort } from '#base'
-import { DELTA_PATH } from '#xds'
+import { DELTA_ADS_METHOD_PATH } from '#xds'
 import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { testServers } from '../support/servers.ts'
 
@@ -24,7 +24,7 @@ test('Envoy is served even if the server was out of file descriptors for the fir
   const ask = () => {
     const node = new BinaryWriter().tag(1, WireType.LengthDelimited).string('web-sidecar-proxy').finish()
     const request = new BinaryWriter().tag(1, WireType.LengthDelimited).bytes(node)
-    const call = new GrpcTestCall(session, DELTA_PATH, undefined)
+    const call = new GrpcTestCall(session, DELTA_ADS_METHOD_PATH, undefined)
     call.send(request.tag(2, WireType.LengthDelimited).string(CLUSTERS).finish())
     return call
   }

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { parseHostPort } from '#base'
-import { DELTA_PATH } from '#xds'
+import { DELTA_ADS_METHOD_PATH } from '#xds'
 import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { eventually } from '../support/eventually.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
@@ -65,7 +65,7 @@ test('Envoy gets its configuration on the advertised port, and is sent to anothe
   const port = Number(parseHostPort(server.agent.ports.grpc[0] ?? '')?.port)
   assert.deepEqual([xDS.Port, xDS.Ports, DebugConfig.GRPCPort], [port, { Plaintext: port, TLS: -1 }, port])
   assert.equal(Member.Tags.grpc_port, String(port))
-  const call = new GrpcTestCall(sessionAt(context, server.agent.ports.grpc[0]), DELTA_PATH, undefined)
+  const call = new GrpcTestCall(sessionAt(context, server.agent.ports.grpc[0]), DELTA_ADS_METHOD_PATH, undefined)
   call.send(firstRequest('web-sidecar-proxy'))
   assert.deepEqual(namesIn(await call.next()), ['local_app'])
   const stopped = server.agent.shutdown()
@@ -104,7 +104,7 @@ test('the gRPC TLS port presents a certificate from the mesh CA, without any cer
     names.filter((name) => !subjectaltname?.includes(name)),
     [],
   )
-  const call = new GrpcTestCall(grpcSession(socket), DELTA_PATH, undefined)
+  const call = new GrpcTestCall(grpcSession(socket), DELTA_ADS_METHOD_PATH, undefined)
   call.send(firstRequest('web-sidecar-proxy'))
   assert.deepEqual(namesIn(await call.next()), ['local_app'])
 })

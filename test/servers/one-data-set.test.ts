@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { startGossip } from '#gossip'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { makeCa, makeCertificate, tlsSettings } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { sharedStore, type TestServer, testServers } from '../support/servers.ts'
@@ -15,7 +15,7 @@ import { sharedStore, type TestServer, testServers } from '../support/servers.ts
 const limit = { timeout: 60_000 }
 
 /** Gives each server a separate store, as with the embedded store. */
-async function apart(context: TestContext, settings = {}, stores = new Map<string, Engine>()) {
+async function apart(context: TestContext, settings = {}, stores = new Map<string, StoreEngine>()) {
   const servers = await testServers(context, { bootstrap_expect: 1, ...settings }, async (name) => {
     const store = stores.get(name) ?? (await openMemoryStore())
     stores.set(name, store)
@@ -67,7 +67,7 @@ test(
   'a server whose store was deleted counts as new, regardless of the age of its data directory',
   limit,
   async (context) => {
-    const stores = new Map<string, Engine>()
+    const stores = new Map<string, StoreEngine>()
     const datacenter = await apart(context, {}, stores)
     await (await datacenter.start('emptied')).agent.shutdown()
     const real = await datacenter.start('real', { retry_join: [] })

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import { parseHcl } from '#codec'
 import type { FederationStatus } from '#federation'
 import { intermediateOf, mountPair } from '../support/company-pki.ts'
@@ -106,7 +106,7 @@ test("an invited datacenter follows the company's intermediate", async (t) => {
       (await dc1.problems()).some(({ Code }) => Code === 'SERVER_CA_UNUSABLE'),
     )
     assert.deepEqual(trusted(), [first.certPem])
-    const hashes = () => activeMember(record(), 'dc2')?.CredentialHashes ?? []
+    const hashes = () => findActiveFederationMember(record(), 'dc2')?.CredentialHashes ?? []
     const before = hashes()
     mountPair(mounted, second)
     await eventually('only the new CA is left', () => assert.deepEqual(trusted(), [second.certPem]))

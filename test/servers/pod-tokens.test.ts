@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ACL_TOKEN_SELF, HttpClient, LOGIN } from '#client'
-import { deleteFlatNameTokens } from '#kubernetes'
+import { ACL_LOGIN_RESOURCE, ACL_TOKEN_SELF_RESOURCE, HttpClient } from '#client'
+import { deleteUnqualifiedNameTokens } from '#kubernetes'
 import {
   ACCOUNT_RULE,
   POD_METHOD,
@@ -38,7 +38,7 @@ async function cluster(context: TestContext, rules: readonly object[]) {
     register: (body: object, token = MANAGEMENT) => put('/v1/catalog/register', body, token),
     async login(pod: TestPod, Meta: object = NAMESPACED): Promise<string> {
       const body = { AuthMethod: POD_METHOD, BearerToken: kubernetes.issue(pod), Meta }
-      return client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })).SecretID
+      return client.decode(ACL_LOGIN_RESOURCE, await client.expect('POST', ACL_LOGIN_RESOURCE.path, { body })).SecretID
     },
     /** Returns those of NAMES that the token has `service:write` on. */
     async writable(token: string): Promise<string[]> {
@@ -118,7 +118,7 @@ test('without pod-bound tokens, service:write is enough for any registration, an
   const { register, login, client } = await cluster(context, [ACCOUNT_RULE])
   await register(sidecarOf(EVIL, 'api'))
   const token = await login(EVIL, {})
-  assert.equal((await client.get(ACL_TOKEN_SELF, { token })).KubernetesPod, null)
+  assert.equal((await client.get(ACL_TOKEN_SELF_RESOURCE, { token })).KubernetesPod, null)
   await register({ ...sidecarOf(EVIL, 'api', { ID: 'copy' }), SkipNodeUpdate: true }, token)
   await assert.rejects(login(EVIL), /no binding rule for pods/)
 })
@@ -126,12 +126,12 @@ test('without pod-bound tokens, service:write is enough for any registration, an
 test('the token API can neither create nor change a binding', async (context) => {
   const { client, put, register, login, writable } = await cluster(context, [POD_RULE])
   await register(sidecarOf(API, 'prod_api'))
-  const { KubernetesPod } = await client.get(ACL_TOKEN_SELF, { token: await login(API) })
+  const { KubernetesPod } = await client.get(ACL_TOKEN_SELF_RESOURCE, { token: await login(API) })
   assert.deepEqual(KubernetesPod, { Namespace: 'prod', Name: 'api-1', UID: 'uid-1', Node: 'n1' })
   const created = await put('/v1/acl/token', { Local: true, AuthMethod: POD_METHOD, KubernetesPod })
   assert.deepEqual(await writable(created.SecretID), [])
   const evil = await login(EVIL)
-  const { AccessorID } = await client.get(ACL_TOKEN_SELF, { token: evil })
+  const { AccessorID } = await client.get(ACL_TOKEN_SELF_RESOURCE, { token: evil })
   const updated = await put(`/v1/acl/token/${AccessorID}`, { Local: true, KubernetesPod })
   assert.equal(updated.KubernetesPod.UID, EVIL.uid)
   assert.deepEqual(await writable(evil), [])
@@ -158,7 +158,7 @@ test("flat names end with the migration, while the user's binding rules keep wor
   assert.deepEqual(await writable(flat), ['api'])
   assert.deepEqual(await writable(namespaced), [])
   await manager.expect('DELETE', `/v1/acl/binding-rule/${ruleIds[0]}`)
-  await deleteFlatNameTokens(manager, POD_METHOD)
+  await deleteUnqualifiedNameTokens(manager, POD_METHOD)
   await assert.rejects(writable(flat), /ACL not found/)
   assert.deepEqual(await writable(await login(EVIL, {})), [])
   assert.deepEqual(
@@ -175,6 +175,6 @@ test("a token from before the migration is not kept because its login names anot
   await register({ ...sidecar, Service: { ...sidecar.Service, Meta } })
   assert.deepEqual(await writable(forged), ['api'])
   await manager.expect('DELETE', `/v1/acl/binding-rule/${ruleIds[0]}`)
-  await deleteFlatNameTokens(manager, POD_METHOD)
+  await deleteUnqualifiedNameTokens(manager, POD_METHOD)
   await assert.rejects(writable(forged), /ACL not found/)
 })

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { createCertificate, type PemPair } from '#codec'
+import { createCertificate, type PemCertAndKey } from '#codec'
 import { newCa, newGossipKey } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
@@ -16,7 +16,7 @@ const root = mkdtempSync(join(tmpdir(), 'hanse-refusals-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 
 /** @param trusted - the trusted CAs, if different from the signing CA */
-function tlsOf(label: string, ca: PemPair, trusted = ca.certPem) {
+function tlsOf(label: string, ca: PemCertAndKey, trusted = ca.certPem) {
   const dnsNames = ['server.dc1.consul', '*.server.dc1.consul']
   const { certPem, keyPem } = createCertificate(
     {
@@ -64,7 +64,10 @@ test('a server with a different CA is rejected', async (context) => {
   const s1 = await datacenter.start('s1')
   const stranger = await datacenter.start('x1', { tls: tlsOf('theirs', newCa()) })
   await eventually('the joining server logs it', said(stranger, /Member 's1' does not trust the same CA as 'x1'/))
-  await eventually('the existing server logs it', said(s1, /Member 'x1' does not trust the same CA as 's1'.*LAN_ANOTHER_CA/))
+  await eventually(
+    'the existing server logs it',
+    said(s1, /Member 'x1' does not trust the same CA as 's1'.*LAN_ANOTHER_CA/),
+  )
   assert.equal(s1.agent.core.gossip.lan.members().length, 1)
   const { status, body } = await s1.client.request('GET', '/v1/operator/autopilot/health')
   assert.equal(status, 200, String(body))

@@ -8,10 +8,10 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { createCertificateRequest, encode } from '#codec'
 import type { AnyOperation } from '#endpoints'
-import { entryFromValue } from '#mesh'
+import { decodeEntryValue } from '#mesh'
 import {
   acl,
   agent,
@@ -173,8 +173,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Internal.ServiceTopology': { needs: [service('read')], args: OF_PAYROLL, shows: DONE },
   'Internal.ServiceDump': { needs: [node('read'), service('read')], shows: /payroll/ },
 
-  'ConfigEntry.Apply': { needs: [service('write')], made: { Kind: defaults.Kind, Entry: entryFromValue(defaults) } },
-  'ConfigEntry.Delete': { needs: [service('write')], made: { Kind: defaults.Kind, Entry: entryFromValue(defaults) } },
+  'ConfigEntry.Apply': { needs: [service('write')], made: { Kind: defaults.Kind, Entry: decodeEntryValue(defaults) } },
+  'ConfigEntry.Delete': { needs: [service('write')], made: { Kind: defaults.Kind, Entry: decodeEntryValue(defaults) } },
   'ConfigEntry.Get': { needs: [service('read')], args: { Kind: defaults.Kind, Name: 'payroll' } },
   'ConfigEntry.List': { needs: [service('read')], args: { Kind: defaults.Kind } },
   'ConfigEntry.ListAll': { needs: [service('read')], args: { Kinds: [defaults.Kind] } },
@@ -342,7 +342,7 @@ test("every RPC allows exactly what the token's permissions grant", async (conte
           const reply = await endpoints.handle(operation.name, bytesOf(operation, row, token), caller)
           return `answered ${reply.toString('latin1')}`
         } catch (error) {
-          return `refused: ${messageOf(error)}`
+          return `refused: ${errorMessageOf(error)}`
         }
       }
       const needs = 'open' in row ? [] : row.needs

@@ -10,10 +10,10 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { HttpClient } from '#client'
 import { ACLToken, IndexedCARoots, TrafficSummary } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { GRPC_STATUS } from '#net'
-import { MAX_REPORT_SAMPLES } from '#traffic'
-import { ACCESS_LOG_PATH, METRICS_PATH } from '#xds'
+import { MAX_SAMPLES_PER_REPORT } from '#traffic'
+import { STREAM_ACCESS_LOGS_METHOD_PATH, STREAM_METRICS_METHOD_PATH } from '#xds'
 import { framed, GrpcTestCall } from '../../src/net/testing/grpc-fixture.ts'
 import { clusterOf, field, metricsReport } from '../../src/xds/traffic/testing/report-fixture.ts'
 import { eventually } from '../support/eventually.ts'
@@ -50,7 +50,7 @@ async function keepsNothing(send: () => Promise<unknown>): Promise<void> {
 }
 
 test('bad traffic reports', async (context) => {
-  const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
+  const [http, server, serf_lan, serf_wan, grpc = 0] = await findFreePorts(5)
   const servers = await testServers(context, {
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
     ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
@@ -99,15 +99,19 @@ test('bad traffic reports', async (context) => {
     assert.match(await put('web', calls('by-route')), /^200 /)
 
     const stats = (callee: string) => metricsReport({ [clusterOf(callee)]: { upstream_cx_total: 1 } })
-    assert.equal(await statusOf(session, METRICS_PATH, from('bank'), stats('forged')), GRPC_STATUS.permissionDenied)
-    assert.equal(await statusOf(session, METRICS_PATH, from('web'), stats('by-metrics')), GRPC_STATUS.ok)
+    assert.equal(
+      await statusOf(session, STREAM_METRICS_METHOD_PATH, from('bank'), stats('forged')),
+      GRPC_STATUS.permissionDenied,
+    )
+    assert.equal(await statusOf(session, STREAM_METRICS_METHOD_PATH, from('web'), stats('by-metrics')), GRPC_STATUS.ok)
 
     const names = (service: string) => field(1, text(1, `spiffe://${trustDomain}/ns/default/dc/dc1/svc/${service}`))
     const denial = (caller: string, callee: string) => {
       const tls = field(4, field(4, names(callee)), field(5, names(caller)))
       return field(3, field(1, field(1, tls, text(25, 'rbac_access_denied'))))
     }
-    const logged = (proxy: string, entry: Uint8Array) => statusOf(session, ACCESS_LOG_PATH, from(proxy), entry)
+    const logged = (proxy: string, entry: Uint8Array) =>
+      statusOf(session, STREAM_ACCESS_LOGS_METHOD_PATH, from(proxy), entry)
     assert.equal(await logged('bank', denial('forged', 'bank')), GRPC_STATUS.permissionDenied)
     assert.equal(await logged('web', denial('forged', 'bank')), GRPC_STATUS.ok)
     assert.equal(await logged('web', denial('by-log', 'web')), GRPC_STATUS.ok)
@@ -129,7 +133,10 @@ test('bad traffic reports', async (context) => {
         assert.match(await put('web', padded({ Peer: 'x'.repeat(0.11 * MIB) })), /^413 /)
         assert.match(await put('web', padded().slice(0, -1)), /^400 /)
         assert.match(await put('web', padded({ Peer: 'api', Requests: -1 })), /^400 /)
-        assert.match(await put('web', padded(...Array(MAX_REPORT_SAMPLES).fill(valid))), /^400 .*at most 2000 samples/)
+        assert.match(
+          await put('web', padded(...Array(MAX_SAMPLES_PER_REPORT).fill(valid))),
+          /^400 .*at most 2000 samples/,
+        )
       }
     })
     assert.equal(stored(), before)
@@ -149,7 +156,12 @@ test('bad traffic reports', async (context) => {
     const before = stored()
     const truncated = Buffer.from([0x12, 0x7f])
     await keepsNothing(async () => {
-      for (const path of [METRICS_PATH, ACCESS_LOG_PATH, METRICS_PATH, ACCESS_LOG_PATH]) {
+      for (const path of [
+        STREAM_METRICS_METHOD_PATH,
+        STREAM_ACCESS_LOGS_METHOD_PATH,
+        STREAM_METRICS_METHOD_PATH,
+        STREAM_ACCESS_LOGS_METHOD_PATH,
+      ]) {
         assert.equal(await statusOf(session, path, from('web'), PADDING, truncated), GRPC_STATUS.invalidArgument)
         assert.equal(await statusOf(session, path, from('web'), PADDING, PADDING), GRPC_STATUS.resourceExhausted)
       }
@@ -163,7 +175,7 @@ test('bad traffic reports', async (context) => {
       for (let round = 0; round < 9; round++) {
         const names = Array.from({ length: 2_000 }, (_, at) => `${'x'.repeat(950)}-${round}-${at}.consul`)
         const report = metricsReport(Object.fromEntries(names.map((name) => [name, { upstream_cx_total: 1 }])))
-        assert.equal(await statusOf(session, METRICS_PATH, from('web'), report), GRPC_STATUS.ok)
+        assert.equal(await statusOf(session, STREAM_METRICS_METHOD_PATH, from('web'), report), GRPC_STATUS.ok)
       }
     })
   })
@@ -173,7 +185,7 @@ test('bad traffic reports', async (context) => {
     const bytes = Buffer.concat([framed(Buffer.concat([from('web'), PADDING])), Buffer.alloc(1)])
     const reports = each.mock.method(agent.core.traffic!, 'report').mock
     await keepsNothing(async () => {
-      for (let count = 0; count < 6; count++) await written(open(session, METRICS_PATH), bytes)
+      for (let count = 0; count < 6; count++) await written(open(session, STREAM_METRICS_METHOD_PATH), bytes)
       await eventually('the server has read all reports', () => assert.equal(reports.callCount(), 6))
       // The mock's records refer to the stack of each call.
       reports.resetCalls()
@@ -186,11 +198,12 @@ test('bad traffic reports', async (context) => {
     const unfinished = framed(PADDING).subarray(0, -1)
     const announced = unfinished.subarray(0, 5)
     await keepsNothing(async () => {
-      for (let count = 0; count < 6; count++) await written(open(session, METRICS_PATH), unfinished)
+      for (let count = 0; count < 6; count++) await written(open(session, STREAM_METRICS_METHOD_PATH), unfinished)
       // These smaller reports need the whole memory budget, so the server ends the streams above.
       announced.writeUInt32BE(PADDING.length - 1, 1)
       // A connection for reports allows only a few streams.
-      for (let count = 0; count < 16; count++) await written(open(sessionOf(each), METRICS_PATH), announced)
+      for (let count = 0; count < 16; count++)
+        await written(open(sessionOf(each), STREAM_METRICS_METHOD_PATH), announced)
     })
   })
 })

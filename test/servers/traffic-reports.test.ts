@@ -6,9 +6,9 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { HttpClient } from '#client'
 import { ACLToken } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { GRPC_STATUS } from '#net'
-import { ACCESS_LOG_PATH, DELTA_PATH, METRICS_PATH } from '#xds'
+import { DELTA_ADS_METHOD_PATH, STREAM_ACCESS_LOGS_METHOD_PATH, STREAM_METRICS_METHOD_PATH } from '#xds'
 import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { clusterOf, metricsReport } from '../../src/xds/traffic/testing/report-fixture.ts'
 import { eventually } from '../support/eventually.ts'
@@ -17,7 +17,7 @@ import { testServers } from '../support/servers.ts'
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 
 test('reports of Envoys', async (context) => {
-  const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
+  const [http, server, serf_lan, serf_wan, grpc = 0] = await findFreePorts(5)
   const servers = await testServers(context, {
     domain: 'Mesh.example.',
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
@@ -35,7 +35,8 @@ test('reports of Envoys', async (context) => {
   }
   const tokenFor = (ServiceName: string) =>
     client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: { ServiceIdentities: [{ ServiceName }] } })
-  const open = (token: string) => new GrpcTestCall(session, METRICS_PATH, undefined, { 'x-consul-token': token })
+  const open = (token: string) =>
+    new GrpcTestCall(session, STREAM_METRICS_METHOD_PATH, undefined, { 'x-consul-token': token })
   const callOf = (caller: string, callee: string) =>
     metricsReport({ [clusterOf(callee)]: { upstream_cx_total: 1 } }, { id: `${caller}-proxy`, node: 'n1' })
   const reports = context.mock.method(agent.core.traffic!, 'report').mock
@@ -114,7 +115,7 @@ test('reports of Envoys', async (context) => {
 })
 
 test('connections for reports do not use up those for xDS', async (context) => {
-  const [http, server, serf_lan, serf_wan, grpc = 0] = await freePorts(5)
+  const [http, server, serf_lan, serf_wan, grpc = 0] = await findFreePorts(5)
   const servers = await testServers(context, {
     limits: { http_max_conns_per_client: 4 },
     ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
@@ -128,7 +129,7 @@ test('connections for reports do not use up those for xDS', async (context) => {
     call.send(Buffer.from([0x0a, 0x7f]))
     return (await call.end()).text
   }
-  for (const path of [ACCESS_LOG_PATH, DELTA_PATH]) {
+  for (const path of [STREAM_ACCESS_LOGS_METHOD_PATH, DELTA_ADS_METHOD_PATH]) {
     for (let open = 0; open < 4; open++) assert.doesNotMatch(await answerTo(path), /too many connections/)
     assert.match(await answerTo(path), /too many connections/)
   }

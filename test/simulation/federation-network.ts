@@ -9,15 +9,15 @@
 import { Metrics, type Random, seededRandom, silentLogger } from '#base'
 import { CheckServiceNode, FederationState, Node, NodeService } from '#codec'
 import {
-  compareFederationStates,
+  buildServerGossipTags,
+  diffFederationStates,
   GatewayLocator,
-  type PrimaryList,
-  Reachability,
+  ReachabilityTracker,
+  type RecordsFromPrimary,
   Replicator,
-  serverTags,
-  WanFlood,
-  WanJoin,
-  WanRejoin,
+  WanFloodJoiner,
+  WanJoiner,
+  WanRejoiner,
 } from '#federation'
 import type { GossipTiming, Member } from '#gossip'
 import { type Destination, GossipNetwork, type SimNode } from './gossip-network.ts'
@@ -46,8 +46,8 @@ export interface SimDatacenter {
 /** A running server's state apart from its pool member. It is recreated on restart. */
 interface Running {
   readonly locator: GatewayLocator
-  readonly reachability: Reachability
-  readonly rejoin: WanRejoin
+  readonly reachability: ReachabilityTracker
+  readonly rejoin: WanRejoiner
   /** The gateway address that the primary last pushed to this server. */
   pushed: string | undefined
   stop(): void
@@ -179,15 +179,15 @@ export class FederationNetwork {
       },
     }
     const dependencies = { wan, clock, random: this.random, log: silentLogger }
-    const rejoin = new WanRejoin(dependencies)
-    const flood = new WanFlood(name, { ...dependencies, lan: this.#lan(node, datacenter) })
+    const rejoin = new WanRejoiner(dependencies)
+    const flood = new WanFloodJoiner(name, { ...dependencies, lan: this.#lan(node, datacenter) })
     flood.start()
     const joined = () => this.#members(node).some(({ tags, status }) => tags.dc === PRIMARY && status === 'alive')
-    const wanJoin = new WanJoin(PRIMARY, { ...dependencies, joined })
+    const wanJoin = new WanJoiner(PRIMARY, { ...dependencies, joined })
     if (name !== PRIMARY) wanJoin.start()
     this.#running.set(node, {
       locator,
-      reachability: new Reachability(clock),
+      reachability: new ReachabilityTracker(clock),
       rejoin,
       pushed: undefined,
       stop: () => {
@@ -200,7 +200,7 @@ export class FederationNetwork {
   }
 
   /** The datacenter's LAN pool, in which all live servers know each other. */
-  #lan(node: SimNode, { servers }: SimDatacenter): ConstructorParameters<typeof WanFlood>[1]['lan'] {
+  #lan(node: SimNode, { servers }: SimDatacenter): ConstructorParameters<typeof WanFloodJoiner>[1]['lan'] {
     const short = (name: string) => name.slice(0, name.indexOf('.'))
     const members = () =>
       servers.flatMap(({ name, address, alive, core }) => {
@@ -303,7 +303,7 @@ export class FederationNetwork {
         list: (minIndex, { signal }) => this.#list(datacenter, minIndex, signal),
         local: () => [...datacenter.states.values()],
         keyOf: () => '',
-        compare: compareFederationStates,
+        compare: diffFederationStates,
         apply: async ({ deletions, upserts }) => {
           for (const { Datacenter } of deletions) datacenter.states.delete(Datacenter)
           for (const state of upserts) {
@@ -334,7 +334,11 @@ export class FederationNetwork {
   }
 
   /** A blocking query that fails once the primary is unreachable. */
-  async #list(datacenter: SimDatacenter, minIndex: number, signal: AbortSignal): Promise<PrimaryList<FederationState>> {
+  async #list(
+    datacenter: SimDatacenter,
+    minIndex: number,
+    signal: AbortSignal,
+  ): Promise<RecordsFromPrimary<FederationState>> {
     for (;;) {
       const primary = this.datacenters.get(PRIMARY)
       if (!primary || !this.#leader(datacenter)?.reaches) throw new Error('the primary cannot be reached')
@@ -365,7 +369,7 @@ function tagsOf(name: string): Record<string, string> {
     acls: false,
     ...ports,
   }
-  return serverTags(options, WAN_PORT)
+  return buildServerGossipTags(options, WAN_PORT)
 }
 
 const datacenterOf = (name: string): string => name.slice(name.indexOf('.') + 1)

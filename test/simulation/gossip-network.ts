@@ -3,13 +3,13 @@
  *
  * Time advances only from event to event, and runs with the same seed are identical.
  */
-import { ManualClock, messageOf, type Random, seededRandom, type Timer } from '#base'
+import { errorMessageOf, ManualClock, type Random, seededRandom, type Timer } from '#base'
 import {
   type GossipTiming,
   gossipTiming,
   type Keyring,
   type Member,
-  type PacketLayers,
+  type PacketFramingOptions,
   PoolCore,
   type PoolEffect,
   type StreamMessage,
@@ -32,7 +32,7 @@ type PoolInput = Parameters<PoolCore['step']>[0]
 export interface SimNode {
   readonly name: string
   readonly address: string
-  readonly layers: PacketLayers
+  readonly layers: PacketFramingOptions
   core: PoolCore
   alive: boolean
   /** All events that the core emitted, as "type name". */
@@ -131,7 +131,7 @@ export class GossipNetwork {
     this.partition(undefined)
   }
 
-  #core(name: string, address: string, layers: PacketLayers, nowMs: number): PoolCore {
+  #core(name: string, address: string, layers: PacketFramingOptions, nowMs: number): PoolCore {
     const { timing, route, tags = () => ({ dc: 'dc1', role: 'node', id: name }) } = this.#options
     const pool = route ? 'wan' : 'lan'
     return new PoolCore(
@@ -314,13 +314,13 @@ export class GossipNetwork {
 
 function readStream(
   bytes: Buffer,
-  layers: PacketLayers,
+  layers: PacketFramingOptions,
   writer: 'initiator' | 'responder',
 ): { message: StreamMessage } | { error: string } {
   try {
     const message = new StreamReader(layers, writer).push(bytes)
     return message ? { message } : { error: 'EOF' }
   } catch (thrown) {
-    return { error: messageOf(thrown) }
+    return { error: errorMessageOf(thrown) }
   }
 }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '#base'
-import { gossipKey, Keyring } from '#gossip'
+import { gossipKeyFromBytes, Keyring } from '#gossip'
 import { GossipNetwork, type SimNode } from './gossip-network.ts'
 
 const MIN_MEMBERS = 5
@@ -47,7 +47,7 @@ export class GossipScenario {
     this.#random = seededRandom(seed)
     this.#keyring = this.#random.float() < 0.3
     const lossShare = this.#random.float() < 0.5 ? 0 : this.#random.float() * 0.15
-    const keyring = () => new Keyring([gossipKey(Buffer.alloc(16, 1))])
+    const keyring = () => new Keyring([gossipKeyFromBytes(Buffer.alloc(16, 1))])
     this.#network = new GossipNetwork({ seed, lossShare, timing: TIMING, ...(this.#keyring && { keyring }) })
     this.#log = (text) => log(`${(this.#network.clock.nowMs() / 1000).toFixed(1).padStart(6)} s  ${text}`)
     this.#log(`${Math.round(lossShare * 100)} % of all datagrams are lost`)

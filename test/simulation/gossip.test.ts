@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gossipKey, Keyring } from '#gossip'
+import { gossipKeyFromBytes, Keyring } from '#gossip'
 import { GossipNetwork, type SimulationOptions } from './gossip-network.ts'
 
 const allAlive = () => 'alive' as const
@@ -135,7 +135,7 @@ test('a user event reaches each of 100 nodes exactly once, despite 10 % packet l
 })
 
 test('key rotation in an encrypted pool loses no member', () => {
-  const first = gossipKey(Buffer.alloc(16, 1))
+  const first = gossipKeyFromBytes(Buffer.alloc(16, 1))
   const second = Buffer.alloc(32, 2)
   const network = pool(50, { seed: 9, keyring: () => new Keyring([first]) })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))

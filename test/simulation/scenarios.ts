@@ -1,7 +1,7 @@
 /**
  * Runs all scenarios in sequence for one seed and reports the first failure.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { FederationScenario } from './federation-scenario.ts'
 import { GossipScenario } from './gossip-scenario.ts'
 
@@ -20,7 +20,7 @@ export async function simulate(seed: number, log: (line: string) => void = () =>
     try {
       await new Scenario(seed, log).run()
     } catch (thrown) {
-      return { seed, scenario, reason: messageOf(thrown) }
+      return { seed, scenario, reason: errorMessageOf(thrown) }
     }
   }
   return undefined

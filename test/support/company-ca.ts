@@ -6,7 +6,7 @@ import {
   createCertificateAuthority,
   encodeMeshSubject,
   issueMeshCertificate,
-  type PemPair,
+  type PemCertAndKey,
   signerFromPem,
 } from '#codec'
 
@@ -17,7 +17,12 @@ export class CompanyPki {
   #serial = 0n
 
   /** Issues a CA for the mesh. `certPem` is a chain that ends with the company's root. */
-  meshCa({ maxPathLength = 1, key = newKey(), nowMs = Date.now(), days = 90 } = {}): PemPair & { key: KeyObject } {
+  meshCa({
+    maxPathLength = 1,
+    key = newKey(),
+    nowMs = Date.now(),
+    days = 90,
+  } = {}): PemCertAndKey & { key: KeyObject } {
     const certPem = issueMeshCertificate(
       {
         serial: ++this.#serial,

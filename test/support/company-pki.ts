@@ -5,12 +5,16 @@ import { generateKeyPairSync } from 'node:crypto'
 import { mkdirSync, mkdtempSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemRandom } from '#base'
-import { encodeMeshSubject, issueMeshCertificate, type PemPair, signerFromPem } from '#codec'
+import { encodeMeshSubject, issueMeshCertificate, type PemCertAndKey, signerFromPem } from '#codec'
 
 const DAY_MS = 86_400_000
 
 /** Returns an intermediate CA. Its `certPem` continues with the root. */
-export function intermediateOf(root: PemPair, name: string, { days = 20, fromMs = Date.now() - 60_000 } = {}): PemPair {
+export function intermediateOf(
+  root: PemCertAndKey,
+  name: string,
+  { days = 20, fromMs = Date.now() - 60_000 } = {},
+): PemCertAndKey {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const certPem = issueMeshCertificate(
     {
@@ -24,7 +28,7 @@ export function intermediateOf(root: PemPair, name: string, { days = 20, fromMs 
 }
 
 /** Makes `tls.crt` and `tls.key` in a directory point to a pair, by swapping one symbolic link. */
-export function mountPair(directory: string, { certPem, keyPem }: PemPair): void {
+export function mountPair(directory: string, { certPem, keyPem }: PemCertAndKey): void {
   const isNew = mkdirSync(directory, { recursive: true }) !== undefined
   const version = mkdtempSync(join(directory, '..version-'))
   writeFileSync(join(version, 'tls.crt'), certPem)

@@ -8,11 +8,11 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { messageOf, systemClock, systemRandom } from '#base'
+import { errorMessageOf, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import type { DatacenterStatus, FederationProblem, FederationStatus } from '#federation'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { eventually } from './eventually.ts'
 import { HANSE, type Program, type Programs } from './programs.ts'
 
@@ -35,7 +35,7 @@ export interface DatacenterOptions {
   readonly primary: string
   /** Parent of the datacenter's directory. */
   readonly root: string
-  readonly ca: PemPair
+  readonly ca: PemCertAndKey
   readonly gossipKey?: string | undefined
   /** Secondaries only. */
   readonly primaryGateways?: readonly string[]
@@ -60,7 +60,7 @@ export interface DatacenterOptions {
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
-export function newCa(): PemPair {
+export function newCa(): PemCertAndKey {
   return createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
 }
 
@@ -69,7 +69,7 @@ export function newGossipKey(): string {
 }
 
 async function somePorts(): Promise<Ports> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0] = await freePorts(5)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(5)
   return { http, dns, server, serf_lan, serf_wan }
 }
 
@@ -276,6 +276,6 @@ export async function readEachOther(
       .flatMap((program) =>
         program?.running === false ? [`the ${program.name} exited:\n${program.output.slice(-2_000)}`] : [],
       )
-    throw new Error([messageOf(error), ...ended].join('\n'), { cause: error })
+    throw new Error([errorMessageOf(error), ...ended].join('\n'), { cause: error })
   }
 }

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
 import { IndexedCARoots, IssuedCert } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import type { Datacenter } from './datacenter.ts'
 import { type Envoy, startEnvoy } from './envoy.ts'
 import type { TestBed } from './federation.ts'
@@ -22,7 +22,7 @@ export async function startService(
   { name, program, binary }: { readonly name: string; readonly program: Server; readonly binary?: string | undefined },
 ): Promise<{ readonly sidecar: number; readonly envoy: Envoy }> {
   if (!program.listening) await once(program.listen(0, LOOPBACK), 'listening')
-  const [sidecar = 0] = await freePorts(1)
+  const [sidecar = 0] = await findFreePorts(1)
   const { port: Port } = program.address() as AddressInfo
   const body = { Name: name, Address: LOOPBACK, Port, Connect: { SidecarService: { Port: sidecar } } }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })

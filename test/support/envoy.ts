@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HttpClient } from '#client'
 import { AccessLogsConfig } from '#codec'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { buildBootstrap } from '#xds'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
@@ -127,7 +127,7 @@ export async function startEnvoy(
   },
 ): Promise<Envoy> {
   const { id } = proxy
-  const [port = 0] = await freePorts(1)
+  const [port = 0] = await findFreePorts(1)
   const directory = join(folder, `envoy-${datacenter.name}-${id}`)
   mkdirSync(directory, { recursive: true })
   const config = join(directory, 'bootstrap.json')

@@ -10,9 +10,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { systemClock, systemRandom } from '#base'
 import { type ClientResponse, HttpClient } from '#client'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
-import { freePorts } from '#local'
-import { type EtcdIdentity, type EtcdMemberInfo, EtcdMembership } from '#store'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
+import { findFreePorts } from '#local'
+import { type EtcdMemberInfo, EtcdMembership, type EtcdTlsCredentials } from '#store'
 import { etcdBinary } from './etcd.ts'
 import { eventually } from './eventually.ts'
 import { HANSE, type Program, Programs } from './programs.ts'
@@ -33,12 +33,12 @@ export interface TlsPaths {
 
 const dependencies = { clock: systemClock, random: systemRandom }
 
-export function makeCa(): PemPair {
+export function makeCa(): PemCertAndKey {
   return createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
 }
 
 /** @param name - for example "server.dc1.consul" or "client.dc1.consul" */
-export function makeCertificate(folder: string, ca: PemPair, name: string, addresses = [LOOPBACK]): TlsPaths {
+export function makeCertificate(folder: string, ca: PemCertAndKey, name: string, addresses = [LOOPBACK]): TlsPaths {
   const paths = { ca: join(folder, 'ca.pem'), cert: join(folder, `${name}.pem`), key: join(folder, `${name}-key.pem`) }
   const pair = createCertificate(
     {
@@ -58,7 +58,7 @@ export function makeCertificate(folder: string, ca: PemPair, name: string, addre
   return paths
 }
 
-export function identityOf({ ca, cert, key }: TlsPaths, serverName = 'server.dc1.consul'): EtcdIdentity {
+export function identityOf({ ca, cert, key }: TlsPaths, serverName = 'server.dc1.consul'): EtcdTlsCredentials {
   return { ca: readFileSync(ca), cert: readFileSync(cert), key: readFileSync(key), serverName }
 }
 
@@ -150,12 +150,18 @@ export class EtcdServer {
 
 export class EtcdDatacenter {
   readonly root: string
-  readonly ca: PemPair
+  readonly ca: PemCertAndKey
   readonly tls: TlsPaths | undefined
   readonly programs: Programs
   readonly servers: readonly EtcdServer[]
 
-  private constructor(root: string, ca: PemPair, tls: TlsPaths | undefined, programs: Programs, servers: EtcdServer[]) {
+  private constructor(
+    root: string,
+    ca: PemCertAndKey,
+    tls: TlsPaths | undefined,
+    programs: Programs,
+    servers: EtcdServer[],
+  ) {
     this.root = root
     this.ca = ca
     this.tls = tls
@@ -183,7 +189,7 @@ export class EtcdDatacenter {
     })
     const ca = makeCa()
     const paths = tls ? makeCertificate(root, ca, 'server.dc1.consul') : undefined
-    const ports = await freePorts(names.length * 4)
+    const ports = await findFreePorts(names.length * 4)
     const places = names.map((_, at) => {
       const [http = 0, lan = 0, client = 0, peer = 0] = ports.slice(at * 4, at * 4 + 4)
       return { http, lan, client, peer }

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { env } from 'node:process'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 
 /** Path of the etcd binary. @throws if `HANSE_ETCD` is not set */
 export function etcdBinary(): string {
@@ -129,7 +129,7 @@ export class EtcdCluster {
     { binary, args = [], site = () => LOOPBACK }: EtcdMemberOptions = {},
   ): Promise<EtcdCluster> {
     const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-'))
-    const ports = await freePorts(size * 2)
+    const ports = await findFreePorts(size * 2)
     const places = Array.from({ length: size }, (_, at) => ({
       name: `e${at + 1}`,
       client: ports[at * 2] ?? 0,

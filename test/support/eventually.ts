@@ -2,7 +2,7 @@
  * Polls until a condition holds, and reports the last failure on timeout.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 
 const POLL_MS = 25
 /** Generous, because a busy machine may need most of it. */
@@ -26,7 +26,7 @@ export async function eventually(
       return performance.now() - startedMs
     } catch (error) {
       if (performance.now() - startedMs > timeoutMs) {
-        throw new Error(`wait until ${what}: timed out after ${timeoutMs / 1000} s: ${messageOf(error)}`, {
+        throw new Error(`wait until ${what}: timed out after ${timeoutMs / 1000} s: ${errorMessageOf(error)}`, {
           cause: error,
         })
       }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { Datacenter, type DatacenterOptions, newCa, newGossipKey } from './datacenter.ts'
 import { Programs } from './programs.ts'
 
@@ -28,7 +28,7 @@ export class TestBed {
 
   /** A free "host:port". */
   async address(): Promise<string> {
-    const [port = 0] = await freePorts(1)
+    const [port = 0] = await findFreePorts(1)
     return `127.0.0.1:${port}`
   }
 

@@ -4,7 +4,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { parseInvitation } from '#federation'
 import { type Datacenter, type DatacenterOptions, newCa, newGossipKey } from './datacenter.ts'
 import { eventually } from './eventually.ts'
@@ -104,7 +104,7 @@ export function callContinuously(calls: readonly (() => Promise<unknown>)[]): ()
   let isRunning = true
   const loops = calls.map(async (call) => {
     while (isRunning && failures.length < 10) {
-      await call().catch((error: unknown) => failures.push(`${new Date().toISOString()} ${messageOf(error)}`))
+      await call().catch((error: unknown) => failures.push(`${new Date().toISOString()} ${errorMessageOf(error)}`))
       await delay(20)
     }
   })

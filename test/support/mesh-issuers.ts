@@ -2,14 +2,21 @@
  * Makes mesh certificates with a CA key that the test holds, including those that an honest CA would never sign.
  */
 import { generateKeyPairSync, randomInt } from 'node:crypto'
-import { keyPem } from '#ca'
-import { createSigner, EMPTY_NAME, encodeMeshSubject, issueMeshCertificate, type PemPair, type Signer } from '#codec'
+import { privateKeyToPem } from '#ca'
+import {
+  type CertificateSigner,
+  createSigner,
+  EMPTY_DISTINGUISHED_NAME,
+  encodeMeshSubject,
+  issueMeshCertificate,
+  type PemCertAndKey,
+} from '#codec'
 
 const HOUR_MS = 3_600_000
 
 /** A CA, and the certificates that a peer sends after a leaf of that CA. */
 export interface TestIssuer {
-  readonly signer: Signer
+  readonly signer: CertificateSigner
   readonly chain: string
 }
 
@@ -33,11 +40,11 @@ export function intermediateOf(
   return { signer: createSigner(pem, privateKey, commonName), chain: pem + parent.chain }
 }
 
-export function leafOf({ signer, chain }: TestIssuer, uris: readonly string[], dnsNames: string[] = []): PemPair {
+export function leafOf({ signer, chain }: TestIssuer, uris: readonly string[], dnsNames: string[] = []): PemCertAndKey {
   const { privateKey, fields } = template()
   const pem = issueMeshCertificate(
-    { ...fields, subject: EMPTY_NAME, use: { authority: false }, uris, dnsNames },
+    { ...fields, subject: EMPTY_DISTINGUISHED_NAME, use: { authority: false }, uris, dnsNames },
     signer,
   )
-  return { certPem: pem + chain, keyPem: keyPem(privateKey) }
+  return { certPem: pem + chain, keyPem: privateKeyToPem(privateKey) }
 }

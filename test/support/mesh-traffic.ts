@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
-import { messageOf } from '#base'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { findFreePorts } from '#local'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
 import type { Program } from './programs.ts'
@@ -56,7 +56,7 @@ export class MeshTraffic {
   }
 
   async #serve(where: Datacenter, target: Datacenter): Promise<number> {
-    const [Port = 0, LocalBindPort = 0] = await freePorts(2)
+    const [Port = 0, LocalBindPort = 0] = await findFreePorts(2)
     const upstream = { DestinationName: 'web', Datacenter: target.name, LocalBindPort, MeshGateway: { Mode: 'local' } }
     const Connect = { SidecarService: { Port, Proxy: { Upstreams: [upstream] } } }
     const body = { Name: 'web', Port: (this.#backend.address() as AddressInfo).port, Address: LOOPBACK, Connect }
@@ -67,7 +67,9 @@ export class MeshTraffic {
 
   async #loop(port: number): Promise<void> {
     while (this.#isRunning) {
-      await call(port).catch((error: unknown) => this.#failures.push(`${new Date().toISOString()} ${messageOf(error)}`))
+      await call(port).catch((error: unknown) =>
+        this.#failures.push(`${new Date().toISOString()} ${errorMessageOf(error)}`),
+      )
       this.#calls++
       await setTimeout(PAUSE_MS)
     }

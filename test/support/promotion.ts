@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '#base'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { findFreePorts } from '#local'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
 import type { TestBed } from './federation.ts'
@@ -68,7 +68,7 @@ export class CallingServices {
       const app = createServer((_, response) => response.end(where.name)).listen(0, '127.0.0.1')
       this.#apps.push(app)
       await once(app, 'listening')
-      const [Port, ...ports] = await freePorts(datacenters.length)
+      const [Port, ...ports] = await findFreePorts(datacenters.length)
       const others = datacenters.filter((each) => each !== where)
       const routes = others.map(({ name }, at) => ({ from: where.name, to: name, port: ports[at] ?? 0 }))
       this.#routes.push(...routes)
@@ -119,7 +119,7 @@ export class CallingServices {
       .filter(({ from, to }) => names.includes(from) && names.includes(to))
       .map(async ({ from, to, port }) => {
         const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(15_000) }
-        const text = await fetch(`http://127.0.0.1:${port}`, options).then((answer) => answer.text(), messageOf)
+        const text = await fetch(`http://127.0.0.1:${port}`, options).then((answer) => answer.text(), errorMessageOf)
         return text === to ? [] : [`${new Date().toISOString()} ${from} to ${to}: ${text}`]
       })
     return (await Promise.all(calls)).flat()

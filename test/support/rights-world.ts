@@ -24,7 +24,7 @@ import {
   Session,
 } from '#codec'
 import { withoutVirtualIpTags } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { type TestServer, testServers } from './servers.ts'
 
@@ -106,15 +106,15 @@ export async function putTeam(state: State): Promise<void> {
     tx.putService('ledger', NodeService.of({ ID: 'payroll-2', Service: 'payroll', Port: 81 }))
     tx.putCheck(HealthCheck.of({ Node: 'ledger', CheckID: 'c2', Status: 'critical', ServiceID: 'payroll-2' }))
     for (const entry of GATEWAYS) {
-      tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+      tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
       tx.putService('ledger', NodeService.of({ ID: entry.Name, Kind: entry.Kind, Service: entry.Name, Port: 443 }))
     }
     tx.putCoordinate({ Node: 'ledger', Segment: '', Partition: '', Coord })
     tx.putKv(DirEntry.of({ Key: 'payroll/salaries', Value: Buffer.from('much') }))
     tx.putSession(Session.of({ ID: OWN_ID, Name: 'payroll', Node: 'ledger' }))
-    tx.putConfigEntry(normalizeAndHashEntry(entryFromValue({ Kind: 'service-defaults', Name: 'payroll' })))
+    tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'payroll' })))
     const Sources = [{ Name: 'hr', Action: 'allow', Precedence: 9, Type: 'consul', LegacyID: OWN_ID }]
-    tx.putConfigEntry(normalizeAndHashEntry(entryFromValue({ Kind: 'service-intentions', Name: 'payroll', Sources })))
+    tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name: 'payroll', Sources })))
     tx.putFederationState(
       FederationState.of({ Datacenter: 'dc9', MeshGateways: [{ Node: node, Service: gateway, Checks: [] }] }),
     )

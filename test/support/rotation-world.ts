@@ -11,10 +11,10 @@ import { get, type RequestOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
-import { messageOf } from '#base'
-import { type ApiResource, KEYRING, ROTATION_STATUS } from '#client'
-import { ACLToken, type Rotation } from '#codec'
-import { freePorts } from '#local'
+import { errorMessageOf } from '#base'
+import { type ApiResource, KEYRING_RESOURCE, ROTATION_STATUS_RESOURCE } from '#client'
+import { ACLToken, type TrustRotation } from '#codec'
+import { findFreePorts } from '#local'
 import { type Datacenter, type DatacenterOptions, type Ports, readEachOther } from './datacenter.ts'
 import { startEnvoy } from './envoy.ts'
 import { eventually } from './eventually.ts'
@@ -36,7 +36,7 @@ const POLICIES = {
 }
 
 async function somePorts(): Promise<Ports> {
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await freePorts(6)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   return { http, dns, server, serf_lan, serf_wan, grpc }
 }
 
@@ -133,7 +133,7 @@ export class RotationWorld {
     const application = createServer((_, response) => response.end(from)).listen(0, LOOPBACK)
     this.#applications.push(application)
     await once(application, 'listening')
-    const [Port = 0, ...ports] = await freePorts(this.datacenters.length)
+    const [Port = 0, ...ports] = await findFreePorts(this.datacenters.length)
     this.#sidecarPorts.set(from, Port)
     const routes = this.datacenters
       .filter((each) => each !== datacenter)
@@ -164,13 +164,13 @@ export class RotationWorld {
     return command.output
   }
 
-  async rotation(token: string = this.management): Promise<Rotation | null> {
-    return (await this.read('dc1', token, ROTATION_STATUS)).Rotation
+  async rotation(token: string = this.management): Promise<TrustRotation | null> {
+    return (await this.read('dc1', token, ROTATION_STATUS_RESOURCE)).Rotation
   }
 
   /** Returns the keys of each gossip pool, by "wan" or the datacenter's name. */
   async gossipKeys(token: string = this.management): Promise<Record<string, readonly string[]>> {
-    const pools = await this.read('dc1', token, KEYRING)
+    const pools = await this.read('dc1', token, KEYRING_RESOURCE)
     return Object.fromEntries(
       pools.map(({ WAN, Datacenter, Keys }) => [WAN ? 'wan' : Datacenter, Object.keys(Keys ?? {})]),
     )
@@ -190,7 +190,7 @@ export class RotationWorld {
     // The test is whether the sidecar accepts the caller, so the caller accepts any sidecar.
     const tls = { cert, key, rejectUnauthorized: false }
     const request = get({ ...tls, host: LOOPBACK, port: this.#sidecarPorts.get(name), agent: false })
-    return await once(request, 'response').then(([response]) => text(response), messageOf)
+    return await once(request, 'response').then(([response]) => text(response), errorMessageOf)
   }
 
   /** Keeps calling in all directions while `change` runs, and fails if any call fails. @returns the number of calls */
@@ -221,7 +221,7 @@ export class RotationWorld {
       const options = { headers: { connection: 'close' }, signal: AbortSignal.timeout(CALL_TIMEOUT_MS) }
       const body = await fetch(`http://${LOOPBACK}:${port}`, options)
         .then((response) => response.text())
-        .catch(messageOf)
+        .catch(errorMessageOf)
       return body === to ? [] : [`${new Date().toISOString()} ${from} to ${to}: ${body}`]
     })
     return (await Promise.all(calls)).flat()

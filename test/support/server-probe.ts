@@ -3,11 +3,11 @@
  */
 import type { TLSSocket } from 'node:tls'
 import { connect } from 'node:tls'
-import { createCertificate, Empty, encode, type PemPair } from '#codec'
-import { RpcCaller } from '#net'
+import { createCertificate, Empty, encode, type PemCertAndKey } from '#codec'
+import { RpcStreamClient } from '#net'
 
 /** Returns a server certificate for a datacenter, followed by its CA's chain. */
-export function serverCertificate(ca: PemPair, datacenter: string, uris: readonly string[] = []): PemPair {
+export function serverCertificate(ca: PemCertAndKey, datacenter: string, uris: readonly string[] = []): PemCertAndKey {
   const name = `server.${datacenter}.consul`
   const { certPem, keyPem } = createCertificate({
     ca,
@@ -21,11 +21,11 @@ export function serverCertificate(ca: PemPair, datacenter: string, uris: readonl
 }
 
 /** Returns an open connection on which a ping has succeeded, or undefined if the server refuses the certificate. */
-export async function pingAs(port: number, { certPem, keyPem }: PemPair): Promise<TLSSocket | undefined> {
+export async function pingAs(port: number, { certPem, keyPem }: PemCertAndKey): Promise<TLSSocket | undefined> {
   const tls = { cert: certPem, key: keyPem, ALPNProtocols: ['consul/rpc-single'], rejectUnauthorized: false }
   const socket = connect({ host: '127.0.0.1', port, ...tls })
   try {
-    const caller = new RpcCaller(socket, { target: 'server' })
+    const caller = new RpcStreamClient(socket, { target: 'server' })
     await caller.call(1, 'Status.Ping', encode(Empty, {}), new AbortController().signal)
     return socket
   } catch {
@@ -34,6 +34,6 @@ export async function pingAs(port: number, { certPem, keyPem }: PemPair): Promis
   }
 }
 
-export async function accepts(port: number, pair: PemPair): Promise<boolean> {
+export async function accepts(port: number, pair: PemCertAndKey): Promise<boolean> {
   return (await pingAs(port, pair))?.destroy() !== undefined
 }

@@ -11,11 +11,11 @@ import type { TestContext } from 'node:test'
 import { type Agent, loadConfig, startAgent } from '#agent'
 import { LogSink, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
-import { freePorts } from '#local'
-import { type Engine, openMemoryStore } from '#store'
+import { findFreePorts } from '#local'
+import { openMemoryStore, type StoreEngine } from '#store'
 
 /** One server's view of a shared store. Closing it releases the server's leases and cancels its subscriptions. */
-export function sharedStore(engine: Engine): Engine {
+export function sharedStore(engine: StoreEngine): StoreEngine {
   const ends = new Set<() => void | Promise<void>>()
   return {
     kind: 'memory',
@@ -49,7 +49,7 @@ interface Ports {
 }
 
 async function somePorts(): Promise<Ports> {
-  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0] = await freePorts(4)
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(4)
   return { http, server, serf_lan, serf_wan }
 }
 
@@ -64,7 +64,7 @@ export interface TestServer {
 }
 
 export interface TestServers {
-  readonly engine: Engine
+  readonly engine: StoreEngine
   /** Starts a server and joins it to the running ones. A restarted server keeps its ports and data. */
   start(name: string, settings?: Readonly<Record<string, unknown>>): Promise<TestServer>
 }
@@ -77,7 +77,7 @@ export interface TestServers {
 export async function testServers(
   context: TestContext,
   shared: Readonly<Record<string, unknown>> = {},
-  openStore?: (server: string) => Promise<Engine>,
+  openStore?: (server: string) => Promise<StoreEngine>,
 ): Promise<TestServers> {
   const root = mkdtempSync(join(tmpdir(), 'hanse-servers-'))
   const engine = await openMemoryStore()

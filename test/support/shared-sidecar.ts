@@ -6,8 +6,8 @@ import { createServer, request } from 'node:http'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import { IndexedCARoots } from '#codec'
-import { freePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG, POD_HOSTNAME_META } from '#mesh'
+import { findFreePorts } from '#local'
+import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_HOSTNAME_META_KEY } from '#mesh'
 import type { Datacenter } from './datacenter.ts'
 import { identityOf } from './envoy-service.ts'
 
@@ -50,7 +50,7 @@ export function closeApplications(): void {
 /** Creates a pod without services, and a client that calls it as the service `web`. */
 export async function newPod(datacenter: Datacenter, id: string) {
   const { client } = datacenter
-  const [sidecar = 0] = await freePorts(1)
+  const [sidecar = 0] = await findFreePorts(1)
   const identity = await identityOf(datacenter, 'web')
   const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   await client.expect('PUT', '/v1/catalog/register', { body: { Node: POD_NODE, Address: LOOPBACK } })
@@ -61,10 +61,10 @@ export async function newPod(datacenter: Datacenter, id: string) {
     const ids = services.map(({ name }, index) => (index === 0 ? id : `${id}-${name}`))
     const sets = services.map(({ name, port, ports, proxy }, index) => ({
       ...{ Kind: 'connect-proxy', ID: ids[index], Service: `${name}-sidecar-proxy`, Address: LOOPBACK, Port: sidecar },
-      Meta: { [POD_HOSTNAME_META]: POD_HOST },
+      Meta: { [POD_HOSTNAME_META_KEY]: POD_HOST },
       Proxy: {
         ...{ DestinationServiceName: name, LocalServicePort: port, LocalServicePorts: ports, ...proxy },
-        Config: { ...proxy?.Config, ...(index === 0 ? { [ADDITIONAL_PROXIES_CONFIG]: ids.slice(1) } : {}) },
+        Config: { ...proxy?.Config, ...(index === 0 ? { [ADDITIONAL_PROXIES_CONFIG_KEY]: ids.slice(1) } : {}) },
       },
     }))
     const body = [

@@ -3,17 +3,17 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { useEdit } from '../parts/edit.ts'
-import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
+import { useRecordEditor } from '../parts/edit.ts'
+import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
 import { serverInfo } from '../server/facts.ts'
-import { apiPath, apiRequest, setToken } from '../server/request.ts'
-import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, aclRecordId, isBuiltin } from './access.ts'
-import { AclRecordDetails, UsedBy } from './access-facts.tsx'
-import { AccessFields } from './access-fields.tsx'
-import { AccessPreview } from './access-preview.tsx'
-import { usePreview } from './preview.ts'
+import { apiPath, apiRequest, setAclToken } from '../server/request.ts'
+import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, aclRecordId, isBuiltinPolicy } from './access.ts'
+import { AclRecordDetails, AclUsedByList } from './access-facts.tsx'
+import { AclRecordFields } from './access-fields.tsx'
+import { AclPreviewPanel } from './access-preview.tsx'
+import { useAclPreview } from './preview.ts'
 
 const SECRET = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
@@ -25,26 +25,30 @@ interface EditorProps {
   readonly isNew: boolean
 }
 
-export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
+export function AclRecordEditor({ datacenter, kind, record, isNew }: EditorProps) {
   const { one, record: path }: AclKind = ACL_KINDS[kind]
   const id = aclRecordId(record)
   const isHere = kind === 'tokens' && record.Local === true
   const owningDatacenter = isHere ? datacenter : serverInfo.primaryDatacenter
-  const edit = useEdit({ record, draftOf: isNew ? duplicateOf : contentOf, path: apiPath(owningDatacenter, path, id) })
+  const edit = useRecordEditor({
+    record,
+    draftOf: isNew ? duplicateOf : contentOf,
+    path: apiPath(owningDatacenter, path, id),
+  })
   const { draft } = edit
   const [statusText, setStatusText] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const [question, setQuestion] = useState({ Resource: 'service', Access: 'read', Segment: '' })
-  const preview = usePreview(datacenter, draft, question)
+  const preview = useAclPreview(datacenter, draft, question)
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setStatusText(SAVING)
+    setStatusText(SAVING_STATUS_TEXT)
     try {
       if (isNew) {
         const made = await apiRequest(apiPath(datacenter, path), { method: 'PUT', body: JSON.stringify(draft) })
-        goTo(pathTo(datacenter, 'acls', kind, aclRecordId(await made.json())))
+        navigateTo(pageUrl(datacenter, 'acls', kind, aclRecordId(await made.json())))
         return
       }
       await edit.save((changed) => changed)
@@ -55,16 +59,16 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
   }
   const remove = async () => {
     await apiRequest(apiPath(datacenter, path, id), { method: 'DELETE' })
-    goTo(pathTo(datacenter, 'acls', kind))
+    navigateTo(pageUrl(datacenter, 'acls', kind))
   }
   return (
     <>
-      {!mayWrite && <MissingPermission right="acl:write" />}
+      {!mayWrite && <MissingPermissionBanner right="acl:write" />}
       {!isNew && <AclRecordDetails record={record} />}
-      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
+      {!isNew && statusText !== SAVING_STATUS_TEXT && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <div class="with-preview">
         <form onSubmit={save}>
-          <AccessFields
+          <AclRecordFields
             datacenter={datacenter}
             kind={kind}
             record={draft}
@@ -80,18 +84,18 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
             <EditorButtons
               isNew={isNew}
               statusText={statusText}
-              onDelete={isNew || isBuiltin(record) ? undefined : () => setDeleting(true)}
+              onDelete={isNew || isBuiltinPolicy(record) ? undefined : () => setDeleting(true)}
             >
               {!isNew && (
                 <>
                   <button
                     type="button"
-                    onClick={() => goTo(`${pathTo(datacenter, 'acls', kind, 'create')}?like=${id}`)}
+                    onClick={() => navigateTo(`${pageUrl(datacenter, 'acls', kind, 'create')}?like=${id}`)}
                   >
                     Duplicate
                   </button>
                   {record.SecretID !== undefined && SECRET.test(record.SecretID) && (
-                    <button type="button" onClick={() => setToken(record.SecretID ?? '')}>
+                    <button type="button" onClick={() => setAclToken(record.SecretID ?? '')}>
                       Log in with this token
                     </button>
                   )}
@@ -100,9 +104,9 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
             </EditorButtons>
           )}
         </form>
-        <AccessPreview preview={preview} question={question} onCheckChange={setQuestion} />
+        <AclPreviewPanel preview={preview} question={question} onCheckChange={setQuestion} />
       </div>
-      {!isNew && kind !== 'tokens' && <UsedBy datacenter={datacenter} kind={kind} id={id} />}
+      {!isNew && kind !== 'tokens' && <AclUsedByList datacenter={datacenter} kind={kind} id={id} />}
       {isDeleting && (
         <Dialog
           title={`Delete this ${one}?`}

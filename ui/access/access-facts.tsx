@@ -2,10 +2,10 @@
  * Read-only details of a token, policy or role. For a policy or role, also lists the tokens and roles that link to it.
  */
 import { useState } from 'preact/hooks'
-import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
-import { useLive } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
+import { CopyableText, DefinitionList, RelativeTime } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 import { ACL_KINDS, type AclKindName, type AclRecord, aclRecordId, aclRecordLabel } from './access.ts'
 
 /** Maximum number of tokens or roles listed; the full list page is searchable. */
@@ -17,7 +17,7 @@ export function AclRecordDetails({ record }: { readonly record: AclRecord }) {
   return (
     <DefinitionList
       rows={[
-        [record.AccessorID === undefined ? 'ID' : 'AccessorID', <Copyable key="id" text={aclRecordId(record)} />],
+        [record.AccessorID === undefined ? 'ID' : 'AccessorID', <CopyableText key="id" text={aclRecordId(record)} />],
         ['SecretID', SecretID === undefined ? '' : <Secret key="secret" text={SecretID} />],
         ['Valid in', SecretID === undefined ? '' : Local ? 'this datacenter' : 'all datacenters'],
         ['Auth method', AuthMethod],
@@ -31,7 +31,7 @@ export function AclRecordDetails({ record }: { readonly record: AclRecord }) {
 /** A secret that is hidden until the user reveals it. */
 function Secret({ text }: { readonly text: string }) {
   const [isShown, setShown] = useState(false)
-  if (isShown) return <Copyable text={text} />
+  if (isShown) return <CopyableText text={text} />
   return (
     <button type="button" class="small" onClick={() => setShown(true)}>
       Show
@@ -46,7 +46,7 @@ interface UsedByProps {
 }
 
 /** Lists the tokens and roles that link to a policy or role. */
-export function UsedBy({ datacenter, kind, id }: UsedByProps) {
+export function AclUsedByList({ datacenter, kind, id }: UsedByProps) {
   const { one } = ACL_KINDS[kind]
   const users: readonly AclKindName[] = kind === 'policies' ? ['tokens', 'roles'] : ['tokens']
   return (
@@ -69,7 +69,7 @@ interface UsersProps {
 
 function Users({ datacenter, kind, filter }: UsersProps) {
   const { title, list } = ACL_KINDS[kind]
-  const { value } = useLive<readonly AclRecord[]>(withQuery(apiPath(datacenter, list), filter))
+  const { value } = useLiveQuery<readonly AclRecord[]>(withQueryParams(apiPath(datacenter, list), filter))
   if (value === undefined) return null
   return (
     <p>
@@ -78,7 +78,7 @@ function Users({ datacenter, kind, filter }: UsersProps) {
       {value.slice(0, MAX_NAMED).map((record, index) => (
         <span key={aclRecordId(record)}>
           {index > 0 && ', '}
-          <a href={pathTo(datacenter, 'acls', kind, aclRecordId(record))}>
+          <a href={pageUrl(datacenter, 'acls', kind, aclRecordId(record))}>
             <bdi>{aclRecordLabel(record)}</bdi>
           </a>
         </span>

@@ -4,11 +4,11 @@
 
 import { useDatacenters } from '../federation/federation.ts'
 import { CodeField } from '../parts/code-field.tsx'
-import type { Problem } from '../parts/languages.ts'
+import type { LineError } from '../parts/languages.ts'
 import { MultiSelect } from '../parts/multi-select.tsx'
-import { useLive } from '../server/live.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { ACL_KINDS, type AclKind, type AclKindName, type AclRecord, isBuiltin, type Link } from './access.ts'
+import { ACL_KINDS, type AclKind, type AclKindName, type AclLink, type AclRecord, isBuiltinPolicy } from './access.ts'
 import { IdentitiesField } from './identities-field.tsx'
 
 const LIFETIMES = { '': 'never', '1h': '1 hour', '24h': '1 day', '168h': '1 week', '720h': '30 days' }
@@ -20,14 +20,14 @@ interface FieldsProps {
   readonly isNew: boolean
   readonly isReadOnly: boolean
   /** The syntax error in the policy's rules, if any. */
-  readonly problem: Problem | undefined
+  readonly problem: LineError | undefined
   readonly onChange: (fields: AclRecord) => void
 }
 
-export function AccessFields({ datacenter, kind, record, isNew, isReadOnly, problem, onChange }: FieldsProps) {
+export function AclRecordFields({ datacenter, kind, record, isNew, isReadOnly, problem, onChange }: FieldsProps) {
   const { fields }: AclKind = ACL_KINDS[kind]
   const datacenters = useDatacenters()
-  const isFixed = isReadOnly || (kind === 'policies' && isBuiltin(record))
+  const isFixed = isReadOnly || (kind === 'policies' && isBuiltinPolicy(record))
   return (
     <fieldset class="fields" disabled={isReadOnly}>
       {fields.includes('Name') && (
@@ -127,13 +127,13 @@ function Lifetime({ datacenter, record, onChange }: Pick<FieldsProps, 'datacente
 interface LinksProps {
   readonly datacenter: string
   readonly kind: 'policies' | 'roles'
-  readonly chosen: readonly Link[]
-  readonly onChange: (links: readonly Link[]) => void
+  readonly chosen: readonly AclLink[]
+  readonly onChange: (links: readonly AclLink[]) => void
 }
 
 /** A picker for policies or roles. */
 function Links({ datacenter, kind, chosen, onChange }: LinksProps) {
-  const { value = [] } = useLive<readonly Link[]>(apiPath(datacenter, ACL_KINDS[kind].list))
+  const { value = [] } = useLiveQuery<readonly AclLink[]>(apiPath(datacenter, ACL_KINDS[kind].list))
   const names = new Map([...chosen, ...value].map(({ ID, Name }) => [ID, Name]))
   return (
     <MultiSelect

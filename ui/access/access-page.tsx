@@ -3,15 +3,15 @@
  */
 
 import { TOKEN_SELF_PATH } from '../parts/login.tsx'
-import { Notice, Page, QueryResult, RelativeTime } from '../parts/parts.tsx'
+import { Notice, Page, QueryResultView, RelativeTime } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText } from '../parts/search.tsx'
-import { useLive } from '../server/live.ts'
-import { apiPath, token } from '../server/request.ts'
-import { ACL_KINDS, type AclKindName, type AclRecord, aclRecordId, aclRecordLabel, grantLabels } from './access.ts'
-import { AccessEditor } from './access-editor.tsx'
-import { AccessTabs } from './access-tabs.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, currentAclToken } from '../server/request.ts'
+import { ACL_KINDS, type AclKindName, type AclRecord, aclGrantNames, aclRecordId, aclRecordLabel } from './access.ts'
+import { AclRecordEditor } from './access-editor.tsx'
+import { AclTabs } from './access-tabs.tsx'
 
 interface AccessProps {
   readonly datacenter: string
@@ -26,21 +26,21 @@ export function parseAclKind(name: string): AclKindName {
 }
 
 /** Lists all records of one kind. */
-export function AccessPage({ datacenter, kind }: AccessProps) {
+export function AclListPage({ datacenter, kind }: AccessProps) {
   const { title, list, one } = ACL_KINDS[kind]
-  const live = useLive<readonly AclRecord[]>(apiPath(datacenter, list))
+  const live = useLiveQuery<readonly AclRecord[]>(apiPath(datacenter, list))
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
-  const { value: own } = useLive<AclRecord>(token.value === '' ? undefined : TOKEN_SELF_PATH)
+  const { value: own } = useLiveQuery<AclRecord>(currentAclToken.value === '' ? undefined : TOKEN_SELF_PATH)
   const create = mayWrite && (
-    <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', kind, 'create'))}>
+    <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'acls', kind, 'create'))}>
       Create
     </button>
   )
   return (
     <Page title={title} datacenter={datacenter} actions={create}>
-      <AccessTabs datacenter={datacenter} current={kind} />
-      <Search label={`Search ${title.toLowerCase()}`} choices={[]} />
-      <QueryResult
+      <AclTabs datacenter={datacenter} current={kind} />
+      <SearchBar label={`Search ${title.toLowerCase()}`} choices={[]} />
+      <QueryResultView
         live={live}
         needs="acl:read"
         isEmpty={(records) => records.length === 0}
@@ -49,7 +49,7 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
         {(records) => {
           const shown = records
             .filter((record) =>
-              [aclRecordLabel(record), aclRecordId(record), ...grantLabels(record)].some((text) => isFound(text)),
+              [aclRecordLabel(record), aclRecordId(record), ...aclGrantNames(record)].some((text) => isFound(text)),
             )
             .toSorted((left, right) => aclRecordLabel(left).localeCompare(aclRecordLabel(right)))
           return (
@@ -65,13 +65,13 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
                 <Row
                   record={record}
                   isOwn={aclRecordId(record) === own?.AccessorID}
-                  href={pathTo(datacenter, 'acls', kind, aclRecordId(record))}
+                  href={pageUrl(datacenter, 'acls', kind, aclRecordId(record))}
                 />
               )}
             </FilteredRows>
           )
         }}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -88,7 +88,7 @@ interface RowProps {
 }
 
 function Row({ record, isOwn, href }: RowProps) {
-  const notes = record.Name === undefined ? grantLabels(record) : [record.Description ?? '', ...grantLabels(record)]
+  const notes = record.Name === undefined ? aclGrantNames(record) : [record.Description ?? '', ...aclGrantNames(record)]
   return (
     <a href={href}>
       <bdi class="name">{aclRecordLabel(record)}</bdi>
@@ -105,17 +105,17 @@ function Row({ record, isOwn, href }: RowProps) {
 }
 
 /** Shows one record, or a new one if the ID is "create". `like` is the ID of the record to duplicate. */
-export function AccessRecordPage({ datacenter, kind, id, like }: AccessProps & { id: string; like: string }) {
+export function AclRecordPage({ datacenter, kind, id, like }: AccessProps & { id: string; like: string }) {
   const { title, one, record } = ACL_KINDS[kind]
   const isNew = id === 'create'
   const sourceId = isNew ? like : id
-  const live = useLive<AclRecord>(sourceId === '' ? undefined : apiPath(datacenter, record, sourceId))
+  const live = useLiveQuery<AclRecord>(sourceId === '' ? undefined : apiPath(datacenter, record, sourceId))
   const name = isNew ? `Create a ${one}` : live.value === undefined ? title : aclRecordLabel(live.value)
   return (
-    <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'acls', kind)}>{title}</a>}>
-      <QueryResult live={sourceId === '' ? { value: {} } : live} needs="acl:read">
-        {(value) => <AccessEditor datacenter={datacenter} kind={kind} record={value} isNew={isNew} />}
-      </QueryResult>
+    <Page title={name} datacenter={datacenter} above={<a href={pageUrl(datacenter, 'acls', kind)}>{title}</a>}>
+      <QueryResultView live={sourceId === '' ? { value: {} } : live} needs="acl:read">
+        {(value) => <AclRecordEditor datacenter={datacenter} kind={kind} record={value} isNew={isNew} />}
+      </QueryResultView>
     </Page>
   )
 }

@@ -1,8 +1,8 @@
 /**
  * Preview of the permissions that a policy, role or token would grant, with a form to test one request.
  */
-import { HealthMark } from '../parts/health.tsx'
-import type { AccessCheck, Preview, Rule } from './preview.ts'
+import { HealthIcon } from '../parts/health.tsx'
+import type { AccessCheck, AclPreview, AclRule } from './preview.ts'
 
 /** Singular and plural labels by ACL resource. Resources without named instances have a single label. */
 const RESOURCE_LABELS: Readonly<Record<string, readonly [string, string?]>> = {
@@ -22,8 +22,8 @@ const RESOURCE_LABELS: Readonly<Record<string, readonly [string, string?]>> = {
 }
 const LEVELS = ['write', 'list', 'read', 'deny']
 
-export function AccessPreview(props: {
-  readonly preview: Preview | undefined
+export function AclPreviewPanel(props: {
+  readonly preview: AclPreview | undefined
   readonly question: AccessCheck
   readonly onCheckChange: (question: AccessCheck) => void
 }) {
@@ -75,7 +75,7 @@ export function AccessPreview(props: {
           )}
           <span role="status">
             {preview !== undefined && preview.problem === undefined && (!takesName || question.Segment !== '') && (
-              <HealthMark
+              <HealthIcon
                 health={preview.isAllowed ? 'passing' : 'critical'}
                 words={preview.isAllowed ? 'Yes' : 'No'}
               />
@@ -87,10 +87,10 @@ export function AccessPreview(props: {
   )
 }
 
-function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readonly byDefault: string }) {
+function Allowed({ rules, byDefault }: { readonly rules: readonly AclRule[]; readonly byDefault: string }) {
   // Show several rules on one line if they differ only in the resource name. Likewise combine rules with an empty
   // prefix, as in "all services, nodes".
-  const lines = new Map<string, Rule[]>()
+  const lines = new Map<string, AclRule[]>()
   for (const rule of rules) {
     const what = isWhole(rule) ? `~${hasNames(rule)}` : `${rule.Resource} ${rule.IsPrefix}`
     const key = [LEVELS.indexOf(rule.Access), what, intentionsOf(rule)].join()
@@ -117,18 +117,18 @@ function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readon
   )
 }
 
-const isWhole = ({ IsPrefix, Segment }: Rule) => IsPrefix && Segment === ''
+const isWhole = ({ IsPrefix, Segment }: AclRule) => IsPrefix && Segment === ''
 const hasNames = ({ Resource }: { readonly Resource: string }) => RESOURCE_LABELS[Resource]?.[1] !== undefined
 
 /**
  * Describes a service rule's `intentions` level. Empty if the rule's access level already implies that `intentions`
  * level.
  */
-function intentionsOf({ Access, Intentions }: Rule): string {
+function intentionsOf({ Access, Intentions }: AclRule): string {
   return Intentions === '' || Intentions === (Access === 'deny' ? 'deny' : 'read') ? '' : `, intentions: ${Intentions}`
 }
 
-function Names({ rules }: { readonly rules: readonly Rule[] }) {
+function Names({ rules }: { readonly rules: readonly AclRule[] }) {
   const [first] = rules
   if (first === undefined) return null
   const things = rules.map(

@@ -2,18 +2,18 @@
  * The tabs shown above each of the ACL list pages.
  */
 
-import { pathTo } from '../parts/router.ts'
+import { pageUrl } from '../parts/router.ts'
 import { ACL_KINDS } from './access.ts'
 
 /** @param props.current - the active tab's URL segment */
-export function AccessTabs({ datacenter, current }: { readonly datacenter: string; readonly current: string }) {
+export function AclTabs({ datacenter, current }: { readonly datacenter: string; readonly current: string }) {
   const titles = [...Object.entries(ACL_KINDS).map(([name, { title }]) => [name, title] as const), AUTH_METHODS]
   return (
     <nav class="tabs" aria-label="Access control">
       <ul>
         {titles.map(([name, title]) => (
           <li key={name}>
-            <a href={pathTo(datacenter, 'acls', name)} aria-current={name === current ? 'page' : undefined}>
+            <a href={pageUrl(datacenter, 'acls', name)} aria-current={name === current ? 'page' : undefined}>
               {title}
             </a>
           </li>

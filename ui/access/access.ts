@@ -3,13 +3,13 @@
  */
 
 /** A link to a policy or a role. */
-export interface Link {
+export interface AclLink {
   readonly ID: string
   readonly Name: string
 }
 
 /** Identities and templated policies of a token or role. An empty datacenter list means all datacenters. */
-export interface Identities {
+export interface AclIdentities {
   readonly ServiceIdentities?:
     | readonly { readonly ServiceName: string; readonly Datacenters?: readonly string[] | null }[]
     | null
@@ -24,7 +24,7 @@ export interface Identities {
 }
 
 /** A token, policy or role. Unknown fields are preserved on save. */
-export interface AclRecord extends Identities {
+export interface AclRecord extends AclIdentities {
   readonly ID?: string
   readonly AccessorID?: string
   /** Tokens only; redacted unless the user has acl:write. */
@@ -35,8 +35,8 @@ export interface AclRecord extends Identities {
   readonly Rules?: string
   /** Policies only: the datacenters where the policy applies; empty means all. */
   readonly Datacenters?: readonly string[] | null
-  readonly Policies?: readonly Link[] | null
-  readonly Roles?: readonly Link[] | null
+  readonly Policies?: readonly AclLink[] | null
+  readonly Roles?: readonly AclLink[] | null
   readonly Local?: boolean
   /** Set on tokens created by a login. */
   readonly AuthMethod?: string
@@ -85,7 +85,7 @@ export const ACL_KINDS = {
 export type AclKindName = keyof typeof ACL_KINDS
 
 /** Whether a policy is built in, so that its rules cannot be changed. */
-export function isBuiltin({ ID = '' }: AclRecord): boolean {
+export function isBuiltinPolicy({ ID = '' }: AclRecord): boolean {
   return ID.startsWith('00000000-0000-0000-0000-')
 }
 
@@ -100,7 +100,7 @@ export function aclRecordLabel(record: AclRecord): string {
 }
 
 /** The names of the policies, roles and identities granted to a token or role. */
-export function grantLabels({ Policies, Roles, ...identities }: AclRecord): readonly string[] {
+export function aclGrantNames({ Policies, Roles, ...identities }: AclRecord): readonly string[] {
   return [
     ...(Policies ?? []).map(({ Name }) => Name),
     ...(Roles ?? []).map(({ Name }) => `role ${Name}`),

@@ -3,14 +3,14 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { useEdit } from '../parts/edit.ts'
-import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
-import { Copyable, DefinitionList } from '../parts/parts.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
+import { useRecordEditor } from '../parts/edit.ts'
+import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
+import { CopyableText, DefinitionList } from '../parts/parts.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import { type AuthMethod, shortDuration } from './auth-method.ts'
-import { AuthMethodFields, exampleAuthMethodConfig, type MethodDraft } from './auth-method-fields.tsx'
+import { type AuthMethodDraft, AuthMethodFields, exampleAuthMethodConfig } from './auth-method-fields.tsx'
 import { BindingRules } from './binding-rules.tsx'
 
 const METHOD = '/v1/acl/auth-method'
@@ -21,14 +21,14 @@ interface EditorProps {
   readonly isNew: boolean
 }
 
-function draftOf(record: AuthMethod): MethodDraft {
+function draftOf(record: AuthMethod): AuthMethodDraft {
   const { Config, MaxTokenTTL = '', CreateIndex: _made, ModifyIndex: _changed, ...method } = record
   const config = Config ? JSON.stringify(Config, undefined, 2) : exampleAuthMethodConfig(method.Type)
   return { ...method, MaxTokenTTL: shortDuration(MaxTokenTTL), config }
 }
 
 export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
-  const edit = useEdit({
+  const edit = useRecordEditor({
     record: isNew ? { ...method, Name: '', DisplayName: '' } : method,
     draftOf,
     path: apiPath(datacenter, METHOD, method.Name),
@@ -38,16 +38,16 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
   const [rejection, setRejection] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
-  const all = pathTo(datacenter, 'acls', 'auth-methods')
+  const all = pageUrl(datacenter, 'acls', 'auth-methods')
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setStatusText(SAVING)
+    setStatusText(SAVING_STATUS_TEXT)
     setRejection('')
     try {
       if (isNew) {
         await createMethod(datacenter, draft)
-        return goTo(pathTo(datacenter, 'acls', 'auth-methods', draft.Name))
+        return navigateTo(pageUrl(datacenter, 'acls', 'auth-methods', draft.Name))
       }
       await edit.save(bodyOf)
       setStatusText('Saved.')
@@ -58,20 +58,20 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
   }
   const remove = async () => {
     await apiRequest(apiPath(datacenter, METHOD, method.Name), { method: 'DELETE' })
-    goTo(all)
+    navigateTo(all)
   }
   return (
     <>
-      {!mayWrite && <MissingPermission right="acl:write" />}
+      {!mayWrite && <MissingPermissionBanner right="acl:write" />}
       {!isNew && (
         <DefinitionList
           rows={[
-            ['Name', <Copyable key="name" text={method.Name} />],
+            ['Name', <CopyableText key="name" text={method.Name} />],
             ['Type', method.Type],
           ]}
         />
       )}
-      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
+      {!isNew && statusText !== SAVING_STATUS_TEXT && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <div class={isNew ? undefined : 'with-preview'}>
         <form onSubmit={save}>
           <AuthMethodFields
@@ -89,7 +89,7 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
           {mayWrite && (
             <EditorButtons isNew={isNew} statusText={statusText} onDelete={isNew ? undefined : () => setDeleting(true)}>
               {!isNew && (
-                <button type="button" onClick={() => goTo(`${all}/create?like=${method.Name}`)}>
+                <button type="button" onClick={() => navigateTo(`${all}/create?like=${method.Name}`)}>
                   Duplicate
                 </button>
               )}
@@ -114,7 +114,7 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
 }
 
 /** @throws Error with the position of a JSON syntax error in the configuration */
-function bodyOf({ config, ...fields }: MethodDraft): object {
+function bodyOf({ config, ...fields }: AuthMethodDraft): object {
   const Config: unknown = JSON.parse(config)
   return { ...fields, Config }
 }
@@ -123,10 +123,10 @@ function bodyOf({ config, ...fields }: MethodDraft): object {
  * Creates an auth method.
  * @throws Error with a message for the user
  */
-async function createMethod(datacenter: string, draft: MethodDraft): Promise<void> {
+async function createMethod(datacenter: string, draft: AuthMethodDraft): Promise<void> {
   const body = JSON.stringify(bodyOf(draft))
-  if (await existsAt(apiPath(datacenter, METHOD, draft.Name))) {
+  if (await apiObjectExists(apiPath(datacenter, METHOD, draft.Name))) {
     throw new Error('An auth method with this name already exists')
   }
-  await apiRequest(withQuery(apiPath(datacenter, METHOD), { cas: 0 }), { method: 'PUT', body })
+  await apiRequest(withQueryParams(apiPath(datacenter, METHOD), { cas: 0 }), { method: 'PUT', body })
 }

@@ -6,19 +6,19 @@ import { serverInfo } from '../server/facts.ts'
 import { AUTH_METHOD_TYPES, type AuthMethod } from './auth-method.ts'
 
 /** An auth method being edited. */
-export interface MethodDraft extends Omit<AuthMethod, 'Config'> {
+export interface AuthMethodDraft extends Omit<AuthMethod, 'Config'> {
   /** The configuration as JSON text. */
   readonly config: string
 }
 
 interface FieldsProps {
   readonly datacenter: string
-  readonly draft: MethodDraft
+  readonly draft: AuthMethodDraft
   readonly isNew: boolean
   readonly isReadOnly: boolean
   /** The server's error message from the last save. */
   readonly rejection: string
-  readonly onChange: (changed: Partial<MethodDraft>) => void
+  readonly onChange: (changed: Partial<AuthMethodDraft>) => void
 }
 
 /** The example configuration for an auth method type. */

@@ -2,31 +2,35 @@
  * List and detail pages for ACL auth methods.
  */
 
-import { Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { Notice, Page, QueryResultView } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText } from '../parts/search.tsx'
-import { useLive } from '../server/live.ts'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { AccessTabs } from './access-tabs.tsx'
+import { AclTabs } from './access-tabs.tsx'
 import type { AuthMethod } from './auth-method.ts'
 import { AuthMethodEditor } from './auth-method-editor.tsx'
 
 const TITLE = 'Auth methods'
 
 export function AuthMethodsPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useLive<readonly AuthMethod[]>(apiPath(datacenter, '/v1/acl/auth-methods'))
+  const live = useLiveQuery<readonly AuthMethod[]>(apiPath(datacenter, '/v1/acl/auth-methods'))
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
   const create = mayWrite && (
-    <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', 'auth-methods', 'create'))}>
+    <button
+      type="button"
+      class="main"
+      onClick={() => navigateTo(pageUrl(datacenter, 'acls', 'auth-methods', 'create'))}
+    >
       Create
     </button>
   )
   return (
     <Page title={TITLE} datacenter={datacenter} actions={create}>
-      <AccessTabs datacenter={datacenter} current="auth-methods" />
-      <Search label="Search auth methods" choices={[]} />
-      <QueryResult
+      <AclTabs datacenter={datacenter} current="auth-methods" />
+      <SearchBar label="Search auth methods" choices={[]} />
+      <QueryResultView
         live={live}
         needs="acl:read"
         isEmpty={(methods) => methods.length === 0}
@@ -40,7 +44,7 @@ export function AuthMethodsPage({ datacenter }: { readonly datacenter: string })
         }
       >
         {(methods) => <List datacenter={datacenter} methods={methods} />}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -52,7 +56,7 @@ function List({ datacenter, methods }: { readonly datacenter: string; readonly m
   return (
     <FilteredRows all={methods.length} one="auth method" label={TITLE} items={shown} keyOf={({ Name }) => Name}>
       {({ Name, DisplayName, Description, Type }) => (
-        <a href={pathTo(datacenter, 'acls', 'auth-methods', Name)}>
+        <a href={pageUrl(datacenter, 'acls', 'auth-methods', Name)}>
           <bdi class="name">{DisplayName || Name}</bdi>
           <span class="notes soft">{Description}</span>
           <span class="badge">{Type}</span>
@@ -74,16 +78,16 @@ interface AuthMethodProps {
 export function AuthMethodPage({ datacenter, name, like }: AuthMethodProps) {
   const isNew = name === 'create'
   const sourceName = isNew ? like : name
-  const live = useLive<AuthMethod>(
+  const live = useLiveQuery<AuthMethod>(
     sourceName === '' ? undefined : apiPath(datacenter, '/v1/acl/auth-method', sourceName),
   )
   const title = isNew ? 'Create an auth method' : live.value?.DisplayName || name
-  const above = <a href={pathTo(datacenter, 'acls', 'auth-methods')}>{TITLE}</a>
+  const above = <a href={pageUrl(datacenter, 'acls', 'auth-methods')}>{TITLE}</a>
   return (
     <Page title={title} datacenter={datacenter} above={above}>
-      <QueryResult live={sourceName === '' ? { value: { Name: '', Type: 'jwt' } } : live} needs="acl:read">
+      <QueryResultView live={sourceName === '' ? { value: { Name: '', Type: 'jwt' } } : live} needs="acl:read">
         {(method) => <AuthMethodEditor datacenter={datacenter} method={method} isNew={isNew} />}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }

@@ -3,10 +3,10 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { QueryResult } from '../parts/parts.tsx'
-import { useLive } from '../server/live.ts'
+import { QueryResultView } from '../parts/parts.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { writeIfUnchanged } from '../server/overwrite.ts'
-import { apiPath, apiRequest, withQuery } from '../server/request.ts'
+import { apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import { type AuthMethod, bindingRuleVariables } from './auth-method.ts'
 
 const RULE = '/v1/acl/binding-rule'
@@ -46,8 +46,8 @@ interface BindingRulesProps {
 }
 
 export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps) {
-  const path = withQuery(apiPath(datacenter, '/v1/acl/binding-rules'), { authmethod: method.Name })
-  const live = useLive<readonly BindingRule[]>(path)
+  const path = withQueryParams(apiPath(datacenter, '/v1/acl/binding-rules'), { authmethod: method.Name })
+  const live = useLiveQuery<readonly BindingRule[]>(path)
   const [edited, setEdited] = useState<BindingRule>()
   const [deleted, setDeleted] = useState<BindingRule>()
   const remove = async () => {
@@ -56,7 +56,7 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
   return (
     <section aria-labelledby="rules-heading">
       <h2 id="rules-heading">Binding rules</h2>
-      <QueryResult
+      <QueryResultView
         live={live}
         needs="acl:read"
         isEmpty={(rules) => rules.length === 0}
@@ -91,7 +91,7 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
             ))}
           </ul>
         )}
-      </QueryResult>
+      </QueryResultView>
       {mayWrite && (
         <button type="button" onClick={() => setEdited(NEW_RULE)}>
           Add a rule

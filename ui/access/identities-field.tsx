@@ -5,9 +5,9 @@
 import { useDatacenters } from '../federation/federation.ts'
 import { AddMenu } from '../parts/add-menu.tsx'
 import { MultiSelect } from '../parts/multi-select.tsx'
-import { useLive } from '../server/live.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import type { Identities } from './access.ts'
+import type { AclIdentities } from './access.ts'
 
 const SERVICE = 'service'
 const NODE = 'node'
@@ -20,7 +20,11 @@ interface Identity {
   readonly datacenters: readonly string[]
 }
 
-function flattenIdentities({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Identities): readonly Identity[] {
+function flattenIdentities({
+  ServiceIdentities,
+  NodeIdentities,
+  TemplatedPolicies,
+}: AclIdentities): readonly Identity[] {
   return [
     ...(ServiceIdentities ?? []).map(({ ServiceName, Datacenters }) => {
       return { kind: SERVICE, name: ServiceName, datacenters: Datacenters ?? [] }
@@ -34,7 +38,7 @@ function flattenIdentities({ ServiceIdentities, NodeIdentities, TemplatedPolicie
   ]
 }
 
-function groupIdentities(all: readonly Identity[]): Identities {
+function groupIdentities(all: readonly Identity[]): AclIdentities {
   const of = (kind: string) => all.filter((each) => each.kind === kind)
   return {
     ServiceIdentities: of(SERVICE).map(({ name, datacenters }) => ({ ServiceName: name, Datacenters: datacenters })),
@@ -51,12 +55,12 @@ function groupIdentities(all: readonly Identity[]): Identities {
 
 interface FieldProps {
   readonly datacenter: string
-  readonly value: Identities
-  readonly onChange: (value: Identities) => void
+  readonly value: AclIdentities
+  readonly onChange: (value: AclIdentities) => void
 }
 
 export function IdentitiesField({ datacenter, value, onChange }: FieldProps) {
-  const { value: templates = {} } = useLive<Readonly<Record<string, { readonly Schema: string }>>>(
+  const { value: templates = {} } = useLiveQuery<Readonly<Record<string, { readonly Schema: string }>>>(
     apiPath(datacenter, '/v1/acl/templated-policies'),
   )
   const all = flattenIdentities(value)

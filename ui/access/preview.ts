@@ -3,14 +3,14 @@
  * as real requests.
  */
 import { useEffect, useState } from 'preact/hooks'
-import type { Problem } from '../parts/languages.ts'
+import type { LineError } from '../parts/languages.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
 import type { AclRecord } from './access.ts'
 
 /** Debounce for preview requests while the user types. */
 const DEBOUNCE_MS = 300
 
-export interface Rule {
+export interface AclRule {
   readonly Resource: string
   /** The resource name that the rule applies to or, if `IsPrefix` is set, the name prefix. */
   readonly Segment: string
@@ -27,16 +27,16 @@ export interface AccessCheck {
 }
 
 /** The server's evaluation of a record. */
-export interface Preview {
-  readonly rules: readonly Rule[]
+export interface AclPreview {
+  readonly rules: readonly AclRule[]
   readonly byDefault: string
   readonly isAllowed: boolean
   /** The error that prevented the evaluation. */
-  readonly problem?: Problem
+  readonly problem?: LineError
 }
 
-export function usePreview(datacenter: string, record: AclRecord, question: AccessCheck): Preview | undefined {
-  const [preview, setPreview] = useState<Preview>()
+export function useAclPreview(datacenter: string, record: AclRecord, question: AccessCheck): AclPreview | undefined {
+  const [preview, setPreview] = useState<AclPreview>()
   const { Rules = '', Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = record
   const Holder = { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }
   const body = JSON.stringify({ Rules, Holder, Requests: [question] })

@@ -3,27 +3,27 @@
  * read-only.
  */
 import { useState } from 'preact/hooks'
-import { Code, CodeField } from '../parts/code-field.tsx'
-import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Page, QueryResult } from '../parts/parts.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { currentRoute, goTo, pathTo } from '../parts/router.ts'
+import { CodeBlock, CodeField } from '../parts/code-field.tsx'
+import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { Page, QueryResultView } from '../parts/parts.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { currentRoute, navigateTo, pageUrl } from '../parts/router.ts'
 import { TextEditor } from '../parts/text-editor.tsx'
-import { useLive } from '../server/live.ts'
-import { apiPath, apiRequest, withQuery } from '../server/request.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 import {
   CONFIG_ENTRIES_PATH,
   CONFIG_READ_PERMISSIONS,
-  CREATABLE_KINDS,
+  CREATABLE_ENTRY_KINDS,
+  configEntryApiName,
   entryKindDescription,
   exampleEntryJson,
   fetchPrimaryModifyIndex,
   formatEntryJson,
-  nameOfEntry,
-  parseEntry,
-  writeEntry,
-  writePermission,
+  parseConfigEntry,
+  requiredWritePermission,
+  writeConfigEntry,
 } from './config-entry.ts'
 
 const LABEL = 'Config entry (JSON)'
@@ -37,24 +37,24 @@ interface EntryProps {
 /** Shows an entry, which is editable unless a custom resource manages it. */
 export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   const path = apiPath(datacenter, CONFIG_ENTRIES_PATH, kind, name)
-  const live = useLive<ConfigEntry>(path)
-  const needed = writePermission(kind, name)
+  const live = useLiveQuery<ConfigEntry>(path)
+  const needed = requiredWritePermission(kind, name)
   const mayWrite = usePermission({ datacenter, ...needed })
   return (
-    <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'config')}>Config entries</a>}>
+    <Page title={name} datacenter={datacenter} above={<a href={pageUrl(datacenter, 'config')}>Config entries</a>}>
       <p class="soft">
         <bdi class="badge">{kind}</bdi> {entryKindDescription(kind)}
       </p>
-      <QueryResult live={live} needs={CONFIG_READ_PERMISSIONS}>
+      <QueryResultView live={live} needs={CONFIG_READ_PERMISSIONS}>
         {(entry) =>
           isManagedByKubernetes(entry.Meta) ? (
             <>
-              <ManagedByKubernetes kind={kind} name={name} meta={entry.Meta} />
-              <Code text={formatEntryJson(entry)} language="json" />
+              <ManagedByKubernetesNotice kind={kind} name={name} meta={entry.Meta} />
+              <CodeBlock text={formatEntryJson(entry)} language="json" />
             </>
           ) : (
             <>
-              {!mayWrite && <MissingPermission {...needed} />}
+              {!mayWrite && <MissingPermissionBanner {...needed} />}
               <TextEditor
                 label={LABEL}
                 what={`${kind} ${name}`}
@@ -64,21 +64,23 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
                 isReadOnly={!mayWrite}
                 save={async (typed) => {
                   const named = entry.Name === undefined ? {} : { Name: name }
-                  const changed = { ...parseEntry(typed), Kind: kind, ...named }
+                  const changed = { ...parseConfigEntry(typed), Kind: kind, ...named }
                   const cas = await fetchPrimaryModifyIndex(entry)
-                  return cas !== undefined && writeEntry(datacenter, changed, cas)
+                  return cas !== undefined && writeConfigEntry(datacenter, changed, cas)
                 }}
                 remove={async () => {
                   const cas = await fetchPrimaryModifyIndex(entry)
                   if (cas === undefined) return false
-                  return (await (await apiRequest(withQuery(path, { cas }), { method: 'DELETE' })).json()) === true
+                  return (
+                    (await (await apiRequest(withQueryParams(path, { cas }), { method: 'DELETE' })).json()) === true
+                  )
                 }}
-                onDeleted={() => goTo(pathTo(datacenter, 'config'))}
+                onDeleted={() => navigateTo(pageUrl(datacenter, 'config'))}
               />
             </>
           )
         }
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -89,10 +91,10 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
  */
 function permissionFor(text: string, kind: string) {
   try {
-    const entry = parseEntry(text)
-    return writePermission(entry.Kind, nameOfEntry(entry))
+    const entry = parseConfigEntry(text)
+    return requiredWritePermission(entry.Kind, configEntryApiName(entry))
   } catch {
-    return writePermission(kind, '')
+    return requiredWritePermission(kind, '')
   }
 }
 
@@ -106,10 +108,10 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
-      const entry = parseEntry(text)
-      if (!(await writeEntry(datacenter, entry, 0)))
+      const entry = parseConfigEntry(text)
+      if (!(await writeConfigEntry(datacenter, entry, 0)))
         throw new Error('This config entry already exists: edit it instead')
-      goTo(pathTo(datacenter, 'config', entry.Kind, nameOfEntry(entry)))
+      navigateTo(pageUrl(datacenter, 'config', entry.Kind, configEntryApiName(entry)))
     } catch (thrown) {
       setRejection((thrown as Error).message)
     }
@@ -118,7 +120,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
     <Page
       title="Create a config entry"
       datacenter={datacenter}
-      above={<a href={pathTo(datacenter, 'config')}>Config entries</a>}
+      above={<a href={pageUrl(datacenter, 'config')}>Config entries</a>}
     >
       <form onSubmit={submit}>
         <label>
@@ -134,7 +136,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
               setRejection('')
             }}
           >
-            {CREATABLE_KINDS.map((name) => (
+            {CREATABLE_ENTRY_KINDS.map((name) => (
               <option key={name}>{name}</option>
             ))}
           </select>
@@ -159,7 +161,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
             setRejection('')
           }}
         />
-        {!mayWrite && <MissingPermission {...needed} />}
+        {!mayWrite && <MissingPermissionBanner {...needed} />}
         <footer>
           <button type="submit" class="main" disabled={!mayWrite}>
             Create

@@ -4,7 +4,7 @@
 
 import { serverInfo } from '../server/facts.ts'
 import { isJsonEqual } from '../server/overwrite.ts'
-import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
+import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 
 export const CONFIG_ENTRIES_PATH = '/v1/config'
@@ -12,7 +12,7 @@ export const CONFIG_ENTRIES_PATH = '/v1/config'
 export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateway and mesh entries)'
 
 /** The permission needed to write an entry, and the resource name that it applies to. */
-export function writePermission(kind: string, name: string): { readonly right: string; readonly on: string } {
+export function requiredWritePermission(kind: string, name: string): { readonly right: string; readonly on: string } {
   const write = serverInfo.entryKinds[kind]?.write ?? 'mesh'
   return { right: `${write}:write`, on: write === 'mesh' ? '' : name }
 }
@@ -20,7 +20,7 @@ export function writePermission(kind: string, name: string): { readonly right: s
 export const entryKindDescription = (kind: string): string | undefined => serverInfo.entryKinds[kind]?.about
 
 /** The kinds that users can create. */
-export const CREATABLE_KINDS: readonly string[] = Object.keys(serverInfo.entryKinds).filter(
+export const CREATABLE_ENTRY_KINDS: readonly string[] = Object.keys(serverInfo.entryKinds).filter(
   (kind) => serverInfo.entryKinds[kind]?.example !== undefined,
 )
 
@@ -30,7 +30,7 @@ export function exampleEntryJson(kind: string): string {
 }
 
 /** The name used in an entry's API path. */
-export function nameOfEntry({ Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>): string {
+export function configEntryApiName({ Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>): string {
   return Name ?? Kind
 }
 
@@ -48,7 +48,7 @@ export function formatEntryJson({
  * Parses the entered text.
  * @throws Error with a message for the user
  */
-export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
+export function parseConfigEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
   try {
     return JSON.parse(text)
   } catch {
@@ -62,16 +62,18 @@ export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
  * @returns undefined if the entry has changed or been deleted since it was displayed
  */
 export async function fetchPrimaryModifyIndex(shown: ConfigEntry): Promise<number | undefined> {
-  const path = apiPath(serverInfo.primaryDatacenter, CONFIG_ENTRIES_PATH, shown.Kind, nameOfEntry(shown))
-  if (!(await existsAt(path))) return undefined
+  const path = apiPath(serverInfo.primaryDatacenter, CONFIG_ENTRIES_PATH, shown.Kind, configEntryApiName(shown))
+  if (!(await apiObjectExists(path))) return undefined
   const now: ConfigEntry = await (await apiRequest(path)).json()
-  return isJsonEqual(parseEntry(formatEntryJson(now)), parseEntry(formatEntryJson(shown))) ? now.ModifyIndex : undefined
+  return isJsonEqual(parseConfigEntry(formatEntryJson(now)), parseConfigEntry(formatEntryJson(shown)))
+    ? now.ModifyIndex
+    : undefined
 }
 
 /**
  * Writes a config entry with check-and-set, and returns whether the write succeeded. A `cas` of 0 creates the entry.
  */
-export async function writeEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
-  const path = withQuery(CONFIG_ENTRIES_PATH, { dc: datacenter, cas })
+export async function writeConfigEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
+  const path = withQueryParams(CONFIG_ENTRIES_PATH, { dc: datacenter, cas })
   return (await (await apiRequest(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true
 }

@@ -3,16 +3,16 @@
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
-import { useLive } from '../server/live.ts'
+import { Notice, Page, QueryResultView } from '../parts/parts.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { FilteredRows, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
-import { CONFIG_ENTRIES_PATH, CONFIG_READ_PERMISSIONS, nameOfEntry } from './config-entry.ts'
+import { CONFIG_ENTRIES_PATH, CONFIG_READ_PERMISSIONS, configEntryApiName } from './config-entry.ts'
 
 export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useLive<readonly ConfigEntry[]>(apiPath(datacenter, `${CONFIG_ENTRIES_PATH}/`))
+  const live = useLiveQuery<readonly ConfigEntry[]>(apiPath(datacenter, `${CONFIG_ENTRIES_PATH}/`))
   const kinds = [...new Set((live.value ?? []).map(({ Kind }) => Kind))].sort()
   const choice = {
     name: 'kind',
@@ -20,14 +20,14 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
     options: { '': 'any', ...Object.fromEntries(kinds.map((kind) => [kind, kind])) },
   }
   const create = (
-    <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'config', 'create'))}>
+    <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'config', 'create'))}>
       Create
     </button>
   )
   return (
     <Page title="Config entries" datacenter={datacenter} actions={create}>
-      <Search label="Search by kind or name" choices={[choice]} />
-      <QueryResult
+      <SearchBar label="Search by kind or name" choices={[choice]} />
+      <QueryResultView
         live={live}
         needs={CONFIG_READ_PERMISSIONS}
         isEmpty={(entries) => entries.length === 0}
@@ -41,7 +41,7 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
           const kind = selectedFilterValue(choice)
           const shown = entries
             .filter(({ Kind }) => kind === '' || kind === Kind)
-            .filter((entry) => `${entry.Kind} ${nameOfEntry(entry)}`.toLowerCase().includes(searchText()))
+            .filter((entry) => `${entry.Kind} ${configEntryApiName(entry)}`.toLowerCase().includes(searchText()))
           return (
             <FilteredRows
               all={entries.length}
@@ -49,13 +49,15 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
               many="config entries"
               label="Config entries"
               items={shown}
-              keyOf={(entry) => `${entry.Kind}/${nameOfEntry(entry)}`}
+              keyOf={(entry) => `${entry.Kind}/${configEntryApiName(entry)}`}
             >
-              {(entry) => <Row entry={entry} href={pathTo(datacenter, 'config', entry.Kind, nameOfEntry(entry))} />}
+              {(entry) => (
+                <Row entry={entry} href={pageUrl(datacenter, 'config', entry.Kind, configEntryApiName(entry))} />
+              )}
             </FilteredRows>
           )
         }}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -63,7 +65,7 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
 function Row({ entry, href }: { readonly entry: ConfigEntry; readonly href: string }) {
   return (
     <a href={href}>
-      <bdi class="name">{nameOfEntry(entry)}</bdi>
+      <bdi class="name">{configEntryApiName(entry)}</bdi>
       <span class="notes soft">{entry.Kind}</span>
       {isManagedByKubernetes(entry.Meta) && <span class="badge">Managed by Kubernetes</span>}
     </a>

@@ -4,10 +4,10 @@
  */
 import { useState } from 'preact/hooks'
 import type { CertificateStatus } from '#client'
-import { type Health, HealthMark } from '../parts/health.tsx'
+import { type Health, HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 import { certificateName } from './certificate-names.ts'
-import type { DatacenterView } from './federation.ts'
+import type { DatacenterStatusReport } from './federation.ts'
 
 const DAY_MS = 86_400_000
 /** The columns and their upper bounds in days. */
@@ -31,7 +31,7 @@ interface Listed extends CertificateStatus {
 }
 
 /** Shows the certificates that are in use. */
-export function CertificateCalendar({ views }: { readonly views: readonly DatacenterView[] }) {
+export function CertificateExpiryCalendar({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
   const all = views
     .flatMap(({ from, live: { value } }) =>
       (value?.Certificates ?? []).map((certificate): Listed => ({ ...certificate, datacenter: from })),
@@ -62,7 +62,7 @@ export function CertificateCalendar({ views }: { readonly views: readonly Datace
  * Picks the one datacenter whose CA roots are shown. All datacenters share the primary's roots, so the roots are shown
  * only once.
  */
-function firstWithRoot(views: readonly DatacenterView[]): string | undefined {
+function firstWithRoot(views: readonly DatacenterStatusReport[]): string | undefined {
   return views.find(({ live }) => live.value?.Certificates.some(({ Kind }) => Kind === 'root'))?.from
 }
 
@@ -92,7 +92,7 @@ function Group({ group }: { readonly group: readonly Listed[] }) {
   return (
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>
-        <HealthMark health={HEALTH[first.State] ?? 'unknown'} words={first.Kind} />
+        <HealthIcon health={HEALTH[first.State] ?? 'unknown'} words={first.Kind} />
         {group.length > 1 && <span class="badge">{group.length}</span>}
         <p class="soft">
           {group.length > 1 && 'earliest '}

@@ -2,8 +2,8 @@
  * The datacenter selector. Switching datacenters stays on the same page.
  */
 import { useRef } from 'preact/hooks'
-import { HealthMark } from '../parts/health.tsx'
-import { currentRoute, samePageIn } from '../parts/router.ts'
+import { HealthIcon } from '../parts/health.tsx'
+import { currentPageUrlInDatacenter, currentRoute } from '../parts/router.ts'
 import { serverInfo } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useLocalFederationStatus } from './federation.ts'
 
@@ -25,7 +25,7 @@ export function DatacenterMenu() {
   return (
     <div class="datacenter">
       <button type="button" popovertarget="datacenters" aria-label={`Datacenter ${chosen}, choose another`}>
-        <HealthMark health={healthIn(chosen)} />
+        <HealthIcon health={healthIn(chosen)} />
         <bdi class="name">{chosen}</bdi>
         <svg class="arrow" viewBox="0 0 16 16" aria-hidden="true">
           <path d="M4 6l4 4 4-4" />
@@ -37,11 +37,11 @@ export function DatacenterMenu() {
           {names.map((name) => (
             <li key={name}>
               <a
-                href={samePageIn(name)}
+                href={currentPageUrlInDatacenter(name)}
                 aria-current={name === chosen ? 'true' : undefined}
                 onClick={() => list.current?.hidePopover()}
               >
-                <HealthMark health={healthIn(name)} />
+                <HealthIcon health={healthIn(name)} />
                 <bdi class="name">{name}</bdi>
                 <DatacenterBadges datacenter={name} />
               </a>

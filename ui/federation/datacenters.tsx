@@ -2,14 +2,14 @@
  * The table of the federation's datacenters.
  */
 
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { DatacenterBadges } from './datacenter-menu.tsx'
-import { type DatacenterView, findDatacenterStatus, healthOfDatacenter } from './federation.ts'
-import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
+import { type DatacenterStatusReport, findDatacenterStatus, healthOfDatacenter } from './federation.ts'
+import { MeshGatewayList, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Lists the datacenters. A reachable datacenter is shown with the status that it reports about itself. */
-export function Datacenters({ views }: { readonly views: readonly DatacenterView[] }) {
+export function DatacenterList({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
   const hasOthers = views.length > 1
   return (
     <section aria-labelledby="datacenters-heading">
@@ -34,8 +34,8 @@ export function Datacenters({ views }: { readonly views: readonly DatacenterView
 }
 
 interface RowProps {
-  readonly view: DatacenterView
-  readonly views: readonly DatacenterView[]
+  readonly view: DatacenterStatusReport
+  readonly views: readonly DatacenterStatusReport[]
   readonly hasOthers: boolean
 }
 
@@ -47,14 +47,14 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
     <tr>
       <th scope="row">
         <span class="named">
-          <HealthMark health={healthOfDatacenter(status)} />
+          <HealthIcon health={healthOfDatacenter(status)} />
           <span>
             <bdi>{name}</bdi> <DatacenterBadges datacenter={name} />
           </span>
         </span>
       </th>
       <td data-label="Servers">{status === undefined ? 'unknown' : serverCountsText(status)}</td>
-      <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <Gateways status={status} />}</td>
+      <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <MeshGatewayList status={status} />}</td>
       {hasOthers && (
         <td data-label={`Replication from ${serverInfo.primaryDatacenter}`}>
           {copied !== undefined && <ReplicationState status={copied} />}

@@ -2,11 +2,11 @@
  * Models the links between datacenters. Each link has two directions, each reported by its source datacenter.
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
-import { type Health, worstFirst } from '../parts/health.tsx'
+import { compareHealthWorstFirst, type Health } from '../parts/health.tsx'
 import { formatTrafficVolume, sumTrafficStats } from '../parts/traffic-figures.ts'
-import type { TrafficFigures, TrafficSummary } from '../server/traffic.ts'
-import { type DatacenterView, healthOfDatacenter } from './federation.ts'
-import { type DatacenterCoordinates, roundTripMs } from './round-trip.ts'
+import type { TrafficStats, TrafficSummary } from '../server/traffic.ts'
+import { type DatacenterStatusReport, healthOfDatacenter } from './federation.ts'
+import { type DatacenterCoordinates, medianDatacenterRttMs } from './round-trip.ts'
 
 /** One direction of a link. */
 export interface LinkDirection {
@@ -23,11 +23,11 @@ export interface LinkDirection {
    */
   readonly traffic: FederationStatus['Traffic'][string] | undefined
   /** The calls from services in `from` to services in `to` in the last minute; undefined if they are not known. */
-  readonly calls: TrafficFigures | undefined
+  readonly calls: TrafficStats | undefined
 }
 
 /** A link between two datacenters, with the status from both sides. */
-export interface Link {
+export interface DatacenterLink {
   /** The names of both datacenters, joined as they appear in the page URL. */
   readonly key: string
   readonly directions: readonly [LinkDirection, LinkDirection]
@@ -38,20 +38,20 @@ export interface Link {
 }
 
 /** The link's total throughput in bytes per second, in both directions; undefined if no gateway reports traffic. */
-export function linkThroughput({ directions }: Link): number | undefined {
+export function linkThroughput({ directions }: DatacenterLink): number | undefined {
   const reported = directions.flatMap(({ traffic }) => (traffic === undefined ? [] : [traffic]))
   if (reported.length === 0) return undefined
   return reported.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
 }
 
 /** The link's calls in both directions; undefined if none were observed. */
-export function linkCallStats({ directions }: Link): TrafficFigures | undefined {
+export function linkCallStats({ directions }: DatacenterLink): TrafficStats | undefined {
   const sum = sumTrafficStats(directions.flatMap(({ calls }) => calls ?? []))
   return formatTrafficVolume(sum) === '' ? undefined : sum
 }
 
 /** Returns a function that adds up the calls from one datacenter to another. */
-function callsLookup(summary: TrafficSummary | undefined): (from: string, to: string) => TrafficFigures | undefined {
+function callsLookup(summary: TrafficSummary | undefined): (from: string, to: string) => TrafficStats | undefined {
   const edges = Map.groupBy(summary?.Edges ?? [], (edge) => `${edge.SourceDatacenter} ${edge.DestinationDatacenter}`)
   return (from, to) => {
     // Calls are counted in the source datacenter. If that datacenter reports no traffic data, return undefined
@@ -69,25 +69,25 @@ const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission den
 
 /** One link for each pair of datacenters, least healthy first. */
 export function buildDatacenterLinks(
-  views: readonly DatacenterView[],
+  views: readonly DatacenterStatusReport[],
   coordinates: readonly DatacenterCoordinates[],
   traffic?: TrafficSummary,
-): readonly Link[] {
+): readonly DatacenterLink[] {
   const callsBetween = callsLookup(traffic)
-  const direction = (view: DatacenterView, { from: to }: DatacenterView) =>
+  const direction = (view: DatacenterStatusReport, { from: to }: DatacenterStatusReport) =>
     directionOf(view, to, callsBetween(view.from, to))
   const links = views.flatMap((one, index) =>
-    views.slice(index + 1).map((other): Link => {
+    views.slice(index + 1).map((other): DatacenterLink => {
       const directions = [direction(one, other), direction(other, one)] as const
-      const [health = 'unknown'] = directions.map((each) => each.health).sort(worstFirst)
-      const rttMs = roundTripMs(coordinates, one.from, other.from)
+      const [health = 'unknown'] = directions.map((each) => each.health).sort(compareHealthWorstFirst)
+      const rttMs = medianDatacenterRttMs(coordinates, one.from, other.from)
       return { key: `${one.from}~${other.from}`, directions, health, rttMs }
     }),
   )
-  return links.sort((left, right) => worstFirst(left.health, right.health))
+  return links.sort((left, right) => compareHealthWorstFirst(left.health, right.health))
 }
 
-function directionOf({ from, live }: DatacenterView, to: string, calls: LinkDirection['calls']): LinkDirection {
+function directionOf({ from, live }: DatacenterStatusReport, to: string, calls: LinkDirection['calls']): LinkDirection {
   const status = live.error === undefined ? live.value?.Datacenters.find(({ Name }) => Name === to) : undefined
   const traffic = live.error === undefined ? live.value?.Traffic[to] : undefined
   const known = (health: Health, words: string): LinkDirection => ({ from, to, health, words, status, traffic, calls })

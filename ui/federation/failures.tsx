@@ -2,11 +2,11 @@
  * Summary of the services and nodes with failing health checks in any datacenter.
  */
 
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
+import { pageUrl } from '../parts/router.ts'
 import { useLiveQueries } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 
 /**
  * Maximum number of services and nodes named in the summary. A longer summary would push the datacenter links below it
@@ -28,7 +28,7 @@ interface Failing {
 const labelOf = (name: string, namespace: string | undefined) => (namespace ? name.replace('_', '/') : name)
 
 /** Links to the failing services and nodes. Renders nothing if there are none. */
-export function Failures({ datacenters }: { readonly datacenters: readonly string[] }) {
+export function FailingServicesAndNodes({ datacenters }: { readonly datacenters: readonly string[] }) {
   const lives = useLiveQueries<readonly Failing[]>(
     datacenters.map((name) => apiPath(name, '/v1/internal/summary/failing')),
     { polls: true },
@@ -40,7 +40,7 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
   const [first] = found
   if (first === undefined) return null
   const count = found.reduce((sum, { ChecksCritical }) => sum + ChecksCritical, 0)
-  const all = withQuery(pathTo(first.datacenter, 'services'), { in: 'all', health: 'critical' })
+  const all = withQueryParams(pageUrl(first.datacenter, 'services'), { in: 'all', health: 'critical' })
   const words = (
     <>
       {pluralize(count, 'failing check')}:{' '}
@@ -49,7 +49,7 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
           {index > 0 && ', '}
           {Service === '' && 'node '}
           {SidecarOf && 'the sidecar of '}
-          <a href={Service === '' ? pathTo(datacenter, 'nodes', Node) : pathTo(datacenter, 'services', Service)}>
+          <a href={Service === '' ? pageUrl(datacenter, 'nodes', Node) : pageUrl(datacenter, 'services', Service)}>
             <bdi>{labelOf(SidecarOf || Service || Node, Namespace)}</bdi>
           </a>
           {datacenters.length > 1 && ` in ${datacenter}`}
@@ -65,7 +65,7 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
   )
   return (
     <p class="failures">
-      <HealthMark health="critical" words={words} />
+      <HealthIcon health="critical" words={words} />
     </p>
   )
 }

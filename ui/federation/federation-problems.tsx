@@ -2,11 +2,11 @@
  * The list of federation problems with their suggested fixes, and the banner shown while the primary is unreachable.
  */
 
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { degradedReason } from '../server/request.ts'
-import type { DatacenterView } from './federation.ts'
+import type { DatacenterStatusReport } from './federation.ts'
 
 const SINCE = /unreachable since (\S+)$/
 
@@ -14,7 +14,7 @@ const SINCE = /unreachable since (\S+)$/
  * A banner shown on every page, regardless of the token's permissions, while the primary is unreachable. The banner
  * says when the outage began and which writes fail during the outage.
  */
-export function PrimaryBanner() {
+export function PrimaryUnreachableBanner() {
   const since = SINCE.exec(degradedReason.value)?.[1]
   if (since === undefined) return null
   return (
@@ -45,7 +45,7 @@ interface FederationProblem {
 }
 
 /** Collects the problems from all datacenters, merging identical ones. */
-export function collectProblems(views: readonly DatacenterView[]): readonly FederationProblem[] {
+export function collectFederationProblems(views: readonly DatacenterStatusReport[]): readonly FederationProblem[] {
   const found = views.flatMap(({ from, live: { value } }) =>
     [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])].map((problem) => ({
       from,
@@ -60,13 +60,13 @@ export function collectProblems(views: readonly DatacenterView[]): readonly Fede
   }))
 }
 
-export function Problems({ problems }: { readonly problems: readonly FederationProblem[] }) {
+export function FederationProblemList({ problems }: { readonly problems: readonly FederationProblem[] }) {
   return (
     <ul class="cards">
       {problems.map(({ code, message, hint, seenFrom }) => (
         <li key={message} class="card problem">
           <h3>
-            <HealthMark health="critical" words={message} />
+            <HealthIcon health="critical" words={message} />
           </h3>
           <p>
             <strong>Suggested fix:</strong> {hint}

@@ -4,14 +4,14 @@
 import type { DatacenterStatus, FederationStatus } from '#client'
 import type { Health } from '../parts/health.tsx'
 import { serverInfo } from '../server/facts.ts'
-import { type Live, useLive, useLiveQueries } from '../server/live.ts'
-import { withQuery } from '../server/request.ts'
+import { type LiveQueryState, useLiveQueries, useLiveQuery } from '../server/live.ts'
+import { withQueryParams } from '../server/request.ts'
 
 const STATUS = '/v1/internal/federation-status'
 
 /** Watches the datacenter names: the primary first, then the local one, then the rest by name. */
 export function useDatacenters(): readonly string[] {
-  const { value = [] } = useLive<readonly string[]>('/v1/catalog/datacenters')
+  const { value = [] } = useLiveQuery<readonly string[]>('/v1/catalog/datacenters')
   const rank = (name: string) => (name === serverInfo.primaryDatacenter ? 0 : name === serverInfo.datacenter ? 1 : 2)
   const names = new Set([serverInfo.primaryDatacenter, serverInfo.datacenter, ...value])
   return [...names].sort(
@@ -20,20 +20,20 @@ export function useDatacenters(): readonly string[] {
 }
 
 /** Watches the federation status of the server that serves the UI. */
-export function useLocalFederationStatus(): Live<FederationStatus> {
-  return useLive<FederationStatus>(STATUS)
+export function useLocalFederationStatus(): LiveQueryState<FederationStatus> {
+  return useLiveQuery<FederationStatus>(STATUS)
 }
 
 /** One datacenter's view of the federation. */
-export interface DatacenterView {
+export interface DatacenterStatusReport {
   readonly from: string
-  readonly live: Live<FederationStatus>
+  readonly live: LiveQueryState<FederationStatus>
 }
 
 /** Watches every datacenter's view of the federation. */
-export function useDatacenterViews(): readonly DatacenterView[] {
+export function useDatacenterStatusReports(): readonly DatacenterStatusReport[] {
   const names = useDatacenters()
-  const paths = names.map((name) => (name === serverInfo.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
+  const paths = names.map((name) => (name === serverInfo.datacenter ? STATUS : withQueryParams(STATUS, { dc: name })))
   const lives = useLiveQueries<FederationStatus>(paths)
   return names.map((from, index) => ({ from, live: lives[index] ?? {} }))
 }
@@ -42,7 +42,10 @@ export function useDatacenterViews(): readonly DatacenterView[] {
  * The status that a datacenter reports about itself. If the datacenter is unreachable, returns the status that another
  * datacenter reports about it.
  */
-export function findDatacenterStatus(name: string, views: readonly DatacenterView[]): DatacenterStatus | undefined {
+export function findDatacenterStatus(
+  name: string,
+  views: readonly DatacenterStatusReport[],
+): DatacenterStatus | undefined {
   const itselfFirst = views.toSorted((left, right) => Number(right.from === name) - Number(left.from === name))
   return itselfFirst.flatMap(({ live: { value, error } }) =>
     error === undefined ? (value?.Datacenters.filter(({ Name }) => Name === name) ?? []) : [],

@@ -3,19 +3,25 @@
  */
 import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { pluralize, RelativeTime } from '../parts/parts.tsx'
 import { formatTrafficStats } from '../parts/traffic-figures.ts'
-import { Elapsed, formatByteRate, formatMilliseconds } from '../parts/units.tsx'
+import { ElapsedTime, formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
-import type { Link, LinkDirection } from './directions.ts'
-import type { DatacenterView } from './federation.ts'
-import { Gateways, ReplicationState, serverCountsText } from './status-parts.tsx'
+import type { DatacenterLink, LinkDirection } from './directions.ts'
+import type { DatacenterStatusReport } from './federation.ts'
+import { MeshGatewayList, ReplicationState, serverCountsText } from './status-parts.tsx'
 
 /** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
 
-export function LinkDetails({ link, views }: { readonly link: Link; readonly views: readonly DatacenterView[] }) {
+export function DatacenterLinkDetails({
+  link,
+  views,
+}: {
+  readonly link: DatacenterLink
+  readonly views: readonly DatacenterStatusReport[]
+}) {
   const { directions, rttMs: tookMs } = link
   const withStatus = (render: (status: DatacenterStatus) => ComponentChildren) => (direction: LinkDirection) =>
     direction.status === undefined ? <span class="soft">unknown</span> : render(direction.status)
@@ -28,7 +34,7 @@ export function LinkDetails({ link, views }: { readonly link: Link; readonly vie
     ],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
     ['Servers (gossip)', withStatus(serverCountsText)],
-    ['Remote mesh gateways', withStatus((status) => <Gateways status={status} />)],
+    ['Remote mesh gateways', withStatus((status) => <MeshGatewayList status={status} />)],
     ['Replication', withStatus((status) => <ReplicationState status={status} isDetailed />)],
     ['Next certificates to expire', ({ from }) => <Certificates view={views.find((view) => view.from === from)} />],
   ]
@@ -59,15 +65,15 @@ export function LinkDetails({ link, views }: { readonly link: Link; readonly vie
 }
 
 function State({ direction: { health, words, status } }: { readonly direction: LinkDirection }) {
-  if (status === undefined) return <HealthMark health={health} words={words} />
+  if (status === undefined) return <HealthIcon health={health} words={words} />
   const { OK, Since, LastSuccessSeconds, LastError } = status.RPC
   return (
     <>
-      <HealthMark health={health} words={words} />
+      <HealthIcon health={health} words={words} />
       <p class="soft said">
         {Since !== '' && (
           <>
-            for <Elapsed since={Since} />,{' '}
+            for <ElapsedTime since={Since} />,{' '}
           </>
         )}
         {OK ? `last response ${ageOf(LastSuccessSeconds)}` : LastError}
@@ -92,7 +98,7 @@ function ageOf(seconds: number | null): string {
   return seconds < 1 ? 'just now' : `${Math.round(seconds)} s ago`
 }
 
-function Certificates({ view }: { readonly view: DatacenterView | undefined }) {
+function Certificates({ view }: { readonly view: DatacenterStatusReport | undefined }) {
   const all = view?.live.value?.Certificates.filter(({ Active }) => Active) ?? []
   if (all.length === 0) return <span class="soft">unknown</span>
   return (

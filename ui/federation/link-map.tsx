@@ -14,40 +14,40 @@ import {
   trafficHealth,
 } from '../parts/traffic-figures.ts'
 import { formatByteRate, formatMilliseconds } from '../parts/units.tsx'
-import type { TrafficFigures } from '../server/traffic.ts'
-import { type Link, linkCallStats, linkThroughput } from './directions.ts'
+import type { TrafficStats } from '../server/traffic.ts'
+import { type DatacenterLink, linkCallStats, linkThroughput } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
 import {
-  chooseMapSizes,
-  type LinkHalfPaths,
+  buildLinkSvgPaths,
+  chooseMapDimensions,
+  type FederationMapDimensions,
+  type LinkSvgPaths,
   layOutDatacenters,
-  linkHalfPaths,
-  type MapSizes,
   type Point,
 } from './map-layout.ts'
 
 /** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
 
-export interface LinkMapProps {
+export interface FederationMapProps {
   /** Each datacenter with its best available status. */
   readonly datacenters: readonly { readonly name: string; readonly status: DatacenterStatus | undefined }[]
   /** The links between datacenters, least healthy first. */
-  readonly links: readonly Link[]
-  readonly chosen: Link | undefined
-  readonly onLink: (link: Link) => void
+  readonly links: readonly DatacenterLink[]
+  readonly chosen: DatacenterLink | undefined
+  readonly onLink: (link: DatacenterLink) => void
   readonly onDatacenter: ((name: string) => void) | undefined
 }
 
 /** Draws the federation. The adjacent list has the same information for keyboard and screen reader users. */
-export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: LinkMapProps) {
+export function FederationMap({ datacenters, links, chosen, onLink, onDatacenter }: FederationMapProps) {
   const drawing = useRef<SVGSVGElement>(null)
-  const sizes = chooseMapSizes(datacenters.length, useWidth(drawing))
+  const sizes = chooseMapDimensions(datacenters.length, useWidth(drawing))
   const places = layOutDatacenters(datacenters.length, sizes)
   const placeOf = (name: string) => places[datacenters.findIndex((each) => each.name === name)] ?? [0, 0]
-  const halvesOf = ({ directions: [{ from, to }] }: Link) =>
-    linkHalfPaths(placeOf(from), placeOf(to), sizes, datacenters.length)
-  const isLabelled = (link: Link) => link === chosen || datacenters.length <= MAX_LABELLED
+  const halvesOf = ({ directions: [{ from, to }] }: DatacenterLink) =>
+    buildLinkSvgPaths(placeOf(from), placeOf(to), sizes, datacenters.length)
+  const isLabelled = (link: DatacenterLink) => link === chosen || datacenters.length <= MAX_LABELLED
   return (
     <svg
       ref={drawing}
@@ -89,7 +89,7 @@ function useWidth(element: RefObject<Element>): number {
 }
 
 /** The link's tooltip, since there is no room for labels where lines cross. */
-function tooltipOf({ directions, rttMs: tookMs }: Link): string {
+function tooltipOf({ directions, rttMs: tookMs }: DatacenterLink): string {
   const lines = directions.map(
     ({ from, to, words, calls }) =>
       `${from} → ${to}: ${words}${calls === undefined ? '' : `, ${formatTrafficStats(calls)}`}`,
@@ -100,7 +100,7 @@ function tooltipOf({ directions, rttMs: tookMs }: Link): string {
 /** Line width on a log scale: one more pixel per tenfold throughput above 1 kB/s. */
 const widthOf = (rate: number) => 1.5 + Math.min(5, Math.max(0, Math.log10(Math.max(rate, 1)) - 3))
 
-function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalfPaths }) {
+function Line({ link, halves }: { readonly link: DatacenterLink; readonly halves: LinkSvgPaths }) {
   const [there, back] = link.directions
   const width = widthOf(linkThroughput(link) ?? 0)
   return (
@@ -119,7 +119,7 @@ function Line({ link, halves }: { readonly link: Link; readonly halves: LinkHalf
 }
 
 /** Shows the round-trip time on the line, the service calls above it, and the throughput below it. */
-function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }) {
+function Label({ link, at: [x, y] }: { readonly link: DatacenterLink; readonly at: Point }) {
   const rate = linkThroughput(link)
   if (link.health === 'critical') return null
   const calls = linkCallStats(link)
@@ -148,7 +148,7 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
  * Formats a link's call volume and error rate. Denied calls are omitted to save space; they do not indicate a link
  * problem.
  */
-function callsText(calls: TrafficFigures): string {
+function callsText(calls: TrafficStats): string {
   const share = errorRate(calls)
   return share ? `${formatTrafficVolume(calls)}, ${percentText(share)} errors` : formatTrafficVolume(calls)
 }
@@ -157,7 +157,7 @@ interface DatacenterBoxProps {
   readonly name: string
   readonly status: DatacenterStatus | undefined
   readonly at: Point
-  readonly sizes: MapSizes
+  readonly sizes: FederationMapDimensions
 }
 
 function DatacenterBox({ name, status, at: [x, y], sizes: { box, letters } }: DatacenterBoxProps) {

@@ -2,15 +2,15 @@
  * The links between datacenters: a map, a list sorted worst first, and the details of the selected link.
  */
 import { useRef } from 'preact/hooks'
-import { HealthMark } from '../parts/health.tsx'
-import { currentRoute, setParameter } from '../parts/router.ts'
-import { Elapsed, formatMilliseconds } from '../parts/units.tsx'
-import { useLive } from '../server/live.ts'
+import { HealthIcon } from '../parts/health.tsx'
+import { currentRoute, setQueryParameter } from '../parts/router.ts'
+import { ElapsedTime, formatMilliseconds } from '../parts/units.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { useTraffic } from '../server/traffic.ts'
-import { buildDatacenterLinks, type Link } from './directions.ts'
-import { type DatacenterView, findDatacenterStatus } from './federation.ts'
-import { LinkDetails } from './link-facts.tsx'
-import { LinkMap } from './link-map.tsx'
+import { buildDatacenterLinks, type DatacenterLink } from './directions.ts'
+import { type DatacenterStatusReport, findDatacenterStatus } from './federation.ts'
+import { DatacenterLinkDetails } from './link-facts.tsx'
+import { FederationMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
 
 /** Maximum number of datacenters for which the map is drawn. A map with more datacenters would be unreadable. */
@@ -19,8 +19,8 @@ const MAX_DRAWN = 16
 const MIN_FOR_FILTER = 4
 
 /** Shows connectivity between datacenters. The selection is stored in the URL. */
-export function Links({ views }: { readonly views: readonly DatacenterView[] }) {
-  const { value: coordinates = [] } = useLive<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
+export function DatacenterConnectivity({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
+  const { value: coordinates = [] } = useLiveQuery<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
   const traffic = useTraffic({ group: 'datacenter' })
   const links = buildDatacenterLinks(views, coordinates, traffic.error === undefined ? traffic.value : undefined)
   const { query } = currentRoute.value
@@ -28,21 +28,21 @@ export function Links({ views }: { readonly views: readonly DatacenterView[] }) 
   const end = names.length < MIN_FOR_FILTER ? undefined : names.find((name) => name === query.get('of'))
   const listed = links.filter(({ directions }) => end === undefined || directions.some(({ from }) => from === end))
   const chosen = listed.find(({ key }) => key === query.get('link')) ?? listed[0]
-  const choose = ({ key }: Link) => setParameter('link', key)
+  const choose = ({ key }: DatacenterLink) => setQueryParameter('link', key)
   const list = useRef<HTMLUListElement>(null)
-  const chooseOnMap = (link: Link) => {
+  const chooseOnMap = (link: DatacenterLink) => {
     choose(link)
     requestAnimationFrame(() =>
       list.current?.querySelector('[aria-pressed=true]')?.scrollIntoView({ block: 'nearest' }),
     )
   }
-  const chooseEnd = (name: string) => setParameter('of', name)
+  const chooseEnd = (name: string) => setQueryParameter('of', name)
   return (
     <section aria-labelledby="links-heading">
       <h2 id="links-heading">Links</h2>
       <div class={links.length === 1 ? 'card links single' : 'card links'}>
         {views.length <= MAX_DRAWN && (
-          <LinkMap
+          <FederationMap
             datacenters={names.map((name) => ({ name, status: findDatacenterStatus(name, views) }))}
             links={listed}
             chosen={links.length > 1 ? chosen : undefined}
@@ -66,7 +66,7 @@ export function Links({ views }: { readonly views: readonly DatacenterView[] }) 
             </ul>
           </div>
         )}
-        {chosen !== undefined && <LinkDetails link={chosen} views={views} />}
+        {chosen !== undefined && <DatacenterLinkDetails link={chosen} views={views} />}
       </div>
     </section>
   )
@@ -95,13 +95,13 @@ function DatacenterFilter({ names, value, onChoose }: DatacenterFilterProps) {
 }
 
 /** @param props.end - the datacenter that the list is filtered by, if any */
-function Row({ link, end }: { readonly link: Link; readonly end: string | undefined }) {
+function Row({ link, end }: { readonly link: DatacenterLink; readonly end: string | undefined }) {
   const { directions, health, rttMs: tookMs } = link
   const names = directions.map(({ from }) => from).filter((name) => name !== end)
   const since = directions.find((direction) => direction.health === 'critical')?.status?.RPC.Since
   return (
     <>
-      <HealthMark health={health} />
+      <HealthIcon health={health} />
       <span class="ends">
         {names.map((name, index) => (
           <span key={name}>
@@ -110,7 +110,9 @@ function Row({ link, end }: { readonly link: Link; readonly end: string | undefi
           </span>
         ))}
       </span>
-      <span class="soft">{since ? <Elapsed since={since} /> : tookMs !== undefined && formatMilliseconds(tookMs)}</span>
+      <span class="soft">
+        {since ? <ElapsedTime since={since} /> : tookMs !== undefined && formatMilliseconds(tookMs)}
+      </span>
     </>
   )
 }

@@ -3,7 +3,7 @@
  */
 
 /** Sizes in SVG units, which equal pixels unless the map is scaled down. */
-export interface MapSizes {
+export interface FederationMapDimensions {
   readonly width: number
   readonly height: number
   /** Width and height of a datacenter's box. */
@@ -27,7 +27,7 @@ const MIN_WIDTH = 460
  * Chooses sizes by the number of datacenters.
  * @param room - the available width in pixels
  */
-export function chooseMapSizes(count: number, room: number): MapSizes {
+export function chooseMapDimensions(count: number, room: number): FederationMapDimensions {
   if (count === 2) return { width: Math.max(MIN_WIDTH, room), height: 64, box: [190, 60], letters: 19 }
   if (count <= 6) return { width: 600, height: 300, box: [160, 56], letters: 15 }
   return { width: 780, height: 560, box: [142, 48], letters: 13 }
@@ -37,7 +37,7 @@ export function chooseMapSizes(count: number, room: number): MapSizes {
 export type Point = readonly [number, number]
 
 /** Places datacenters on an ellipse that touches all sides of the map. */
-export function layOutDatacenters(count: number, { width, height, box }: MapSizes): readonly Point[] {
+export function layOutDatacenters(count: number, { width, height, box }: FederationMapDimensions): readonly Point[] {
   const start = count === 2 ? Math.PI : -Math.PI / 2
   const points = Array.from({ length: count }, (_, index): Point => {
     const angle = start + (2 * Math.PI * index) / count
@@ -56,7 +56,7 @@ export function layOutDatacenters(count: number, { width, height, box }: MapSize
 }
 
 /** A line between two datacenters, as one path for each half. */
-export interface LinkHalfPaths {
+export interface LinkSvgPaths {
   readonly middle: Point
   readonly from: string
   readonly to: string
@@ -66,7 +66,12 @@ export interface LinkHalfPaths {
  * Builds the line between two points. With many datacenters, the line is bent to pass between the other datacenters'
  * boxes.
  */
-export function linkHalfPaths(from: Point, to: Point, { width, height }: MapSizes, count: number): LinkHalfPaths {
+export function buildLinkSvgPaths(
+  from: Point,
+  to: Point,
+  { width, height }: FederationMapDimensions,
+  count: number,
+): LinkSvgPaths {
   const bend = count < MIN_COUNT_FOR_BEND ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [
     x1 + (x2 - x1) * share,

@@ -2,10 +2,15 @@
  * The table of member datacenters, showing how each joined and its certificates. Also shows which of the federation's
  * security features ("protections") are in effect.
  */
-import { type Health, HealthMark } from '../parts/health.tsx'
+import { type Health, HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
-import type { Live } from '../server/live.ts'
-import { isTimeSet, type Member, type Membership, type Protection } from './membership.ts'
+import type { LiveQueryState } from '../server/live.ts'
+import {
+  type FederationMembership,
+  isTimeSet,
+  type MemberDatacenter,
+  type SecurityFeatureStatus,
+} from './membership.ts'
 
 const JOINED_BY: Readonly<Record<string, string>> = {
   founder: 'as the first primary',
@@ -20,7 +25,11 @@ const REPORT_STATES: Readonly<Record<string, readonly [Health, string]>> = {
 }
 
 /** Lists the federation's member datacenters. Renders nothing if this datacenter is not federated. */
-export function Members({ live: { value, error } }: { readonly live: Live<Membership> }) {
+export function FederationMemberList({
+  live: { value, error },
+}: {
+  readonly live: LiveQueryState<FederationMembership>
+}) {
   if (error?.status === 403 || error?.status === 501) {
     return (
       <section aria-labelledby="members-heading">
@@ -57,9 +66,9 @@ export function Members({ live: { value, error } }: { readonly live: Live<Member
   )
 }
 
-const isActive = ({ Status }: Member) => Status === 'active'
+const isActive = ({ Status }: MemberDatacenter) => Status === 'active'
 
-function MemberRow({ member }: { readonly member: Member }) {
+function MemberRow({ member }: { readonly member: MemberDatacenter }) {
   const { Datacenter, JoinedBy, JoinedAt, HeldSecret, Report } = member
   return (
     <tr>
@@ -84,7 +93,7 @@ function MemberRow({ member }: { readonly member: Member }) {
   )
 }
 
-function Status({ member }: { readonly member: Member }) {
+function Status({ member }: { readonly member: MemberDatacenter }) {
   if (!isActive(member)) {
     return (
       <>
@@ -95,7 +104,7 @@ function Status({ member }: { readonly member: Member }) {
   const [health, words] = REPORT_STATES[member.Report.State] ?? ['unknown', 'unknown']
   return (
     <>
-      <HealthMark health={health} words={words} />
+      <HealthIcon health={health} words={words} />
       {member.Report.Reason !== '' && <p class="soft">{member.Report.Reason}</p>}
     </>
   )
@@ -114,7 +123,7 @@ function Expiry({ at }: { readonly at: string }) {
  * Shows the intermediate CA that signs the member's service certificates. If the member has not reported which CA it
  * uses, shows the member's newest intermediate CA.
  */
-function Issuer({ member: { Issuers, Report } }: { readonly member: Member }) {
+function Issuer({ member: { Issuers, Report } }: { readonly member: MemberDatacenter }) {
   const issuer = Issuers?.find(({ Subject }) => Subject === Report.SigningSubject) ?? Issuers?.at(-1)
   if (issuer === undefined) return <span class="soft">none recorded</span>
   return (
@@ -127,7 +136,7 @@ function Issuer({ member: { Issuers, Report } }: { readonly member: Member }) {
   )
 }
 
-function Protections({ protections }: { readonly protections: readonly Protection[] }) {
+function Protections({ protections }: { readonly protections: readonly SecurityFeatureStatus[] }) {
   if (protections.length === 0) return null
   return (
     <section aria-labelledby="protections-heading">
@@ -135,7 +144,7 @@ function Protections({ protections }: { readonly protections: readonly Protectio
       <ul class="cards wide">
         {protections.map(({ Name, Description, InEffect, PreventedBy }) => (
           <li class="card" key={Name}>
-            <HealthMark health={InEffect ? 'passing' : 'unknown'} words={InEffect ? 'In effect' : 'Not in effect'} />
+            <HealthIcon health={InEffect ? 'passing' : 'unknown'} words={InEffect ? 'In effect' : 'Not in effect'} />
             <p>{Description}</p>
             {(PreventedBy ?? []).map(({ Datacenter, Reason }) => (
               <p class="soft" key={`${Datacenter} ${Reason}`}>

@@ -3,17 +3,17 @@
  * rotation in progress.
  */
 import { serverInfo } from '../server/facts.ts'
-import { type Live, useLiveQueries } from '../server/live.ts'
-import { withQuery } from '../server/request.ts'
+import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
+import { withQueryParams } from '../server/request.ts'
 
 const MEMBERS = '/v1/federation/members'
 
-export interface DatacenterReason {
+export interface BlockingDatacenter {
   readonly Datacenter: string
   readonly Reason: string
 }
 
-export interface Member {
+export interface MemberDatacenter {
   readonly Datacenter: string
   readonly ID: string
   readonly Status: string
@@ -30,28 +30,28 @@ export interface Member {
   }
 }
 
-export interface Protection {
+export interface SecurityFeatureStatus {
   readonly Name: string
   readonly Description: string
   readonly InEffect: boolean
-  readonly PreventedBy: readonly DatacenterReason[] | null
+  readonly PreventedBy: readonly BlockingDatacenter[] | null
 }
 
-export interface Rotation {
+export interface TrustRotation {
   readonly Targets: readonly string[] | null
   readonly Compromised: boolean
   readonly StartedAt: string
   readonly FinishedAt: string
   readonly Steps: readonly string[] | null
   readonly Done: number
-  readonly WaitingFor: readonly DatacenterReason[] | null
+  readonly WaitingFor: readonly BlockingDatacenter[] | null
 }
 
-export interface Membership {
+export interface FederationMembership {
   readonly Primary: string
-  readonly Members: readonly Member[] | null
-  readonly Protections: readonly Protection[] | null
-  readonly Rotation: Rotation | null
+  readonly Members: readonly MemberDatacenter[] | null
+  readonly Protections: readonly SecurityFeatureStatus[] | null
+  readonly Rotation: TrustRotation | null
 }
 
 /** Whether a timestamp is set. The API encodes an unset timestamp as Go's zero time (year 1). */
@@ -61,11 +61,14 @@ export const isTimeSet = (at: string): boolean => Date.parse(at) > 0
  * Watches the federation's member list. Prefers the primary's list, which alone has the members' status reports. Uses
  * the local replica while the primary's list is unavailable.
  */
-export function useMembership(): Live<Membership> {
-  const [local = {}] = useLiveQueries<Membership>([MEMBERS], { polls: true })
+export function useFederationMembership(): LiveQueryState<FederationMembership> {
+  const [local = {}] = useLiveQueries<FederationMembership>([MEMBERS], { polls: true })
   const dc = local.value?.Primary ?? serverInfo.datacenter
-  const [primary] = useLiveQueries<Membership>(dc === serverInfo.datacenter ? [] : [withQuery(MEMBERS, { dc })], {
-    polls: true,
-  })
+  const [primary] = useLiveQueries<FederationMembership>(
+    dc === serverInfo.datacenter ? [] : [withQueryParams(MEMBERS, { dc })],
+    {
+      polls: true,
+    },
+  )
   return primary?.value !== undefined && primary.error === undefined ? primary : local
 }

@@ -1,12 +1,12 @@
 /**
  * The progress of `hanse federation rotate`: the current step, and the datacenters that the step is waiting for.
  */
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
-import { isTimeSet, type Rotation } from './membership.ts'
+import { isTimeSet, type TrustRotation } from './membership.ts'
 
 /** Shows the progress of a key, CA or credential rotation. Renders nothing if no rotation is running. */
-export function RotationProgress({ rotation }: { readonly rotation: Rotation | null | undefined }) {
+export function RotationProgress({ rotation }: { readonly rotation: TrustRotation | null | undefined }) {
   if (!rotation || isTimeSet(rotation.FinishedAt)) return null
   const { Targets, Compromised, StartedAt, Done, WaitingFor } = rotation
   const steps = rotation.Steps ?? []
@@ -25,7 +25,7 @@ export function RotationProgress({ rotation }: { readonly rotation: Rotation | n
         <ul>
           {(WaitingFor ?? []).map(({ Datacenter, Reason }) => (
             <li key={`${Datacenter} ${Reason}`}>
-              <HealthMark health="warning" words={`Waiting for ${Datacenter}: ${Reason}`} />
+              <HealthIcon health="warning" words={`Waiting for ${Datacenter}: ${Reason}`} />
             </li>
           ))}
         </ul>

@@ -16,16 +16,20 @@ export interface DatacenterCoordinates {
 }
 
 /** The median round-trip time between the servers of two datacenters, in milliseconds; undefined if unknown. */
-export function roundTripMs(all: readonly DatacenterCoordinates[], from: string, to: string): number | undefined {
+export function medianDatacenterRttMs(
+  all: readonly DatacenterCoordinates[],
+  from: string,
+  to: string,
+): number | undefined {
   const of = (name: string) => all.find(({ Datacenter }) => Datacenter === name)?.Coordinates ?? []
   const times = of(from)
-    .flatMap((one) => of(to).map((other) => distanceMs(one.Coord, other.Coord)))
+    .flatMap((one) => of(to).map((other) => coordinateRttMs(one.Coord, other.Coord)))
     .sort((left, right) => left - right)
   return times[Math.floor(times.length / 2)]
 }
 
 /** The round-trip time between two coordinates, in milliseconds. */
-export function distanceMs(one: Coordinate, other: Coordinate): number {
+export function coordinateRttMs(one: Coordinate, other: Coordinate): number {
   const straight = Math.hypot(...one.Vec.map((value, index) => value - (other.Vec[index] ?? 0)))
   const seconds = straight + one.Height + other.Height
   const adjusted = seconds + one.Adjustment + other.Adjustment

@@ -2,7 +2,7 @@
  * Components for a datacenter's status: servers, mesh gateways and replication.
  */
 import type { DatacenterStatus } from '#client'
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 
 /** The number of alive and failed servers in gossip. */
@@ -11,13 +11,13 @@ export function serverCountsText({ Gossip: { Alive, Failed } }: DatacenterStatus
 }
 
 /** A datacenter's mesh gateways, with their errors. */
-export function Gateways({ status: { Gateways: gateways } }: { readonly status: DatacenterStatus }) {
+export function MeshGatewayList({ status: { Gateways: gateways } }: { readonly status: DatacenterStatus }) {
   if (gateways.length === 0) return <>none known</>
   return (
     <ul>
       {gateways.map(({ Address, Healthy, LastError }) => (
         <li key={Address}>
-          <HealthMark health={Healthy ? 'passing' : 'critical'} words={Address} />
+          <HealthIcon health={Healthy ? 'passing' : 'critical'} words={Address} />
           {LastError !== '' && <p class="soft said">{LastError}</p>}
         </li>
       ))}
@@ -43,7 +43,7 @@ export function ReplicationState({ status: { Replication }, isDetailed = false }
   if (late.length === 0) {
     return (
       <>
-        <HealthMark health="passing" words="up to date" />
+        <HealthIcon health="passing" words="up to date" />
         {isDetailed && <p class="soft">{types.map(([type]) => wordsOf(type)).join(', ')}</p>}
       </>
     )
@@ -52,7 +52,7 @@ export function ReplicationState({ status: { Replication }, isDetailed = false }
     <ul>
       {(isDetailed ? types : [worst]).map(([type, { LagSeconds, LastSuccess }]) => (
         <li key={type}>
-          <HealthMark health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
+          <HealthIcon health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
           {LagSeconds > 0 && (
             <p class="soft">
               {LastSuccess === '' ? 'not replicated yet' : ['as of ', <RelativeTime key="at" at={LastSuccess} />]}

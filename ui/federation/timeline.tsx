@@ -2,9 +2,9 @@
  * Timeline of the changes recorded by the federation's datacenters, newest first.
  */
 import { useState } from 'preact/hooks'
-import { type Health, HealthMark } from '../parts/health.tsx'
+import { type Health, HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
-import type { DatacenterView } from './federation.ts'
+import type { DatacenterStatusReport } from './federation.ts'
 
 const INITIAL_CHANGE_COUNT = 6
 const HEALTH: Readonly<Record<string, Health>> = {
@@ -16,7 +16,7 @@ const HEALTH: Readonly<Record<string, Health>> = {
 }
 
 /** Lists the changes, each with the datacenter that reported it. */
-export function Timeline({ views }: { readonly views: readonly DatacenterView[] }) {
+export function FederationTimeline({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
   const [isAll, setAll] = useState(false)
   const reported = views.flatMap(({ from, live: { value } }) => (value === undefined ? [] : [{ from, value }]))
   const changes = reported
@@ -60,5 +60,5 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
 
 /** Shows one change. Improvements and failures get a health icon; neutral changes are plain text. */
 function Change({ health, words }: { readonly health: Health | undefined; readonly words: string }) {
-  return health === undefined ? <span class="plain">{words}</span> : <HealthMark health={health} words={words} />
+  return health === undefined ? <span class="plain">{words}</span> : <HealthIcon health={health} words={words} />
 }

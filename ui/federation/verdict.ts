@@ -1,13 +1,13 @@
 /**
  * Summarizes the broken links between datacenters in one sentence.
  */
-import type { DatacenterView } from './federation.ts'
+import type { DatacenterStatusReport } from './federation.ts'
 
 /** A broken direction of a link: source and destination. */
 type Broken = readonly [string, string]
 
 /** Describes the broken links; undefined if all responding datacenters can reach each other. */
-export function describeBrokenLinks(views: readonly DatacenterView[]): string | undefined {
+export function describeBrokenLinks(views: readonly DatacenterStatusReport[]): string | undefined {
   const responding = views.filter(({ live: { error } }) => error === undefined)
   const broken = responding.flatMap(({ from, live: { value } }) =>
     (value?.Datacenters ?? []).filter(({ RPC }) => !RPC.OK).map(({ Name }): Broken => [from, Name]),

@@ -3,8 +3,8 @@
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { useLive } from '../server/live.ts'
-import { withQuery } from '../server/request.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { withQueryParams } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'
 import { namespaceWildcardFor } from './namespaces.ts'
@@ -21,13 +21,13 @@ export interface ServicePair {
  * The result of evaluating intentions for a call. `per request` means that L7 permissions decide. `unknown` means that
  * the user may not read the intentions, and `asking` means that they are still loading.
  */
-export type Verdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
+export type IntentionVerdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
 
 /**
  * A verdict and the intention that determined it. If no intention matches, the default policy determines the verdict.
  */
-export interface Decision {
-  readonly verdict: Verdict
+export interface IntentionDecision {
+  readonly verdict: IntentionVerdict
   readonly intention?: Intention
   /**
    * One of the destination's intentions that is managed by a Kubernetes custom resource, if any. In that case the
@@ -40,17 +40,17 @@ export interface Decision {
 export function useIntentionDecisions(
   datacenter: string,
   pairs: readonly ServicePair[],
-): (pair: ServicePair) => Decision {
+): (pair: ServicePair) => IntentionDecision {
   const names = [...new Set(pairs.map(({ destination }) => destination))].sort()
   const query = new URLSearchParams([['by', 'destination'], ...names.map((name) => ['name', name]), ['dc', datacenter]])
-  const { value, error } = useLive<Readonly<Record<string, readonly Intention[]>>>(
+  const { value, error } = useLiveQuery<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
   const find = (pair: ServicePair) => decidingIntention(value?.[pair.destination] ?? [], pair)
   const undecided = value && pairs.find((pair) => find(pair) === undefined)
-  const { value: byDefault, error: defaultError } = useLive<{ readonly Allowed: boolean }>(
+  const { value: byDefault, error: defaultError } = useLiveQuery<{ readonly Allowed: boolean }>(
     undecided &&
-      withQuery('/v1/connect/intentions/check', {
+      withQueryParams('/v1/connect/intentions/check', {
         source: undecided.source,
         'source-datacenter': undecided.sourceDatacenter,
         destination: undecided.destination,
@@ -92,7 +92,7 @@ function decidingIntention(
   return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => !Action) ?? first
 }
 
-function verdictOf({ Action }: Intention): Verdict {
+function verdictOf({ Action }: Intention): IntentionVerdict {
   if (!Action) return 'per request'
   return Action === 'deny' ? 'denied' : 'allowed'
 }

@@ -21,7 +21,7 @@ interface HeaderProps {
   readonly onRemove: () => void
 }
 
-export function HeaderRow({ header, onChange, onRemove }: HeaderProps) {
+export function HeaderMatchRow({ header, onChange, onRemove }: HeaderProps) {
   const { Name, Invert, IgnoreCase } = header
   const comparison = NAMES.find((name) => header[name] !== undefined) ?? 'Present'
   const value = comparison === 'Present' ? '' : (header[comparison] ?? '')

@@ -3,11 +3,11 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { HealthMark } from '../parts/health.tsx'
-import { currentRoute, setParameter } from '../parts/router.ts'
-import { type Decision, type ServicePair, useIntentionDecisions } from './decisions.ts'
-import { intentionServiceLabel, intentionUrl, sourceLabelOf } from './intention.ts'
-import { ServiceNames } from './intention-fields.tsx'
+import { HealthIcon } from '../parts/health.tsx'
+import { currentRoute, setQueryParameter } from '../parts/router.ts'
+import { type IntentionDecision, type ServicePair, useIntentionDecisions } from './decisions.ts'
+import { intentionPageUrl, intentionServiceLabel, intentionSourceLabel } from './intention.ts'
+import { ServiceNameDatalist } from './intention-fields.tsx'
 
 /** Debounce for requests while the user types. */
 const DEBOUNCE_MS = 300
@@ -41,7 +41,7 @@ export function IntentionCheck({ datacenter }: { readonly datacenter: string }) 
         autocomplete="off"
         spellcheck={false}
         value={value}
-        onInput={({ currentTarget }) => setParameter(name, currentTarget.value.trim())}
+        onInput={({ currentTarget }) => setQueryParameter(name, currentTarget.value.trim())}
       />
     </span>
   )
@@ -55,7 +55,7 @@ export function IntentionCheck({ datacenter }: { readonly datacenter: string }) 
             <select
               aria-label="Source datacenter"
               value={sourceDatacenter}
-              onChange={({ currentTarget }) => setParameter('of', currentTarget.value)}
+              onChange={({ currentTarget }) => setQueryParameter('of', currentTarget.value)}
             >
               {datacenters.map((name) => (
                 <option key={name} value={name}>
@@ -68,27 +68,27 @@ export function IntentionCheck({ datacenter }: { readonly datacenter: string }) 
         {field('call', 'to', 'Destination service', destination)}
         <span role="status">{isWhole && isSettled && <Verdict datacenter={datacenter} decision={decide(pair)} />}</span>
       </div>
-      {isUsed && <ServiceNames />}
+      {isUsed && <ServiceNameDatalist />}
     </div>
   )
 }
 
-function Verdict({ datacenter, decision }: { readonly datacenter: string; readonly decision: Decision }) {
+function Verdict({ datacenter, decision }: { readonly datacenter: string; readonly decision: IntentionDecision }) {
   const { verdict, intention } = decision
   if (verdict === 'asking') return null
-  if (verdict === 'unknown') return <HealthMark health="unknown" words="Unknown: requires intentions:read" />
+  if (verdict === 'unknown') return <HealthIcon health="unknown" words="Unknown: requires intentions:read" />
   const by =
     intention === undefined ? (
       'by the default policy'
     ) : (
-      <a href={intentionUrl(datacenter, intention)}>
-        <bdi>{sourceLabelOf(intention)}</bdi> → <bdi>{intentionServiceLabel(intention.DestinationName)}</bdi>
+      <a href={intentionPageUrl(datacenter, intention)}>
+        <bdi>{intentionSourceLabel(intention)}</bdi> → <bdi>{intentionServiceLabel(intention.DestinationName)}</bdi>
       </a>
     )
-  if (verdict === 'per request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />
+  if (verdict === 'per request') return <HealthIcon health="unknown" words={<>Depends on the request (L7): {by}</>} />
   const isAllowed = verdict === 'allowed'
   return (
-    <HealthMark
+    <HealthIcon
       health={isAllowed ? 'passing' : 'critical'}
       words={
         <>

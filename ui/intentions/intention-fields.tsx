@@ -51,7 +51,7 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
             named <code>namespace_service</code>, and <code>namespace_*</code> matches all services in that namespace;{' '}
             <code>default_*</code> matches the services without such a prefix.
           </p>
-          <ServiceNames />
+          <ServiceNameDatalist />
         </>
       )}
       <fieldset>
@@ -108,7 +108,7 @@ function ServiceField({ label, name, onInput }: ServiceFieldProps) {
 }
 
 /** A datalist that suggests the services of all datacenters. */
-export function ServiceNames() {
+export function ServiceNameDatalist() {
   const names = useDatacenters()
   const lives = useLiveQueries<readonly ServiceSummary[]>(
     names.map((name) => apiPath(name, '/v1/internal/summary/services')),

@@ -3,23 +3,23 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { useEdit } from '../parts/edit.ts'
-import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
-import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Page, QueryResult } from '../parts/parts.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { currentRoute, goTo, pathTo } from '../parts/router.ts'
+import { useRecordEditor } from '../parts/edit.ts'
+import { ConflictBanner, EditorButtons, SAVING_STATUS_TEXT } from '../parts/editor.tsx'
+import { isManagedByKubernetes, ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
+import { Page, QueryResultView } from '../parts/parts.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { currentRoute, navigateTo, pageUrl } from '../parts/router.ts'
 import { serverInfo } from '../server/facts.ts'
-import { useLive } from '../server/live.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiRequest } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import {
   createIntention,
-  intentionPath,
-  intentionPathFromSegments,
+  intentionApiPath,
+  intentionApiPathFromSegments,
   intentionRequestBody,
   intentionServiceLabel,
-  sourceLabelOf,
+  intentionSourceLabel,
   toIntentionDraft,
 } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
@@ -36,26 +36,26 @@ interface IntentionProps {
 
 export function IntentionPage({ datacenter, names }: IntentionProps) {
   const isNew = names.length === 1 && names[0] === 'create'
-  const live = useLive<Intention>(isNew ? undefined : intentionPathFromSegments(datacenter, names))
+  const live = useLiveQuery<Intention>(isNew ? undefined : intentionApiPathFromSegments(datacenter, names))
   const { query } = currentRoute.value
   const begun = { SourceName: query.get('source') ?? '', DestinationName: query.get('destination') ?? '' }
   const { value } = live
   const namespaceOf = useNamespaces(value ? [value.SourceName, value.DestinationName] : [])
   const title = value
-    ? `${sourceLabelOf(value, namespaceOf)} → ${intentionServiceLabel(value.DestinationName, namespaceOf)}`
+    ? `${intentionSourceLabel(value, namespaceOf)} → ${intentionServiceLabel(value.DestinationName, namespaceOf)}`
     : 'Intention'
   return (
     <Page
       title={isNew ? 'Create an intention' : title}
       datacenter={datacenter}
-      above={<a href={pathTo(datacenter, 'intentions')}>Intentions</a>}
+      above={<a href={pageUrl(datacenter, 'intentions')}>Intentions</a>}
     >
       {isNew ? (
         <Editor datacenter={datacenter} intention={begun} isNew />
       ) : (
-        <QueryResult live={live} needs={`intentions:read on ${names.at(-1)}`}>
+        <QueryResultView live={live} needs={`intentions:read on ${names.at(-1)}`}>
           {(intention) => <Editor datacenter={datacenter} intention={intention} isNew={false} />}
-        </QueryResult>
+        </QueryResultView>
       )}
     </Page>
   )
@@ -68,23 +68,23 @@ interface EditorProps {
 }
 
 function Editor({ datacenter, intention, isNew }: EditorProps) {
-  const path = intentionPath(serverInfo.primaryDatacenter, toIntentionDraft(intention))
-  const edit = useEdit({ record: intention, draftOf: toIntentionDraft, path })
+  const path = intentionApiPath(serverInfo.primaryDatacenter, toIntentionDraft(intention))
+  const edit = useRecordEditor({ record: intention, draftOf: toIntentionDraft, path })
   const { draft } = edit
   const [statusText, setStatusText] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const { source, sourceDatacenter, destination } = draft
   const mayWrite = usePermission({ datacenter, right: 'intention:write', on: destination })
   const isManaged = isManagedByKubernetes(intention.Meta)
-  const all = pathTo(datacenter, 'intentions')
+  const all = pageUrl(datacenter, 'intentions')
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setStatusText(SAVING)
+    setStatusText(SAVING_STATUS_TEXT)
     try {
       if (isNew) {
         await createIntention(datacenter, draft)
-        return goTo(all)
+        return navigateTo(all)
       }
       await edit.save(intentionRequestBody)
       setStatusText('Saved.')
@@ -93,14 +93,14 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
     }
   }
   const remove = async () => {
-    await apiRequest(intentionPath(datacenter, draft), { method: 'DELETE' })
-    goTo(all)
+    await apiRequest(intentionApiPath(datacenter, draft), { method: 'DELETE' })
+    navigateTo(all)
   }
   return (
     <>
-      {isManaged && <ManagedByKubernetes kind="service-intentions" name={destination} meta={intention.Meta} />}
-      {!mayWrite && !isManaged && <MissingPermission right="intention:write" on={destination} />}
-      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
+      {isManaged && <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={intention.Meta} />}
+      {!mayWrite && !isManaged && <MissingPermissionBanner right="intention:write" on={destination} />}
+      {!isNew && statusText !== SAVING_STATUS_TEXT && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <form onSubmit={save}>
         <fieldset class="fields" disabled={isManaged || (!mayWrite && !isNew)}>
           <IntentionFields
@@ -130,7 +130,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
           onClose={() => setDeleting(false)}
         >
           <p>
-            Calls from <bdi>{sourceLabelOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
+            Calls from <bdi>{intentionSourceLabel({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
             <bdi>{intentionServiceLabel(destination)}</bdi> will be decided by the next matching intention, or by the
             default policy.
           </p>

@@ -1,10 +1,10 @@
 /**
  * The editable form of an intention, and helpers to read and write it.
  */
-import { pathTo } from '../parts/router.ts'
-import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
-import type { Intention, Permission } from '../server/responses.ts'
-import { type NamespaceLookup, serviceLabel, wildcardNamespace } from './namespaces.ts'
+import { pageUrl } from '../parts/router.ts'
+import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'
+import type { Intention, IntentionPermission } from '../server/responses.ts'
+import { type NamespaceLookup, parseNamespaceWildcard, serviceLabel } from './namespaces.ts'
 
 const ALL = '/v1/connect/intentions'
 
@@ -16,7 +16,7 @@ export interface IntentionDraft {
   readonly destination: string
   /** "requests" means L7: the first matching permission decides each request. */
   readonly action: 'allow' | 'deny' | 'requests'
-  readonly permissions: readonly Permission[]
+  readonly permissions: readonly IntentionPermission[]
   readonly description: string
 }
 
@@ -44,27 +44,27 @@ export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft 
 type Callers = Pick<IntentionDraft, 'source' | 'sourceDatacenter' | 'destination'>
 
 /** The API path of one intention. */
-export function intentionPath(datacenter: string, { source, sourceDatacenter, destination }: Callers): string {
+export function intentionApiPath(datacenter: string, { source, sourceDatacenter, destination }: Callers): string {
   const callers = sourceDatacenter === '' ? { source } : { source, 'source-datacenter': sourceDatacenter }
-  return withQuery(`${ALL}/exact`, { ...callers, destination, dc: datacenter })
+  return withQueryParams(`${ALL}/exact`, { ...callers, destination, dc: datacenter })
 }
 
 /**
  * Builds an intention's API path from the segments of a UI URL. The segments are either a source, a destination and an
  * optional source datacenter, or the ID of a legacy intention.
  */
-export function intentionPathFromSegments(
+export function intentionApiPathFromSegments(
   datacenter: string,
   [first = '', second, third = '']: readonly string[],
 ): string {
   if (second === undefined) return apiPath(datacenter, ALL, first)
-  return intentionPath(datacenter, { source: first, sourceDatacenter: third, destination: second })
+  return intentionApiPath(datacenter, { source: first, sourceDatacenter: third, destination: second })
 }
 
 /** The UI URL of one intention. */
-export function intentionUrl(datacenter: string, intention: Intention): string {
+export function intentionPageUrl(datacenter: string, intention: Intention): string {
   const { SourceName, SourceDatacenter, DestinationName } = intention
-  return pathTo(datacenter, 'intentions', SourceName, DestinationName, ...(SourceDatacenter ? [SourceDatacenter] : []))
+  return pageUrl(datacenter, 'intentions', SourceName, DestinationName, ...(SourceDatacenter ? [SourceDatacenter] : []))
 }
 
 /**
@@ -72,10 +72,10 @@ export function intentionUrl(datacenter: string, intention: Intention): string {
  * @throws Error if it already exists or is invalid
  */
 export async function createIntention(datacenter: string, draft: IntentionDraft): Promise<void> {
-  const path = intentionPath(datacenter, draft)
+  const path = intentionApiPath(datacenter, draft)
   const body = JSON.stringify(intentionRequestBody(draft))
-  if (await existsAt(path)) throw new Error('This intention already exists: edit it instead')
-  await apiRequest(withQuery(path, { cas: 0 }), { method: 'PUT', body })
+  if (await apiObjectExists(path)) throw new Error('This intention already exists: edit it instead')
+  await apiRequest(withQueryParams(path, { cas: 0 }), { method: 'PUT', body })
 }
 
 /**
@@ -105,7 +105,7 @@ export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter:
 }
 
 /** The display name of an intention's source. */
-export function sourceLabelOf(
+export function intentionSourceLabel(
   { SourceName, SourceDatacenter }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>,
   namespaceOf?: NamespaceLookup,
 ): string {
@@ -115,7 +115,7 @@ export function sourceLabelOf(
 
 /** The display name of a service in an intention. */
 export function intentionServiceLabel(service: string, namespaceOf?: NamespaceLookup): string {
-  const namespace = wildcardNamespace(service)
+  const namespace = parseNamespaceWildcard(service)
   if (namespace !== undefined) return `every service of namespace ${namespace}`
   return service === '*' ? 'every service' : serviceLabel(service, namespaceOf?.(service))
 }

@@ -3,22 +3,22 @@
  */
 import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { FilteredRows, type ListFilter, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
-import { useLive } from '../server/live.ts'
+import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { FilteredRows, type ListFilter, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
-import { intentionServiceLabel, intentionUrl, sourceLabelOf } from './intention.ts'
+import { intentionPageUrl, intentionServiceLabel, intentionSourceLabel } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 import {
   ANY_NAMESPACE,
   buildNamespaceFilter,
   DEFAULT_NAMESPACE,
   type NamespaceLookup,
+  parseNamespaceWildcard,
   serviceLabel,
   useNamespaces,
-  wildcardNamespace,
 } from './namespaces.ts'
 
 const CALLS = {
@@ -28,12 +28,12 @@ const CALLS = {
 }
 
 export function IntentionsPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useLive<readonly Intention[]>(apiPath(datacenter, '/v1/connect/intentions'))
+  const live = useLiveQuery<readonly Intention[]>(apiPath(datacenter, '/v1/connect/intentions'))
   const names = (live.value ?? []).flatMap(sourceAndDestinationNames)
   const namespaceOf = useNamespaces(names)
-  const namespaces = buildNamespaceFilter(names.map((name) => wildcardNamespace(name) ?? namespaceOf(name)))
+  const namespaces = buildNamespaceFilter(names.map((name) => parseNamespaceWildcard(name) ?? namespaceOf(name)))
   const create = (
-    <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'intentions', 'create'))}>
+    <button type="button" class="main" onClick={() => navigateTo(pageUrl(datacenter, 'intentions', 'create'))}>
       Create
     </button>
   )
@@ -44,8 +44,8 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         none matches, the default policy decides.
       </p>
       <IntentionCheck datacenter={datacenter} />
-      <Search label="Search by service" choices={namespaces ? [namespaces, CALLS] : [CALLS]} />
-      <QueryResult
+      <SearchBar label="Search by service" choices={namespaces ? [namespaces, CALLS] : [CALLS]} />
+      <QueryResultView
         live={live}
         needs="intentions:read"
         isEmpty={(intentions) => intentions.length === 0}
@@ -58,7 +58,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         {(intentions) => (
           <List datacenter={datacenter} intentions={intentions} namespaceOf={namespaceOf} namespaces={namespaces} />
         )}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -81,7 +81,7 @@ interface ListProps extends Omit<IntentionRowProps, 'intention'> {
 function List({ datacenter, intentions, namespaceOf, namespaces }: ListProps) {
   const namespace = namespaces === undefined ? ANY_NAMESPACE : selectedFilterValue(namespaces)
   const isInNamespace = (name: string) =>
-    name !== '*' && (wildcardNamespace(name) ?? namespaceOf(name) ?? DEFAULT_NAMESPACE) === namespace
+    name !== '*' && (parseNamespaceWildcard(name) ?? namespaceOf(name) ?? DEFAULT_NAMESPACE) === namespace
   const labelsOf = (each: Intention) =>
     sourceAndDestinationNames(each).map((name) => serviceLabel(name, namespaceOf(name)))
   const [text, action] = [searchText(), selectedFilterValue(CALLS)]
@@ -122,10 +122,10 @@ export function IntentionRow({ datacenter, intention, namespaceOf }: IntentionRo
   const action = actionOf(intention)
   const notes = [action === 'requests' ? pluralize(Permissions?.length ?? 0, 'permission') : '', Description]
   return (
-    <a href={intentionUrl(datacenter, intention)}>
+    <a href={intentionPageUrl(datacenter, intention)}>
       <span class={`badge action ${action}`}>{action === 'requests' ? 'per request' : action}</span>
       <span class="name pair">
-        <bdi>{sourceLabelOf(intention, namespaceOf)}</bdi>
+        <bdi>{intentionSourceLabel(intention, namespaceOf)}</bdi>
         <span aria-hidden="true">→</span>
         <span class="unseen"> to </span>
         <bdi>{intentionServiceLabel(DestinationName, namespaceOf)}</bdi>

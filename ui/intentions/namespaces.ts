@@ -19,7 +19,7 @@ const QUALIFIED = /^([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)_(.+)$/s
 const MAX_NAMES_IN_QUERY = 20
 
 /** Returns `prod` for a namespace wildcard such as `prod_*`, or undefined for any other name. */
-export function wildcardNamespace(name: string): string | undefined {
+export function parseNamespaceWildcard(name: string): string | undefined {
   const [, namespace, rest] = QUALIFIED.exec(name.toLowerCase()) ?? []
   return rest === '*' ? namespace : undefined
 }

@@ -3,8 +3,8 @@
  */
 
 import { MultiSelect } from '../parts/multi-select.tsx'
-import type { HeaderCondition, Permission, RequestConditions } from '../server/responses.ts'
-import { HeaderRow } from './header-field.tsx'
+import type { HeaderCondition, IntentionPermission, RequestConditions } from '../server/responses.ts'
+import { HeaderMatchRow } from './header-field.tsx'
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'CONNECT', 'TRACE']
 const METHOD_NAMES = new Map(METHODS.map((name) => [name, name]))
@@ -15,8 +15,8 @@ type PathField = keyof typeof PATHS
 const PATH_FIELDS = Object.keys(PATHS) as readonly PathField[]
 
 interface PermissionsProps {
-  readonly permissions: readonly Permission[]
-  readonly onChange: (permissions: readonly Permission[]) => void
+  readonly permissions: readonly IntentionPermission[]
+  readonly onChange: (permissions: readonly IntentionPermission[]) => void
 }
 
 export function PermissionsField({ permissions, onChange }: PermissionsProps) {
@@ -78,8 +78,8 @@ export function PermissionsField({ permissions, onChange }: PermissionsProps) {
 
 interface CardProps {
   readonly number: number
-  readonly permission: Permission
-  readonly onChange: (permission: Permission) => void
+  readonly permission: IntentionPermission
+  readonly onChange: (permission: IntentionPermission) => void
 }
 
 function PermissionCard({ number, permission, onChange }: CardProps) {
@@ -135,7 +135,7 @@ function PermissionCard({ number, permission, onChange }: CardProps) {
         onChange={(Methods) => change({ Methods })}
       />
       {headers.map((header, index) => (
-        <HeaderRow
+        <HeaderMatchRow
           key={index}
           header={header}
           onChange={(changed) => setHeaders(headers.map((each, at) => (at === index ? changed : each)))}

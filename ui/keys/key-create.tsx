@@ -3,9 +3,9 @@
  */
 import { useState } from 'preact/hooks'
 import { CodeField } from '../parts/code-field.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { goTo } from '../parts/router.ts'
-import { guessLanguage, keyPath, keyUrl, writeKey } from './keys.ts'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { navigateTo } from '../parts/router.ts'
+import { guessLanguage, kvApiPath, kvPageUrl, putOrDeleteKvKey } from './keys.ts'
 
 interface CreateProps {
   readonly datacenter: string
@@ -14,7 +14,7 @@ interface CreateProps {
 }
 
 /** Creates a key, or a folder if the name ends in a slash. Never overwrites an existing key or folder. */
-export function CreateKey({ datacenter, folder }: CreateProps) {
+export function CreateKvKeyForm({ datacenter, folder }: CreateProps) {
   const [name, setName] = useState('')
   const [value, setValue] = useState('')
   const [problem, setProblem] = useState('')
@@ -24,8 +24,8 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
-      const made = await writeKey(keyPath(datacenter, key), 0, { method: 'PUT', body: isFolder ? '' : value })
-      if (made) goTo(keyUrl(datacenter, key))
+      const made = await putOrDeleteKvKey(kvApiPath(datacenter, key), 0, { method: 'PUT', body: isFolder ? '' : value })
+      if (made) navigateTo(kvPageUrl(datacenter, key))
       else
         setProblem(`This ${isFolder ? 'folder' : 'key'} already exists: choose another name, or open the existing one.`)
     } catch (thrown) {
@@ -53,12 +53,12 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
         slash to create an empty folder.
       </p>
       {!isFolder && <CodeField label="Value" text={value} language={guessLanguage(name, value)} onInput={setValue} />}
-      {!mayWrite && <MissingPermission right="key:write" on={key} />}
+      {!mayWrite && <MissingPermissionBanner right="key:write" on={key} />}
       <footer>
         <button type="submit" class="main" disabled={!mayWrite}>
           {isFolder ? 'Create the folder' : 'Create'}
         </button>
-        <button type="button" onClick={() => goTo(keyUrl(datacenter, folder))}>
+        <button type="button" onClick={() => navigateTo(kvPageUrl(datacenter, folder))}>
           Cancel
         </button>
         <span class="wrong" role="alert">

@@ -3,14 +3,22 @@
  */
 import { useState } from 'preact/hooks'
 import type { Language } from '../parts/languages.ts'
-import { Copyable, DefinitionList, pluralize, QueryResult } from '../parts/parts.tsx'
-import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
+import { CopyableText, DefinitionList, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { MissingPermissionBanner, usePermission } from '../parts/permissions.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
 import { TextEditor } from '../parts/text-editor.tsx'
-import { useLive } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
-import type { KeyEntry, Session } from '../server/responses.ts'
-import { decodeBase64, decodeUtf8, guessLanguage, keyPath, keyUrl, parentFolderOf, writeKey } from './keys.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
+import type { KvEntry, Session } from '../server/responses.ts'
+import {
+  decodeBase64,
+  decodeUtf8,
+  guessLanguage,
+  kvApiPath,
+  kvPageUrl,
+  parentFolderOf,
+  putOrDeleteKvKey,
+} from './keys.ts'
 
 /** Number of bytes shown for a binary value. */
 const MAX_BYTES_SHOWN = 256
@@ -20,19 +28,19 @@ interface KeyProps {
   readonly name: string
 }
 
-export function KeyEditor({ datacenter, name }: KeyProps) {
-  const live = useLive<readonly KeyEntry[]>(keyPath(datacenter, name))
+export function KvEditor({ datacenter, name }: KeyProps) {
+  const live = useLiveQuery<readonly KvEntry[]>(kvApiPath(datacenter, name))
   return (
-    <QueryResult live={live} needs={`key:read on ${name}`}>
+    <QueryResultView live={live} needs={`key:read on ${name}`}>
       {([entry]) => entry && <Editor datacenter={datacenter} name={name} entry={entry} />}
-    </QueryResult>
+    </QueryResultView>
   )
 }
 
-function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEntry }) {
+function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KvEntry }) {
   const mayWrite = usePermission({ datacenter, right: 'key:write', on: name })
   const [chosen, setChosen] = useState<Language | 'text'>()
-  const path = keyPath(datacenter, name)
+  const path = kvApiPath(datacenter, name)
   const bytes = decodeBase64(entry.Value)
   const decoded = decodeUtf8(bytes)
   // A key whose `Flags` exceeds Number.MAX_SAFE_INTEGER is read-only: JavaScript rounds the number, and saving would
@@ -41,10 +49,10 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const language = chosen ?? guessLanguage(name, text ?? '') ?? 'text'
   return (
     <>
-      {!mayWrite && <MissingPermission right="key:write" on={name} />}
+      {!mayWrite && <MissingPermissionBanner right="key:write" on={name} />}
       <DefinitionList
         rows={[
-          ['Key', <Copyable key="key" text={name} />],
+          ['Key', <CopyableText key="key" text={name} />],
           ['Locked by', entry.Session ? <Lock key="lock" datacenter={datacenter} session={entry.Session} /> : ''],
           ['Flags', entry.Flags === 0 ? '' : String(entry.Flags)],
         ]}
@@ -58,9 +66,11 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
         aside={<Languages chosen={language} onChoose={setChosen} />}
         version={entry.ModifyIndex}
         isReadOnly={!mayWrite}
-        save={(body, over) => writeKey(withQuery(path, { flags: entry.Flags }), over, { method: 'PUT', body })}
-        remove={(over) => writeKey(path, over, { method: 'DELETE' })}
-        onDeleted={() => goTo(keyUrl(datacenter, parentFolderOf(name)))}
+        save={(body, over) =>
+          putOrDeleteKvKey(withQueryParams(path, { flags: entry.Flags }), over, { method: 'PUT', body })
+        }
+        remove={(over) => putOrDeleteKvKey(path, over, { method: 'DELETE' })}
+        onDeleted={() => navigateTo(kvPageUrl(datacenter, parentFolderOf(name)))}
       />
     </>
   )
@@ -90,20 +100,20 @@ function Languages({ chosen, onChoose }: LanguagesProps) {
  * destroyed.
  */
 function Lock({ datacenter, session }: { readonly datacenter: string; readonly session: string }) {
-  const { value } = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/info', session))
+  const { value } = useLiveQuery<readonly Session[]>(apiPath(datacenter, '/v1/session/info', session))
   const [held] = value ?? []
   return (
     <>
       {held && (
         <p>
           <bdi>{held.Name || 'A session'}</bdi> on{' '}
-          <a href={pathTo(datacenter, 'nodes', held.Node, 'lock-sessions')}>
+          <a href={pageUrl(datacenter, 'nodes', held.Node, 'lock-sessions')}>
             <bdi>{held.Node}</bdi>
           </a>
           {held.TTL && `, which expires unless renewed within ${held.TTL}`}
         </p>
       )}
-      <Copyable text={session} />
+      <CopyableText text={session} />
     </>
   )
 }

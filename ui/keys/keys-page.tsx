@@ -4,15 +4,15 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
-import { goTo } from '../parts/router.ts'
-import { FilteredRows, Search, searchText } from '../parts/search.tsx'
-import { useLive } from '../server/live.ts'
+import { navigateTo } from '../parts/router.ts'
+import { FilteredRows, SearchBar, searchText } from '../parts/search.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiRequest, RequestError } from '../server/request.ts'
-import { CreateKey } from './key-create.tsx'
-import { KeyEditor } from './key-editor.tsx'
-import { keyPath, keyUrl, parentFolderOf } from './keys.ts'
+import { CreateKvKeyForm } from './key-create.tsx'
+import { KvEditor } from './key-editor.tsx'
+import { kvApiPath, kvPageUrl, parentFolderOf } from './keys.ts'
 
 interface KeysProps {
   readonly datacenter: string
@@ -21,7 +21,7 @@ interface KeysProps {
 }
 
 /** Routes to a folder, the key editor or the creation form. */
-export function KeysPage({ datacenter, names }: KeysProps) {
+export function KvPage({ datacenter, names }: KeysProps) {
   const key = names.join('/')
   // A URL segment can itself contain slashes.
   const last = key.slice(key.lastIndexOf('/') + 1)
@@ -34,7 +34,7 @@ export function KeysPage({ datacenter, names }: KeysProps) {
         datacenter={datacenter}
         above={<Breadcrumbs datacenter={datacenter} folder={folder} />}
       >
-        <CreateKey datacenter={datacenter} folder={folder} />
+        <CreateKvKeyForm datacenter={datacenter} folder={folder} />
       </Page>
     )
   }
@@ -46,7 +46,7 @@ export function KeysPage({ datacenter, names }: KeysProps) {
         datacenter={datacenter}
         above={<Breadcrumbs datacenter={datacenter} folder={folder} />}
       >
-        <KeyEditor datacenter={datacenter} name={before} />
+        <KvEditor datacenter={datacenter} name={before} />
       </Page>
     )
   }
@@ -57,14 +57,14 @@ function Breadcrumbs({ datacenter, folder }: { readonly datacenter: string; read
   const parts = folder.split('/').slice(0, -1)
   return (
     <>
-      <a href={keyUrl(datacenter, '')}>Key/Value</a>
+      <a href={kvPageUrl(datacenter, '')}>Key/Value</a>
       {parts.map((part, index) => {
         const path = `${parts.slice(0, index + 1).join('/')}/`
         return (
           <span key={path}>
             {' '}
             <span aria-hidden="true">›</span>{' '}
-            <a href={keyUrl(datacenter, path)}>
+            <a href={kvPageUrl(datacenter, path)}>
               <bdi>{part || '/'}</bdi>
             </a>
           </span>
@@ -81,7 +81,7 @@ interface FolderProps {
 }
 
 function Folder({ datacenter, folder }: FolderProps) {
-  const live = useLive<readonly string[]>(keyPath(datacenter, folder, { keys: '', separator: '/' }))
+  const live = useLiveQuery<readonly string[]>(kvApiPath(datacenter, folder, { keys: '', separator: '/' }))
   const mayWrite = usePermission({ datacenter, right: 'key:write', on: folder })
   const [isDeleting, setDeleting] = useState(false)
   const isRoot = folder === ''
@@ -92,7 +92,7 @@ function Folder({ datacenter, folder }: FolderProps) {
           Delete the folder
         </button>
       )}
-      <button type="button" class="main" onClick={() => goTo(`${keyUrl(datacenter, folder)}create`)}>
+      <button type="button" class="main" onClick={() => navigateTo(`${kvPageUrl(datacenter, folder)}create`)}>
         Create
       </button>
     </div>
@@ -104,8 +104,8 @@ function Folder({ datacenter, folder }: FolderProps) {
       above={isRoot ? undefined : <Breadcrumbs datacenter={datacenter} folder={parentFolderOf(folder)} />}
       actions={actions}
     >
-      <Search label="Search in this folder" choices={[]} />
-      <QueryResult
+      <SearchBar label="Search in this folder" choices={[]} />
+      <QueryResultView
         live={live}
         needs={isRoot ? 'key:read' : `key:read on ${folder}`}
         isEmpty={(keys) => keys.every((key) => key === folder)}
@@ -116,7 +116,7 @@ function Folder({ datacenter, folder }: FolderProps) {
         }
       >
         {(keys) => <List datacenter={datacenter} folder={folder} keys={keys.filter((key) => key !== folder)} />}
-      </QueryResult>
+      </QueryResultView>
       {isDeleting && <DeleteFolder datacenter={datacenter} folder={folder} onClose={() => setDeleting(false)} />}
     </Page>
   )
@@ -129,7 +129,7 @@ function List({ datacenter, folder, keys }: FolderProps & { readonly keys: reado
   return (
     <FilteredRows all={keys.length} one="entry" many="entries" label="Keys" items={sorted} keyOf={(key) => key}>
       {(key) => (
-        <a href={keyUrl(datacenter, key)}>
+        <a href={kvPageUrl(datacenter, key)}>
           <span class="kind soft">{key.endsWith('/') ? 'Folder' : 'Key'}</span>
           <bdi class="name">{key.slice(folder.length)}</bdi>
         </a>
@@ -144,7 +144,7 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   const [problem, setProblem] = useState('')
   useEffect(() => {
     const counted = async () =>
-      setCount((await (await apiRequest(keyPath(datacenter, folder, { keys: '' }))).json()).length)
+      setCount((await (await apiRequest(kvApiPath(datacenter, folder, { keys: '' }))).json()).length)
     counted().catch((thrown: Error) => {
       const isEmpty = thrown instanceof RequestError && thrown.status === 404
       if (isEmpty) setCount(0)
@@ -152,8 +152,8 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
     })
   }, [])
   const done = async () => {
-    await apiRequest(keyPath(datacenter, folder, { recurse: '' }), { method: 'DELETE' })
-    goTo(keyUrl(datacenter, parentFolderOf(folder)))
+    await apiRequest(kvApiPath(datacenter, folder, { recurse: '' }), { method: 'DELETE' })
+    navigateTo(kvPageUrl(datacenter, parentFolderOf(folder)))
   }
   if (problem !== '') {
     return (

@@ -3,8 +3,8 @@
  */
 
 import type { Language } from '../parts/languages.ts'
-import { pathTo } from '../parts/router.ts'
-import { apiRequest, withQuery } from '../server/request.ts'
+import { pageUrl } from '../parts/router.ts'
+import { apiRequest, withQueryParams } from '../server/request.ts'
 
 /**
  * Splits a key into URL segments. A key with a "." or ".." segment stays in one piece with encoded slashes, because the
@@ -13,17 +13,17 @@ import { apiRequest, withQuery } from '../server/request.ts'
 const partsOf = (key: string): readonly string[] => (/(^|\/)\.\.?(\/|$)/.test(key) ? [key] : key.split('/'))
 
 /** The API path of a key or prefix. */
-export function keyPath(
+export function kvApiPath(
   datacenter: string,
   key: string,
   query: Readonly<Record<string, string | number>> = {},
 ): string {
-  return withQuery(`/v1/kv/${partsOf(key).map(encodeURIComponent).join('/')}`, { dc: datacenter, ...query })
+  return withQueryParams(`/v1/kv/${partsOf(key).map(encodeURIComponent).join('/')}`, { dc: datacenter, ...query })
 }
 
 /** The UI URL of a folder or key. A folder's URL ends in a slash, and a key's URL ends in "/edit". */
-export function keyUrl(datacenter: string, key: string): string {
-  return pathTo(datacenter, 'kv', ...partsOf(key), ...(key === '' || key.endsWith('/') ? [] : ['edit']))
+export function kvPageUrl(datacenter: string, key: string): string {
+  return pageUrl(datacenter, 'kv', ...partsOf(key), ...(key === '' || key.endsWith('/') ? [] : ['edit']))
 }
 
 /** The parent folder of a key or folder; empty for the root. */
@@ -35,8 +35,8 @@ export function parentFolderOf(key: string): string {
  * Writes or deletes a key with check-and-set, and returns whether the operation succeeded. A write with a `cas` of 0
  * creates the key.
  */
-export async function writeKey(path: string, cas: number, how: { method: 'PUT' | 'DELETE'; body?: string }) {
-  return (await (await apiRequest(withQuery(path, { cas }), how)).json()) === true
+export async function putOrDeleteKvKey(path: string, cas: number, how: { method: 'PUT' | 'DELETE'; body?: string }) {
+  return (await (await apiRequest(withQueryParams(path, { cas }), how)).json()) === true
 }
 
 /** Guesses a value's language from the key's extension, or else from the start of the value. */

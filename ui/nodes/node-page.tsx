@@ -3,18 +3,18 @@
  */
 
 import { serviceLabel } from '../intentions/namespaces.ts'
-import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
-import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { InstanceName, isSyntheticNode, nodeLabel, podFromMeta } from '../parts/pods.tsx'
-import { pathTo } from '../parts/router.ts'
-import { Rows } from '../parts/rows.tsx'
+import { HEALTH_LABELS, HealthCheckList, HealthIcon, healthOfChecks } from '../parts/health.tsx'
+import { CopyableText, DefinitionList, Notice, Page, QueryResultView } from '../parts/parts.tsx'
+import { InstanceName, isSyntheticNode, nodeDisplayName, podFromMeta } from '../parts/pods.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { RowList } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import { useLive } from '../server/live.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import type { Check, NodeServices, RunningService } from '../server/responses.ts'
-import { hostPort } from '../services/instances.tsx'
-import { RoundTrips } from './round-trips.tsx'
-import { Sessions } from './sessions.tsx'
+import type { HealthCheck, NodeServices, RegisteredService } from '../server/responses.ts'
+import { formatHostPort } from '../services/instances.tsx'
+import { NodeRoundTripTimes } from './round-trips.tsx'
+import { NodeSessionList } from './sessions.tsx'
 
 const TABS = {
   'health-checks': 'Health checks',
@@ -32,26 +32,26 @@ interface NodeProps {
 }
 
 /** The checks of a node and of its services. */
-type NodeChecks = readonly (Check & { readonly ServiceID: string })[]
+type NodeChecks = readonly (HealthCheck & { readonly ServiceID: string })[]
 
 /**
  * Shows a node.
  * @param props.tab - the tab's URL segment; defaults to the health checks
  */
 export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: string }) {
-  const services = useLive<NodeServices | null>(apiPath(datacenter, '/v1/catalog/node-services', node))
-  const checks = useLive<NodeChecks>(apiPath(datacenter, '/v1/health/node', node))
+  const services = useLiveQuery<NodeServices | null>(apiPath(datacenter, '/v1/catalog/node-services', node))
+  const checks = useLiveQuery<NodeChecks>(apiPath(datacenter, '/v1/health/node', node))
   const running = services.value?.Services ?? []
   const shown = ALL.find((name) => name === tab) ?? 'health-checks'
-  const hrefOf = (name: NodeTab) => pathTo(datacenter, 'nodes', node, name)
+  const hrefOf = (name: NodeTab) => pageUrl(datacenter, 'nodes', node, name)
   const counts: Partial<Record<NodeTab, number | undefined>> = {
     'health-checks': checks.value?.length,
     'service-instances': services.value?.Services?.filter((each) => !isSidecar(each)).length,
   }
-  const title = nodeLabel(node, isSyntheticNode(services.value?.Node?.Meta))
+  const title = nodeDisplayName(node, isSyntheticNode(services.value?.Node?.Meta))
   return (
-    <Page title={title} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'nodes')}>Nodes</a>}>
-      <QueryResult
+    <Page title={title} datacenter={datacenter} isName above={<a href={pageUrl(datacenter, 'nodes')}>Nodes</a>}>
+      <QueryResultView
         live={services}
         needs={`node:read on ${node}`}
         needsForAll={shown === 'service-instances' ? 'service:read' : ''}
@@ -67,19 +67,21 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
               at={hrefOf(shown)}
             />
             {shown === 'health-checks' && (
-              <QueryResult live={checks} needs={`node:read on ${node}`} needsForAll="service:read">
-                {(all) => <Checks checks={all} hrefOf={(service) => pathTo(datacenter, 'services', service)} />}
-              </QueryResult>
+              <QueryResultView live={checks} needs={`node:read on ${node}`} needsForAll="service:read">
+                {(all) => (
+                  <HealthCheckList checks={all} hrefOf={(service) => pageUrl(datacenter, 'services', service)} />
+                )}
+              </QueryResultView>
             )}
             {shown === 'service-instances' && (
               <Running datacenter={datacenter} node={node} services={running} checks={checks.value ?? []} />
             )}
-            {shown === 'round-trip-time' && <RoundTrips datacenter={datacenter} node={node} />}
-            {shown === 'lock-sessions' && <Sessions datacenter={datacenter} node={node} />}
+            {shown === 'round-trip-time' && <NodeRoundTripTimes datacenter={datacenter} node={node} />}
+            {shown === 'lock-sessions' && <NodeSessionList datacenter={datacenter} node={node} />}
             {shown === 'metadata' && <Metadata meta={value?.Node?.Meta ?? {}} />}
           </>
         )}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -101,15 +103,15 @@ function Summary({ datacenter, value, checks }: SummaryProps) {
   const server = value?.Services?.find(({ Service }) => Service === 'consul')
   return (
     <p class="summary">
-      <HealthMark health={health} words={HEALTH_LABELS[health]} />
-      {server !== undefined && <ServerBadge datacenter={datacenter} address={hostPort(Address, server.Port)} />}
+      <HealthIcon health={health} words={HEALTH_LABELS[health]} />
+      {server !== undefined && <ServerBadge datacenter={datacenter} address={formatHostPort(Address, server.Port)} />}
       {isSyntheticNode(Meta) && (
         <span>
           Kubernetes node, <bdi>{Node}</bdi> in the catalog
         </span>
       )}
-      <Copyable text={Address} />
-      {ID !== '' && <Copyable text={ID} />}
+      <CopyableText text={Address} />
+      {ID !== '' && <CopyableText text={ID} />}
     </p>
   )
 }
@@ -119,7 +121,7 @@ function Summary({ datacenter, value, checks }: SummaryProps) {
  * @param props.address - the server's "ip:port"
  */
 function ServerBadge({ datacenter, address }: { readonly datacenter: string; readonly address: string }) {
-  const leader = useLive<string>(apiPath(datacenter, '/v1/status/leader'))
+  const leader = useLiveQuery<string>(apiPath(datacenter, '/v1/status/leader'))
   return <span class="badge">{leader.value === address ? 'Leader' : 'Server'}</span>
 }
 
@@ -128,7 +130,7 @@ interface RunningProps extends NodeProps {
   readonly checks: NodeChecks
 }
 
-const isSidecar = ({ Kind }: RunningService): boolean => Kind === 'connect-proxy'
+const isSidecar = ({ Kind }: RegisteredService): boolean => Kind === 'connect-proxy'
 
 function Running({ services, ...rest }: RunningProps) {
   if (services.length === 0) return <Notice title="No services are registered on this node" />
@@ -149,20 +151,20 @@ function Running({ services, ...rest }: RunningProps) {
 function InstanceRows({ label, datacenter, node, services, checks }: RunningProps & { readonly label: string }) {
   const byInstance = Map.groupBy(checks, ({ ServiceID }) => ServiceID)
   return (
-    <Rows label={label} items={services} keyOf={({ ID }) => ID}>
+    <RowList label={label} items={services} keyOf={({ ID }) => ID}>
       {({ ID, Service, Address, Port, Meta, Proxy: proxy }) => {
         const pod = podFromMeta(Meta)
         const name = proxy?.DestinationServiceName || Service
         const namespace = pod !== undefined && name.startsWith(`${pod.Namespace}_`) ? pod.Namespace : undefined
         return (
-          <a href={pathTo(datacenter, 'services', Service, 'instances', node, ID)}>
-            <HealthMark health={healthOfChecks(byInstance.get(ID) ?? [])} />
+          <a href={pageUrl(datacenter, 'services', Service, 'instances', node, ID)}>
+            <HealthIcon health={healthOfChecks(byInstance.get(ID) ?? [])} />
             <InstanceName id={ID} pod={pod} />
             <span class="notes soft">{ID !== name && <bdi>{serviceLabel(name, namespace)}</bdi>}</span>
-            <span class="count">{Address === '' ? Port > 0 && `port ${Port}` : hostPort(Address, Port)}</span>
+            <span class="count">{Address === '' ? Port > 0 && `port ${Port}` : formatHostPort(Address, Port)}</span>
           </a>
         )
       }}
-    </Rows>
+    </RowList>
   )
 }

@@ -2,12 +2,12 @@
  * Round-trip times from a node to the other nodes in its datacenter, estimated from network coordinates.
  */
 import { useMemo } from 'preact/hooks'
-import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
-import { Notice, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
-import { Rows } from '../parts/rows.tsx'
+import { type Coordinate, coordinateRttMs } from '../federation/round-trip.ts'
+import { Notice, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { RowList } from '../parts/rows.tsx'
 import { formatMilliseconds } from '../parts/units.tsx'
-import { useLive } from '../server/live.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 
 export interface NodeCoordinate {
@@ -20,10 +20,10 @@ interface RoundTripsProps {
   readonly node: string
 }
 
-export function RoundTrips({ datacenter, node }: RoundTripsProps) {
-  const live = useLive<readonly NodeCoordinate[]>(apiPath(datacenter, '/v1/coordinate/nodes'))
+export function NodeRoundTripTimes({ datacenter, node }: RoundTripsProps) {
+  const live = useLiveQuery<readonly NodeCoordinate[]>(apiPath(datacenter, '/v1/coordinate/nodes'))
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs="node:read"
       isEmpty={(all) => !all.some(({ Node }) => Node === node) || all.every(({ Node }) => Node === node)}
@@ -37,7 +37,7 @@ export function RoundTrips({ datacenter, node }: RoundTripsProps) {
       }
     >
       {(all) => <RoundTripChart datacenter={datacenter} node={node} all={all} />}
-    </QueryResult>
+    </QueryResultView>
   )
 }
 
@@ -51,7 +51,7 @@ export function RoundTripChart({
     const own = all.find(({ Node }) => Node === node)
     return all
       .filter((other) => own !== undefined && other.Node !== node)
-      .map((other) => ({ name: other.Node, ms: own === undefined ? 0 : distanceMs(own.Coord, other.Coord) }))
+      .map((other) => ({ name: other.Node, ms: own === undefined ? 0 : coordinateRttMs(own.Coord, other.Coord) }))
       .sort((left, right) => left.ms - right.ms)
   }, [all, node])
   const msAt = (part: number) => times[Math.floor(part * (times.length - 1))]?.ms ?? 0
@@ -78,14 +78,14 @@ export function RoundTripChart({
           <span>{formatMilliseconds(farthest)}</span>
         </p>
       </div>
-      <Rows label="Round-trip times" items={times} keyOf={({ name }) => name}>
+      <RowList label="Round-trip times" items={times} keyOf={({ name }) => name}>
         {({ name, ms }) => (
-          <a href={pathTo(datacenter, 'nodes', name, 'round-trip-time')}>
+          <a href={pageUrl(datacenter, 'nodes', name, 'round-trip-time')}>
             <bdi class="name">{name}</bdi>
             <span class="count">{formatMilliseconds(ms)}</span>
           </a>
         )}
-      </Rows>
+      </RowList>
     </>
   )
 }

@@ -3,21 +3,21 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { CopyButton, Notice, QueryResult } from '../parts/parts.tsx'
-import { Rows } from '../parts/rows.tsx'
-import { useLive } from '../server/live.ts'
+import { CopyButton, Notice, QueryResultView } from '../parts/parts.tsx'
+import { RowList } from '../parts/rows.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
 import type { Session } from '../server/responses.ts'
 
-export function Sessions({ datacenter, node }: { readonly datacenter: string; readonly node: string }) {
-  const live = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/node', node))
+export function NodeSessionList({ datacenter, node }: { readonly datacenter: string; readonly node: string }) {
+  const live = useLiveQuery<readonly Session[]>(apiPath(datacenter, '/v1/session/node', node))
   const [ended, setEnded] = useState<Session>()
   const end = async () => {
     await apiRequest(apiPath(datacenter, '/v1/session/destroy', ended?.ID ?? ''), { method: 'PUT' })
   }
   return (
     <>
-      <QueryResult
+      <QueryResultView
         live={live}
         needs="session:read"
         isEmpty={(sessions) => sessions.length === 0}
@@ -28,7 +28,7 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
         }
       >
         {(sessions) => (
-          <Rows label="Lock sessions" items={sessions} keyOf={({ ID }) => ID}>
+          <RowList label="Lock sessions" items={sessions} keyOf={({ ID }) => ID}>
             {(session) => (
               <div>
                 <bdi class="name">{session.Name || session.ID}</bdi>
@@ -49,9 +49,9 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
                 </button>
               </div>
             )}
-          </Rows>
+          </RowList>
         )}
-      </QueryResult>
+      </QueryResultView>
       {ended !== undefined && (
         <Dialog
           title="Invalidate this session?"

@@ -6,7 +6,7 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useId, useState } from 'preact/hooks'
-import type { Language, Problem } from './languages.ts'
+import type { Language, LineError } from './languages.ts'
 
 /** Longer texts are not highlighted, because that would make typing lag. */
 const MAX_COLOURED_CHARACTERS = 60_000
@@ -27,18 +27,18 @@ function useLanguages(): Languages | undefined {
   return known
 }
 
-export interface CodeProps {
+export interface CodeBlockProps {
   readonly text: string
   /** The language to highlight; undefined for plain text. */
   readonly language: Language | undefined
 }
 
-export interface CodeFieldProps extends CodeProps {
+export interface CodeFieldProps extends CodeBlockProps {
   readonly label: string
   readonly onInput: (text: string) => void
   readonly placeholder?: string
   /** An error reported by the server, with its line. Takes precedence over client-side errors. */
-  readonly problem?: Problem | undefined
+  readonly problem?: LineError | undefined
   /** The server's rejection message. If the message names a field, that field's line is marked. */
   readonly rejection?: string
   readonly isReadOnly?: boolean
@@ -93,12 +93,12 @@ export function CodeField({
   )
 }
 
-function problemFromRejection(text: string, rejection: string, languages: Languages | undefined): Problem {
+function problemFromRejection(text: string, rejection: string, languages: Languages | undefined): LineError {
   return { line: languages?.lineOfRejectedField(rejection, text) ?? 0, text: rejection }
 }
 
 /** Shows read-only text with syntax highlighting. */
-export function Code({ text, language }: CodeProps) {
+export function CodeBlock({ text, language }: CodeBlockProps) {
   const languages = useLanguages()
   return (
     <div class="code-scroll">
@@ -109,7 +109,7 @@ export function Code({ text, language }: CodeProps) {
   )
 }
 
-interface LinesProps extends CodeProps {
+interface LinesProps extends CodeBlockProps {
   readonly languages: Languages | undefined
   readonly wrong?: number | undefined
 }

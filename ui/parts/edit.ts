@@ -15,7 +15,7 @@ interface EditOptions<R, D> {
   readonly path: string
 }
 
-export interface Edit<D> {
+export interface RecordEditState<D> {
   readonly draft: D
   readonly change: (fields: Partial<D>) => void
   /** Whether another client has changed the record since editing began. */
@@ -32,11 +32,11 @@ export interface Edit<D> {
   readonly save: (bodyOf: (draft: D) => object) => Promise<void>
 }
 
-export function useEdit<R extends { readonly ModifyIndex?: number }, D extends object>({
+export function useRecordEditor<R extends { readonly ModifyIndex?: number }, D extends object>({
   record,
   draftOf,
   path,
-}: EditOptions<R, D>): Edit<D> {
+}: EditOptions<R, D>): RecordEditState<D> {
   const [base, setBase] = useState(() => draftOf(record))
   const [draft, setDraft] = useState(base)
   /**

@@ -5,7 +5,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 
 /** The status text while a form is saving. */
-export const SAVING = 'Saving…'
+export const SAVING_STATUS_TEXT = 'Saving…'
 
 /** Warns that another client has changed the record, and offers to merge that client's changes. */
 export function ConflictBanner({ onMerge }: { readonly onMerge: () => Promise<void> }) {

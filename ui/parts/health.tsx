@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Check, CheckCounts } from '../server/responses.ts'
+import type { CheckCounts, HealthCheck } from '../server/responses.ts'
 import { pluralize } from './parts.tsx'
 
 /** A health status. `unknown` means that the health cannot be determined. */
@@ -27,7 +27,7 @@ const SHAPES: Readonly<Record<Health, string>> = {
  * Shows a health icon.
  * @param props.words - the label next to the icon; without a label, the status is still announced to screen readers
  */
-export function HealthMark({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
+export function HealthIcon({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
   return (
     <span class={`mark ${health}${words === undefined ? ' alone' : ''}`}>
       <svg viewBox="0 0 16 16" aria-hidden="true">
@@ -46,44 +46,45 @@ export function healthOfCheckCounts({ ChecksWarning, ChecksCritical }: CheckCoun
 }
 
 /** Shows the number of critical checks or, if there are none, of warnings. */
-export function FailingChecks({ of: { ChecksWarning, ChecksCritical } }: { readonly of: CheckCounts }) {
+export function FailingCheckCount({ of: { ChecksWarning, ChecksCritical } }: { readonly of: CheckCounts }) {
   if (ChecksCritical > 0) return <span class="wrong count">{pluralize(ChecksCritical, 'failing check')}</span>
   return ChecksWarning > 0 ? <span class="doubtful count">{pluralize(ChecksWarning, 'warning')}</span> : null
 }
 
 /** Maps a check's status to a health value. */
-export function healthOfStatus(status: string): Health {
+export function checkStatusToHealth(status: string): Health {
   return status === 'passing' || status === 'warning' ? status : 'critical'
 }
 
 const RANKS: Readonly<Record<Health, number>> = { critical: 0, warning: 1, unknown: 2, passing: 3 }
 
 /** Comparator that sorts by health, worst first. */
-export function worstFirst(left: Health, right: Health): number {
+export function compareHealthWorstFirst(left: Health, right: Health): number {
   return RANKS[left] - RANKS[right]
 }
 
 /** The worst health among the checks; passing if there are none. */
-export function healthOfChecks(checks: readonly Check[]): Health {
-  return checks.map(({ Status }) => healthOfStatus(Status)).sort(worstFirst)[0] ?? 'passing'
+export function healthOfChecks(checks: readonly HealthCheck[]): Health {
+  return checks.map(({ Status }) => checkStatusToHealth(Status)).sort(compareHealthWorstFirst)[0] ?? 'passing'
 }
 
 /** Number of checks shown, worst first, until the user expands the list. */
 const INITIAL_CHECK_COUNT = 50
 
 interface ChecksProps {
-  readonly checks: readonly Check[]
+  readonly checks: readonly HealthCheck[]
   /** Returns a service's URL, for lists that mix the checks of several services. */
   readonly hrefOf?: (service: string) => string
 }
 
 /** Lists the health checks of an instance or node with their latest output. */
-export function Checks({ checks, hrefOf }: ChecksProps) {
+export function HealthCheckList({ checks, hrefOf }: ChecksProps) {
   const [isAll, setAll] = useState(false)
   if (checks.length === 0) return <p class="soft">No health checks are defined, so the status is healthy by default.</p>
   const sorted = checks.toSorted(
     (left, right) =>
-      worstFirst(healthOfStatus(left.Status), healthOfStatus(right.Status)) || left.Name.localeCompare(right.Name),
+      compareHealthWorstFirst(checkStatusToHealth(left.Status), checkStatusToHealth(right.Status)) ||
+      left.Name.localeCompare(right.Name),
   )
   return (
     <>
@@ -93,7 +94,7 @@ export function Checks({ checks, hrefOf }: ChecksProps) {
           .map(({ CheckID, Name, Status, Output, Notes, ServiceName }) => (
             <li class="card" key={CheckID}>
               <h3>
-                <HealthMark health={healthOfStatus(Status)} /> <bdi>{Name || CheckID}</bdi>
+                <HealthIcon health={checkStatusToHealth(Status)} /> <bdi>{Name || CheckID}</bdi>
               </h3>
               <p class="soft">
                 <bdi>{CheckID}</bdi>

@@ -1,7 +1,7 @@
 /**
  * The notice for objects that are managed by Kubernetes custom resources, and so are read-only in the UI.
  */
-import { Copyable } from './parts.tsx'
+import { CopyableText } from './parts.tsx'
 
 type Meta = Readonly<Record<string, string>> | null | undefined
 
@@ -18,7 +18,7 @@ interface ManagedProps {
 }
 
 /** Tells the user where to edit the object. */
-export function ManagedByKubernetes({ kind, name, meta }: ManagedProps) {
+export function ManagedByKubernetesNotice({ kind, name, meta }: ManagedProps) {
   const datacenter = meta?.['consul.hashicorp.com/source-datacenter']
   return (
     <div class="banner">
@@ -32,7 +32,7 @@ export function ManagedByKubernetes({ kind, name, meta }: ManagedProps) {
         )}
         . To find it:
       </p>
-      <Copyable text={`kubectl get ${kind.replaceAll('-', '')} --all-namespaces`} />
+      <CopyableText text={`kubectl get ${kind.replaceAll('-', '')} --all-namespaces`} />
     </div>
   )
 }

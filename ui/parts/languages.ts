@@ -17,7 +17,7 @@ export interface HighlightToken {
 }
 
 /** An error in a text, with its 1-based line number; 0 if the line is unknown. */
-export interface Problem {
+export interface LineError {
   readonly line: number
   readonly text: string
 }
@@ -57,7 +57,7 @@ export function tokenizeLines(text: string, language: Language): readonly (reado
 }
 
 /** Returns the first syntax error, if any. For HCL only brackets are checked; the server validates ACL rules. */
-export function findSyntaxError(text: string, language: Language): Problem | undefined {
+export function findSyntaxError(text: string, language: Language): LineError | undefined {
   if (language === 'json') return jsonProblem(text)
   if (language === 'hcl') return bracketProblem(text)
   const [error] = parseAllDocuments(text, { prettyErrors: true }).flatMap(({ errors }) => errors)
@@ -69,7 +69,7 @@ export function findSyntaxError(text: string, language: Language): Problem | und
 const CLOSES: Readonly<Record<string, string>> = { '}': '{', ']': '[', ')': '(' }
 
 /** Finds an unmatched bracket, ignoring strings and comments. */
-function bracketProblem(text: string): Problem | undefined {
+function bracketProblem(text: string): LineError | undefined {
   const open: { readonly bracket: string; readonly line: number }[] = []
   for (const [index, pieces] of tokenizeLines(text, 'hcl').entries()) {
     const code = pieces.map((piece) => (piece.kind === '' ? piece.text : '')).join(' ')
@@ -100,7 +100,7 @@ export function lineOfRejectedField(rejection: string, text: string): number {
   return 0
 }
 
-function jsonProblem(text: string): Problem | undefined {
+function jsonProblem(text: string): LineError | undefined {
   try {
     JSON.parse(text)
     return undefined

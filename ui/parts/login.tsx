@@ -4,8 +4,8 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverInfo } from '../server/facts.ts'
-import { useLive } from '../server/live.ts'
-import { apiRequest, RequestError, setToken, token } from '../server/request.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { apiRequest, currentAclToken, RequestError, setAclToken } from '../server/request.ts'
 
 export const isLoginOpen = signal(false)
 
@@ -18,9 +18,9 @@ interface OwnToken {
 }
 
 /** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
-export function Account() {
+export function LoginStatus() {
   if (!serverInfo.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
-  if (token.value === '') {
+  if (currentAclToken.value === '') {
     return (
       <button type="button" onClick={() => (isLoginOpen.value = true)}>
         Log in
@@ -31,13 +31,13 @@ export function Account() {
 }
 
 function LoggedIn() {
-  const { value } = useLive<OwnToken>(TOKEN_SELF_PATH)
+  const { value } = useLiveQuery<OwnToken>(TOKEN_SELF_PATH)
   return (
     <div class="account">
       <span class="soft" title={value?.AccessorID}>
         <bdi>{value?.Description || value?.AccessorID || 'Logged in'}</bdi>
       </span>
-      <button type="button" onClick={() => setToken('')}>
+      <button type="button" onClick={() => setAclToken('')}>
         Log out
       </button>
     </div>
@@ -45,7 +45,7 @@ function LoggedIn() {
 }
 
 /** The login dialog. */
-export function Login() {
+export function LoginDialog() {
   const dialog = useRef<HTMLDialogElement>(null)
   const [problem, setProblem] = useState('')
   useEffect(() => {
@@ -61,7 +61,7 @@ export function Login() {
       await apiRequest(TOKEN_SELF_PATH, { secret })
       form.reset()
       setProblem('')
-      setToken(secret)
+      setAclToken(secret)
       isLoginOpen.value = false
     } catch (thrown) {
       const isUnknown = thrown instanceof RequestError && thrown.status === 403

@@ -3,10 +3,10 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { currentMs } from '../server/clock.ts'
+import { reactiveNowMs } from '../server/clock.ts'
 import { serverInfo } from '../server/facts.ts'
-import type { Live } from '../server/live.ts'
-import { token } from '../server/request.ts'
+import type { LiveQueryState } from '../server/live.ts'
+import { currentAclToken } from '../server/request.ts'
 import { isLoginOpen } from './login.tsx'
 
 export interface PageProps {
@@ -51,8 +51,8 @@ export function Notice({ title, children }: { readonly title: string; readonly c
   )
 }
 
-export interface QueryResultProps<T> {
-  readonly live: Live<T>
+export interface QueryResultViewProps<T> {
+  readonly live: LiveQueryState<T>
   /** The required ACL permission, e.g. "service:read". */
   readonly needs: string
   /**
@@ -67,14 +67,14 @@ export interface QueryResultProps<T> {
 }
 
 /** Renders a query result, or its loading, empty, permission denied or error state. */
-export function QueryResult<T>({
+export function QueryResultView<T>({
   live,
   needs,
   needsForAll = permissionsIn(needs),
   isEmpty,
   empty,
   children,
-}: QueryResultProps<T>) {
+}: QueryResultViewProps<T>) {
   const { value, error, isPartial } = live
   if (value === undefined) return error === undefined ? <Loading /> : <Failure error={error} needs={needs} />
   if (error?.status === 403) return <Failure error={error} needs={needs} />
@@ -88,7 +88,7 @@ export function QueryResult<T>({
         </p>
       )}
       {isNothing ? empty : children(value)}
-      {!isNothing && isPartial && token.value !== '' && needsForAll !== '' && (
+      {!isNothing && isPartial && currentAclToken.value !== '' && needsForAll !== '' && (
         <p class="soft">
           Some results may be hidden. To see them all, your token needs <PermissionText text={needsForAll} /> on all
           names.
@@ -132,13 +132,13 @@ function NotPermitted({ needs, message }: { readonly needs: string; readonly mes
         <p>It has expired or has been deleted.</p>
       ) : (
         <p>
-          {token.value === '' ? 'You need a token to see this.' : 'Your token does not allow this.'} It requires{' '}
-          <PermissionText text={needs} />.
+          {currentAclToken.value === '' ? 'You need a token to see this.' : 'Your token does not allow this.'} It
+          requires <PermissionText text={needs} />.
         </p>
       )}
       {message !== undefined && <p class="said soft">{message}</p>}
       <button type="button" class="main" onClick={() => (isLoginOpen.value = true)}>
-        Log in{token.value === '' ? '' : ' with another token'}
+        Log in{currentAclToken.value === '' ? '' : ' with another token'}
       </button>
     </Notice>
   )
@@ -190,7 +190,7 @@ export function CopyButton({ text }: { readonly text: string }) {
 }
 
 /** A text with a copy button. */
-export function Copyable({ text }: { readonly text: string }) {
+export function CopyableText({ text }: { readonly text: string }) {
   return (
     <span class="copyable">
       <code>{text}</code>
@@ -205,7 +205,7 @@ export function pluralize(count: number, one: string, many = `${one}s`): string 
 }
 
 /** A count out of a total: "2 of 5 nodes". */
-export function countOfTotal(shown: number, all: number, one: string, many?: string): string {
+export function formatCountOfTotal(shown: number, all: number, one: string, many?: string): string {
   return shown === all ? pluralize(all, one, many) : `${shown} of ${pluralize(all, one, many)}`
 }
 
@@ -241,12 +241,12 @@ const relative = new Intl.RelativeTimeFormat('en', { numeric: 'auto' })
  * Formats a time in the user's time zone, to the second.
  * @param at - RFC 3339
  */
-export function exactTime(at: string): string {
+export function formatExactTime(at: string): string {
   return new Date(at).toLocaleString(undefined, { dateStyle: 'full', timeStyle: 'long' })
 }
 
 /** Converts a duration to a count of its largest whole unit; negative for the past. */
-export function toLargestUnit(ms: number): readonly [number, (typeof UNITS)[number][0]] {
+export function toLargestTimeUnit(ms: number): readonly [number, (typeof UNITS)[number][0]] {
   const seconds = Math.round(ms / 1_000)
   const [unit, size] = UNITS.find(([, each]) => Math.abs(seconds) >= each) ?? ['second', 1]
   return [Math.trunc(seconds / size), unit]
@@ -258,8 +258,8 @@ export function toLargestUnit(ms: number): readonly [number, (typeof UNITS)[numb
  */
 export function RelativeTime({ at }: { readonly at: string }) {
   return (
-    <time dateTime={at} title={exactTime(at)}>
-      {relative.format(...toLargestUnit(new Date(at).getTime() - currentMs()))}
+    <time dateTime={at} title={formatExactTime(at)}>
+      {relative.format(...toLargestTimeUnit(new Date(at).getTime() - reactiveNowMs()))}
     </time>
   )
 }

@@ -4,7 +4,7 @@
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverInfo } from '../server/facts.ts'
-import { apiPath, apiRequest, RequestError, token } from '../server/request.ts'
+import { apiPath, apiRequest, currentAclToken, RequestError } from '../server/request.ts'
 
 /** Debounce for permission checks while the user types a name. */
 const DEBOUNCE_MS = 300
@@ -21,7 +21,7 @@ export interface PermissionCheck {
 export function usePermission({ datacenter, right, on = '' }: PermissionCheck): boolean {
   const [isAllowed, setAllowed] = useState(true)
   const hasChecked = useRef(false)
-  const secret = token.value
+  const secret = currentAclToken.value
   useEffect(() => {
     if (!serverInfo.accessControl) return
     const stop = new AbortController()
@@ -49,7 +49,7 @@ export function usePermission({ datacenter, right, on = '' }: PermissionCheck): 
 }
 
 /** A banner that names the permission needed to edit the page's object. */
-export function MissingPermission({ right, on = '' }: Omit<PermissionCheck, 'datacenter'>) {
+export function MissingPermissionBanner({ right, on = '' }: Omit<PermissionCheck, 'datacenter'>) {
   return (
     <p class="banner">
       <span>

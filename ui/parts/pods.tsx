@@ -23,12 +23,12 @@ export function isSyntheticNode(meta: Meta): boolean {
 }
 
 /** Returns a node's name in Kubernetes if the node is synthetic, and otherwise its name in the catalog. */
-export function nodeLabel(node: string, isSynthetic: boolean | undefined): string {
+export function nodeDisplayName(node: string, isSynthetic: boolean | undefined): string {
   return isSynthetic ? node.replace(NODE_SUFFIX, '') : node
 }
 
 /** Returns `<namespace>/<pod>` for a pod, and the ID for any other instance. */
-export function instanceLabel(id: string, pod: Pod | undefined): string {
+export function instanceDisplayName(id: string, pod: Pod | undefined): string {
   return pod === undefined ? id : `${pod.Namespace}/${pod.Name}`
 }
 

@@ -61,7 +61,7 @@ function decode(part: string): string {
 export const currentRoute = computed(() => parseRoute(href.value))
 
 /** Builds a page's URL. Names are percent-encoded. */
-export function pathTo(datacenter: string, page: PageName, ...names: readonly string[]): string {
+export function pageUrl(datacenter: string, page: PageName, ...names: readonly string[]): string {
   return `/ui/${[datacenter, page, ...names].map(encodeURIComponent).join('/')}`
 }
 
@@ -69,16 +69,16 @@ export function pathTo(datacenter: string, page: PageName, ...names: readonly st
  * The URL of the current page in another datacenter. Nodes, instances, keys and auth methods are local to a datacenter,
  * so their pages fall back to the parent list.
  */
-export function samePageIn(datacenter: string): string {
+export function currentPageUrlInDatacenter(datacenter: string): string {
   const { page, names } = currentRoute.value
   const known = PAGES.find((name) => name === page) ?? 'federation'
-  if (known === 'nodes' || known === 'kv') return pathTo(datacenter, known)
+  if (known === 'nodes' || known === 'kv') return pageUrl(datacenter, known)
   const isOfOne = known === 'acls' ? names[0] === 'auth-methods' : names[1] === 'instances'
-  return pathTo(datacenter, known, ...(isOfOne ? names.slice(0, 1) : names))
+  return pageUrl(datacenter, known, ...(isOfOne ? names.slice(0, 1) : names))
 }
 
 /** Navigates to a page of the UI. */
-export function goTo(path: string): void {
+export function navigateTo(path: string): void {
   history.pushState(null, '', path)
   href.value = path
   scrollTo(0, 0)
@@ -87,7 +87,7 @@ export function goTo(path: string): void {
 }
 
 /** Sets a query parameter, or removes it if the value is empty, without adding a history entry. */
-export function setParameter(name: string, value: string): void {
+export function setQueryParameter(name: string, value: string): void {
   const url = new URL(href.value, location.origin)
   if (value === '') url.searchParams.delete(name)
   else url.searchParams.set(name, value)
@@ -106,6 +106,6 @@ export function interceptLinks(): void {
     if (!link || !isPlain || link.target !== '' || !link.pathname.startsWith('/ui/')) return
     if (link.origin !== location.origin) return
     event.preventDefault()
-    goTo(link.pathname + link.search)
+    navigateTo(link.pathname + link.search)
   })
 }

@@ -11,7 +11,7 @@ const SMALL = matchMedia('(max-width: 760px)')
 /** Overscan: rows rendered outside the viewport, so that Tab can reach them. */
 const OVERSCAN_ROWS = 12
 
-export interface RowsProps<T> {
+export interface RowListProps<T> {
   readonly label: string
   readonly items: readonly T[]
   readonly keyOf: (item: T) => string
@@ -19,7 +19,7 @@ export interface RowsProps<T> {
 }
 
 /** Shows a list that scrolls with the page. */
-export function Rows<T>({ label, items, keyOf, children }: RowsProps<T>) {
+export function RowList<T>({ label, items, keyOf, children }: RowListProps<T>) {
   const list = useRef<HTMLUListElement>(null)
   const [[first, last], setRange] = useState<readonly [number, number]>([0, 40])
   const height = ROW_PX[SMALL.matches ? 1 : 0]

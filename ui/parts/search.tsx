@@ -2,9 +2,9 @@
  * Search, filters and sorting for lists. The state is stored in the URL, so that it can be shared.
  */
 
-import { countOfTotal } from './parts.tsx'
-import { currentRoute, setParameter } from './router.ts'
-import { Rows, type RowsProps } from './rows.tsx'
+import { formatCountOfTotal } from './parts.tsx'
+import { currentRoute, setQueryParameter } from './router.ts'
+import { RowList, type RowListProps } from './rows.tsx'
 
 /** A filter with a fixed set of options. */
 export interface ListFilter {
@@ -36,7 +36,7 @@ export function searchText(): string {
 }
 
 /** A search field with filters next to it. */
-export function Search({ label, choices }: { readonly label: string; readonly choices: readonly ListFilter[] }) {
+export function SearchBar({ label, choices }: { readonly label: string; readonly choices: readonly ListFilter[] }) {
   return (
     <search class="search">
       <input
@@ -44,7 +44,7 @@ export function Search({ label, choices }: { readonly label: string; readonly ch
         aria-label={label}
         placeholder={label}
         value={currentRoute.value.query.get('search') ?? ''}
-        onInput={(event) => setParameter('search', event.currentTarget.value)}
+        onInput={(event) => setQueryParameter('search', event.currentTarget.value)}
       />
       {choices.map((choice) => (
         <FilterSelect key={choice.name} filter={choice} />
@@ -61,7 +61,7 @@ export function FilterSelect({ filter }: { readonly filter: ListFilter }) {
       <select
         value={selectedFilterValue(filter)}
         onChange={({ currentTarget: { value } }) => {
-          setParameter(filter.name, value === valuesOf(filter)[0] ? '' : value)
+          setQueryParameter(filter.name, value === valuesOf(filter)[0] ? '' : value)
         }}
       >
         {valuesOf(filter).map((value) => (
@@ -74,7 +74,7 @@ export function FilterSelect({ filter }: { readonly filter: ListFilter }) {
   )
 }
 
-interface FilteredRowsProps<T> extends RowsProps<T> {
+interface FilteredRowsProps<T> extends RowListProps<T> {
   /** The total number of items before filtering. */
   readonly all: number
   /** The singular noun for an item, e.g. "node". */
@@ -88,9 +88,9 @@ export function FilteredRows<T>({ all, one, many, ...rows }: FilteredRowsProps<T
   return (
     <>
       <p class="soft" role="status">
-        {countOfTotal(rows.items.length, all, one, many)}
+        {formatCountOfTotal(rows.items.length, all, one, many)}
       </p>
-      {rows.items.length === 0 ? <NothingFound /> : <Rows {...rows} />}
+      {rows.items.length === 0 ? <NothingFound /> : <RowList {...rows} />}
     </>
   )
 }
@@ -102,7 +102,7 @@ const NON_FILTER_PARAMETERS = new Set(['in', 'sort', 'from', 'to'])
 export function NothingFound() {
   const showAll = () => {
     for (const name of [...currentRoute.value.query.keys()])
-      if (!NON_FILTER_PARAMETERS.has(name)) setParameter(name, '')
+      if (!NON_FILTER_PARAMETERS.has(name)) setQueryParameter(name, '')
   }
   return (
     <div class="notice">

@@ -1,7 +1,7 @@
 /**
  * Formats traffic metrics, and derives a health status from the error rate.
  */
-import type { TrafficFigures } from '../server/traffic.ts'
+import type { TrafficStats } from '../server/traffic.ts'
 import type { Health } from './health.tsx'
 import type { ListFilter } from './search.tsx'
 import { formatMilliseconds } from './units.tsx'
@@ -29,7 +29,7 @@ export function formatCompactNumber(amount: number): string {
 }
 
 /** The length of the measured period in seconds (at least 1), for converting counts to rates. */
-export const durationSeconds = ({ DurationMs }: TrafficFigures): number => Math.max(1, DurationMs / 1_000)
+export const durationSeconds = ({ DurationMs }: TrafficStats): number => Math.max(1, DurationMs / 1_000)
 
 /** Formats requests per second: "12 req/s". */
 export function requestRateText(perSecond: number): string {
@@ -57,28 +57,28 @@ export function latencyText(ms: number | null): string {
  * Returns the fraction of requests that failed. If there were no requests, uses TCP connection attempts instead, and
  * returns null if there were none of those either. Denied calls are not failures.
  */
-export function errorRate({ Requests, Errors, Connections, FailedConnections }: TrafficFigures): number | null {
+export function errorRate({ Requests, Errors, Connections, FailedConnections }: TrafficStats): number | null {
   if (Requests > 0) return Math.min(1, Errors / Requests)
   const attempts = Connections + FailedConnections
   return attempts === 0 ? null : FailedConnections / attempts
 }
 
 /** Maps the traffic's error rate to a health status. */
-export function trafficHealth(figures: TrafficFigures): Health {
+export function trafficHealth(figures: TrafficStats): Health {
   const share = errorRate(figures) ?? 0
   if (share >= CRITICAL_SHARE) return 'critical'
   return share >= WARNING_SHARE ? 'warning' : 'passing'
 }
 
 /** The amount of traffic: "12 req/s", or "3 conn" for TCP. Empty if there were only denied connections. */
-export function formatTrafficVolume(figures: TrafficFigures): string {
+export function formatTrafficVolume(figures: TrafficStats): string {
   if (figures.Requests > 0) return requestRateText(figures.RequestsPerSecond)
   const connections = Math.max(figures.Connections + figures.FailedConnections, figures.OpenConnections)
   return connections === 0 ? '' : `${formatCompactNumber(connections)} conn`
 }
 
 /** The volume, errors and denials in one line: "12 req/s, 2.5% errors, 3 denied". */
-export function formatTrafficStats(figures: TrafficFigures): string {
+export function formatTrafficStats(figures: TrafficStats): string {
   const share = errorRate(figures)
   const parts = [
     formatTrafficVolume(figures),
@@ -92,9 +92,9 @@ export function formatTrafficStats(figures: TrafficFigures): string {
  * Sums traffic metrics that cover the same period. Percentiles cannot be summed, so the latencies are null unless there
  * is exactly one input.
  */
-export function sumTrafficStats(all: readonly TrafficFigures[]): TrafficFigures {
+export function sumTrafficStats(all: readonly TrafficStats[]): TrafficStats {
   if (all.length === 1 && all[0] !== undefined) return all[0]
-  const sum = (name: keyof TrafficFigures) => all.reduce((total, figures) => total + (figures[name] ?? 0), 0)
+  const sum = (name: keyof TrafficStats) => all.reduce((total, figures) => total + (figures[name] ?? 0), 0)
   const [Requests, Errors] = [sum('Requests'), sum('Errors')]
   const successes = all.reduce((total, figures) => total + figures.Requests * (figures.SuccessRate ?? 0), 0)
   return {

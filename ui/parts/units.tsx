@@ -1,8 +1,8 @@
 /**
  * Formatting of latencies, data rates and durations.
  */
-import { currentMs } from '../server/clock.ts'
-import { exactTime, toLargestUnit } from './parts.tsx'
+import { reactiveNowMs } from '../server/clock.ts'
+import { formatExactTime, toLargestTimeUnit } from './parts.tsx'
 
 /** Formats a duration in milliseconds. Values below 10 ms get one decimal place. */
 export function formatMilliseconds(ms: number): string {
@@ -22,11 +22,11 @@ export function formatByteRate(bytesPerSecond: number): string {
  * The time elapsed since a moment, e.g. "3 minutes", with the exact start as a tooltip.
  * @param props.since - RFC 3339
  */
-export function Elapsed({ since }: { readonly since: string }) {
-  const [count, unit] = toLargestUnit(new Date(since).getTime() - currentMs())
+export function ElapsedTime({ since }: { readonly since: string }) {
+  const [count, unit] = toLargestTimeUnit(new Date(since).getTime() - reactiveNowMs())
   const text = new Intl.NumberFormat('en', { style: 'unit', unit, unitDisplay: 'long' }).format(Math.abs(count))
   return (
-    <time dateTime={since} title={`since ${exactTime(since)}`}>
+    <time dateTime={since} title={`since ${formatExactTime(since)}`}>
       {text}
     </time>
   )

@@ -10,6 +10,6 @@ setInterval(() => {
 }, TICK_MS)
 
 /** The current Unix time in milliseconds. A component that reads it re-renders every second. */
-export function currentMs(): number {
+export function reactiveNowMs(): number {
   return Math.max(tick.value, Date.now())
 }

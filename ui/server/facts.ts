@@ -3,7 +3,7 @@
  */
 
 /** Metadata about a config entry kind. */
-export interface EntryKind {
+export interface ConfigEntryKindInfo {
   readonly about: string
   /** The ACL resource on which write permission is needed to change entries of this kind. */
   readonly write: 'service' | 'intention' | 'mesh'
@@ -18,7 +18,7 @@ export interface ServerInfo {
   /** Whether ACLs are enabled, in which case anonymous users may see nothing. */
   readonly accessControl: boolean
   readonly version: string
-  readonly entryKinds: Readonly<Record<string, EntryKind>>
+  readonly entryKinds: Readonly<Record<string, ConfigEntryKindInfo>>
 }
 
 const text = document.querySelector<HTMLMetaElement>('meta[name="hanse"]')?.content ?? '{}'

@@ -6,8 +6,8 @@
  */
 import { effect, type Signal, signal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
-import { apiRequest, RequestError, token, withQuery, writeCounter } from './request.ts'
-import { settings } from './settings.ts'
+import { apiRequest, currentAclToken, RequestError, withQueryParams, writeCounter } from './request.ts'
+import { uiSettings } from './settings.ts'
 
 const WAIT = '50s'
 const POLL_MS = 3_000
@@ -22,7 +22,7 @@ const GAP_PER_ENTRY_MS = 0.4
 const LINGER_MS = 500
 
 /** The state of a resource; empty while it is loading. */
-export interface Live<T> {
+export interface LiveQueryState<T> {
   readonly value?: T
   /** The error of the last request. If `error` is set, `value` is from an earlier response. */
   readonly error?: RequestError
@@ -31,7 +31,7 @@ export interface Live<T> {
 }
 
 class Resource {
-  readonly state: Signal<Live<unknown>> = signal({})
+  readonly state: Signal<LiveQueryState<unknown>> = signal({})
   readonly #key: string
   readonly #path: string
   readonly #polls: boolean
@@ -80,7 +80,7 @@ class Resource {
       try {
         index = await this.#fetch(index, AbortSignal.any([ended, leave.signal]))
         failures = 0
-        if (settings.value.isLive) await pause(index === 0 ? POLL_MS : this.#gapMs(), ended)
+        if (uiSettings.value.isLive) await pause(index === 0 ? POLL_MS : this.#gapMs(), ended)
         else index = await changed(ended)
       } catch (thrown) {
         if (ended.aborted || leave.signal.aborted) continue
@@ -109,10 +109,12 @@ class Resource {
     if (!isWait) await acquirePollSlot()
     try {
       stop.throwIfAborted()
-      const response = await apiRequest(withQuery(this.#path, isWait ? { index, wait: WAIT } : {}), { signal: stop })
+      const response = await apiRequest(withQueryParams(this.#path, isWait ? { index, wait: WAIT } : {}), {
+        signal: stop,
+      })
       const value: unknown = await response.json()
       const { headers } = response
-      const isHidden = token.value === '' && headers.get('X-Consul-Default-Acl-Policy') === 'deny'
+      const isHidden = currentAclToken.value === '' && headers.get('X-Consul-Default-Acl-Policy') === 'deny'
       const isPartial = isHidden || headers.get('X-Consul-Results-Filtered-By-Acls') === 'true'
       this.state.value = { value, isPartial }
       const next = this.#polls ? 0 : Number(headers.get('X-Consul-Index') ?? 0)
@@ -139,8 +141,8 @@ function resourceOf(key: string, path: string, polls: boolean): Resource {
  *
  * @param options.polls - poll every few seconds instead of holding one of the browser's few connections per resource
  */
-export function useLiveQueries<T>(paths: readonly string[], { polls = false } = {}): readonly Live<T>[] {
-  const keyOf = (path: string) => `${token.value} ${polls} ${path}`
+export function useLiveQueries<T>(paths: readonly string[], { polls = false } = {}): readonly LiveQueryState<T>[] {
+  const keyOf = (path: string) => `${currentAclToken.value} ${polls} ${path}`
   // Memoized, so that the returned results come from the same resource objects that the component subscribes to.
   const shown = useMemo(() => paths.map((path) => resourceOf(keyOf(path), path, polls)), [paths.map(keyOf).join('\n')])
   useEffect(() => {
@@ -150,11 +152,11 @@ export function useLiveQueries<T>(paths: readonly string[], { polls = false } = 
     }
   }, [shown])
   // The cast is unchecked: the caller specifies the response type for its paths.
-  return shown.map(({ state }) => state.value as Live<T>)
+  return shown.map(({ state }) => state.value as LiveQueryState<T>)
 }
 
 /** Watches one resource, or nothing if the path is undefined. */
-export function useLive<T>(path: string | undefined, { polls = false } = {}): Live<T> {
+export function useLiveQuery<T>(path: string | undefined, { polls = false } = {}): LiveQueryState<T> {
   return useLiveQueries<T>(path === undefined ? [] : [path], { polls })[0] ?? {}
 }
 
@@ -191,7 +193,7 @@ async function changed(ended: AbortSignal): Promise<0> {
   await new Promise<void>((resolve) => {
     ended.addEventListener('abort', () => resolve(), { once: true })
     stop = effect(() => {
-      if (writeCounter.value !== before || settings.value.isLive) resolve()
+      if (writeCounter.value !== before || uiSettings.value.isLive) resolve()
     })
   })
   stop()

@@ -2,7 +2,7 @@
  * Check-and-set writes that only overwrite the version that the user saw. A stale form cannot restore something that
  * another client has removed, even with live updates off.
  */
-import { apiRequest, RequestError, withQuery, writeCounter } from './request.ts'
+import { apiRequest, RequestError, withQueryParams, writeCounter } from './request.ts'
 
 const HTTP_CONFLICT = 409
 /**
@@ -58,7 +58,7 @@ export async function writeIfUnchanged<R extends { readonly ModifyIndex?: number
       throw new EditConflictError()
     }
     try {
-      const over = withQuery(path, { cas: now.ModifyIndex ?? 0 })
+      const over = withQueryParams(path, { cas: now.ModifyIndex ?? 0 })
       return await (await apiRequest(over, { method: 'PUT', body: JSON.stringify(body) })).json()
     } catch (thrown) {
       const isChanged = thrown instanceof RequestError && thrown.status === HTTP_CONFLICT

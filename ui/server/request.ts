@@ -4,13 +4,13 @@
 import { signal } from '@preact/signals'
 
 const TOKEN_STORAGE_KEY = 'hanse-token'
-export const token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
+export const currentAclToken = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
 
 /** Logs in with a token's SecretID, or logs out if `secret` is empty. */
-export function setToken(secret: string): void {
+export function setAclToken(secret: string): void {
   if (secret === '') sessionStorage.removeItem(TOKEN_STORAGE_KEY)
   else sessionStorage.setItem(TOKEN_STORAGE_KEY, secret)
-  token.value = secret
+  currentAclToken.value = secret
 }
 
 /** Incremented after every write from this UI, so that views refresh. */
@@ -46,7 +46,7 @@ export interface ApiRequestOptions {
  * @throws RequestError; AbortError if `signal` aborts
  */
 export async function apiRequest(path: string, options: ApiRequestOptions = {}): Promise<Response> {
-  const { secret = token.value, ...init } = options
+  const { secret = currentAclToken.value, ...init } = options
   let response: Response
   try {
     const headers: HeadersInit = secret === '' ? {} : { 'X-Consul-Token': secret }
@@ -68,7 +68,7 @@ export async function apiRequest(path: string, options: ApiRequestOptions = {}):
 }
 
 /** Whether an object exists at a path. Used so that a create does not overwrite anything. */
-export async function existsAt(path: string): Promise<boolean> {
+export async function apiObjectExists(path: string): Promise<boolean> {
   try {
     await apiRequest(path)
     return true
@@ -79,7 +79,7 @@ export async function existsAt(path: string): Promise<boolean> {
 }
 
 /** Appends query parameters to a path, skipping undefined ones. */
-export function withQuery(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
+export function withQueryParams(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const given = Object.entries(query).filter(([, value]) => value !== undefined)
   if (given.length === 0) return path
   const text = new URLSearchParams(given.map(([name, value]): [string, string] => [name, String(value)])).toString()
@@ -88,5 +88,5 @@ export function withQuery(path: string, query: Readonly<Record<string, string | 
 
 /** Builds an API path from a base path and names, for a given datacenter. */
 export function apiPath(datacenter: string, path: string, ...names: readonly string[]): string {
-  return withQuery([path, ...names.map(encodeURIComponent)].join('/'), { dc: datacenter })
+  return withQueryParams([path, ...names.map(encodeURIComponent)].join('/'), { dc: datacenter })
 }

@@ -39,7 +39,7 @@ export interface NodeSummary extends CheckCounts {
 }
 
 /** A health check with its latest output. */
-export interface Check {
+export interface HealthCheck {
   readonly CheckID: string
   readonly Name: string
   readonly Status: string
@@ -102,7 +102,7 @@ export interface ProxyRegistration {
 }
 
 /** A service registered on a node. */
-export interface RunningService {
+export interface RegisteredService {
   readonly ID: string
   readonly Service: string
   readonly Kind?: string
@@ -115,14 +115,14 @@ export interface RunningService {
 }
 
 /** An instance of a service with its node and checks. */
-export interface Instance {
+export interface ServiceInstance {
   readonly Node: {
     readonly Node: string
     readonly Address: string
     readonly Meta?: Readonly<Record<string, string>> | null
   }
-  readonly Service: RunningService
-  readonly Checks: readonly Check[]
+  readonly Service: RegisteredService
+  readonly Checks: readonly HealthCheck[]
 }
 
 /** A proxy that is connected to a server for its configuration. */
@@ -149,7 +149,7 @@ export interface NodeServices {
     readonly Address: string
     readonly Meta: Readonly<Record<string, string>> | null
   } | null
-  readonly Services: readonly RunningService[] | null
+  readonly Services: readonly RegisteredService[] | null
 }
 
 /** An intention, which allows or denies calls from a source to a destination. */
@@ -162,7 +162,7 @@ export interface Intention {
   readonly DestinationName: string
   /** Empty for an L7 intention, which has permissions instead. */
   readonly Action?: string
-  readonly Permissions?: readonly Permission[] | null
+  readonly Permissions?: readonly IntentionPermission[] | null
   readonly Description?: string
   readonly Precedence: number
   readonly Meta?: Readonly<Record<string, string>> | null
@@ -170,7 +170,7 @@ export interface Intention {
 }
 
 /** An L7 permission, which allows or denies matching requests. */
-export interface Permission {
+export interface IntentionPermission {
   readonly Action: string
   readonly HTTP?: RequestConditions | null
   readonly JWT?: unknown
@@ -199,7 +199,7 @@ export interface HeaderCondition {
 }
 
 /** A key with its value in base64. */
-export interface KeyEntry {
+export interface KvEntry {
   readonly Key: string
   readonly Value: string | null
   /** Opaque, application-defined flags. */

@@ -6,39 +6,39 @@ import { effect, signal } from '@preact/signals'
 const SETTINGS_STORAGE_KEY = 'hanse-settings'
 
 /** The colour scheme; `system` follows the operating system. */
-export type Colours = 'system' | 'light' | 'dark'
+export type ColourScheme = 'system' | 'light' | 'dark'
 
-export interface Settings {
+export interface UiSettings {
   /** Whether pages update automatically when their data changes. */
   readonly isLive: boolean
-  readonly colours: Colours
+  readonly colours: ColourScheme
 }
 
-const DEFAULTS: Settings = { isLive: true, colours: 'system' }
+const DEFAULTS: UiSettings = { isLive: true, colours: 'system' }
 
-export const settings = signal(read())
+export const uiSettings = signal(read())
 
 /** Updates and persists the settings. */
-export function updateSettings(changes: Partial<Settings>): void {
-  settings.value = { ...settings.value, ...changes }
+export function updateSettings(changes: Partial<UiSettings>): void {
+  uiSettings.value = { ...uiSettings.value, ...changes }
   try {
-    localStorage.setItem(SETTINGS_STORAGE_KEY, JSON.stringify(settings.value))
+    localStorage.setItem(SETTINGS_STORAGE_KEY, JSON.stringify(uiSettings.value))
   } catch {
     // If localStorage is unavailable, the settings last only until the page is reloaded.
   }
 }
 
-export function applyColours(): void {
+export function applyColourScheme(): void {
   effect(() => {
-    const { colours } = settings.value
+    const { colours } = uiSettings.value
     document.documentElement.style.colorScheme = colours === 'system' ? '' : colours
   })
 }
 
 /** Loads the stored settings, ignoring invalid values. */
-function read(): Settings {
+function read(): UiSettings {
   try {
-    const kept: Partial<Record<keyof Settings, unknown>> = JSON.parse(
+    const kept: Partial<Record<keyof UiSettings, unknown>> = JSON.parse(
       localStorage.getItem(SETTINGS_STORAGE_KEY) ?? '{}',
     )
     const { colours } = kept

@@ -2,14 +2,14 @@
  * Observed service traffic: the response types of the two traffic API endpoints (src/codec/shapes/traffic.ts), and
  * hooks that poll those endpoints.
  */
-import { type Live, useLive } from './live.ts'
-import { RequestError, withQuery } from './request.ts'
+import { type LiveQueryState, useLiveQuery } from './live.ts'
+import { RequestError, withQueryParams } from './request.ts'
 
 /**
  * Traffic metrics for an edge (a caller and callee pair), a service, or one interval of a time series. `Requests` is 0
  * for TCP traffic.
  */
-export interface TrafficFigures {
+export interface TrafficStats {
   readonly Requests: number
   /** Requests that got a 5xx response, a gRPC server error or no response, or timed out. */
   readonly Errors: number
@@ -38,14 +38,14 @@ export interface TrafficEdge {
   readonly SourceDatacenter: string
   readonly Destination: string
   readonly DestinationDatacenter: string
-  readonly Figures: TrafficFigures
+  readonly Figures: TrafficStats
 }
 
 /** The calls that one service received in one datacenter. */
 export interface ServiceTraffic {
   readonly Service: string
   readonly Datacenter: string
-  readonly Figures: TrafficFigures
+  readonly Figures: TrafficStats
 }
 
 /**
@@ -74,20 +74,20 @@ export interface TrafficSummary {
 }
 
 /** One interval of a traffic time series. */
-export interface TrafficStep {
+export interface TrafficSeriesPoint {
   readonly StartMs: number
   readonly EndMs: number
-  readonly Figures: TrafficFigures
+  readonly Figures: TrafficStats
 }
 
 /** Time series of a service's inbound and outbound traffic, oldest interval first. */
 export interface TrafficSeries {
   readonly Datacenters: readonly TrafficCoverage[] | null
-  readonly Inbound: readonly TrafficStep[] | null
-  readonly Outbound: readonly TrafficStep[] | null
+  readonly Inbound: readonly TrafficSeriesPoint[] | null
+  readonly Outbound: readonly TrafficSeriesPoint[] | null
   /** The metrics aggregated over all intervals. */
-  readonly InboundTotal: TrafficFigures
-  readonly OutboundTotal: TrafficFigures
+  readonly InboundTotal: TrafficStats
+  readonly OutboundTotal: TrafficStats
 }
 
 /** The parameters of a traffic query. There is no `dc` parameter, because the server always queries all datacenters. */
@@ -110,17 +110,17 @@ const TRAFFIC_UNSUPPORTED_ERROR = new RequestError(
  * Polls a traffic endpoint, and reports a 404 as an outdated server. During a rolling upgrade, a load balancer can send
  * the request to an older server that lacks the endpoint.
  */
-function usePolled<T>(path: string, query: TrafficQuery): Live<T> {
-  const live = useLive<T>(withQuery(path, query), { polls: true })
+function usePolled<T>(path: string, query: TrafficQuery): LiveQueryState<T> {
+  const live = useLiveQuery<T>(withQueryParams(path, query), { polls: true })
   return live.error?.status === 404 ? { ...live, error: TRAFFIC_UNSUPPORTED_ERROR } : live
 }
 
 /** Watches the services and edges that match a query. */
-export function useTraffic(query: TrafficQuery = {}): Live<TrafficSummary> {
+export function useTraffic(query: TrafficQuery = {}): LiveQueryState<TrafficSummary> {
   return usePolled('/v1/internal/traffic', query)
 }
 
 /** Watches one service's traffic over time. */
-export function useTrafficSeries(query: TrafficQuery & { readonly service: string }): Live<TrafficSeries> {
+export function useTrafficSeries(query: TrafficQuery & { readonly service: string }): LiveQueryState<TrafficSeries> {
   return usePolled('/v1/internal/traffic/series', query)
 }

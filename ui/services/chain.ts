@@ -13,11 +13,11 @@ export interface ChainStep {
   readonly name: string
   /** False for a default step that has no config entry. */
   readonly hasEntry: boolean
-  readonly branches: readonly Branch[]
+  readonly branches: readonly ChainBranch[]
 }
 
 /** An outgoing branch: to the next step, or to a final target. */
-export interface Branch {
+export interface ChainBranch {
   readonly text: string
   readonly to?: string
   /** The final target, for a resolver's branch. */
@@ -25,7 +25,7 @@ export interface Branch {
 }
 
 /** A line that passes through a column on its way to a later step. */
-export interface Lane {
+export interface ColumnCrossingLine {
   readonly id: string
   readonly branches?: undefined
 }
@@ -33,11 +33,11 @@ export interface Lane {
 const ORDER: readonly ChainNode['Type'][] = ['router', 'splitter', 'resolver']
 
 /** Arranges a chain's steps in columns, ordered to minimize crossing lines. */
-export function layOutChainColumns(chain: DiscoveryChain): readonly (readonly (ChainStep | Lane)[])[] {
-  const columns: (readonly (ChainStep | Lane)[])[] = []
+export function layOutChainColumns(chain: DiscoveryChain): readonly (readonly (ChainStep | ColumnCrossingLine)[])[] {
+  const columns: (readonly (ChainStep | ColumnCrossingLine)[])[] = []
   let wanted: readonly string[] = [chain.StartNode]
   for (const type of ORDER) {
-    const items = wanted.flatMap((id): readonly (ChainStep | Lane)[] => {
+    const items = wanted.flatMap((id): readonly (ChainStep | ColumnCrossingLine)[] => {
       const node = chain.Nodes[id]
       if (node === undefined) return []
       return [node.Type === type ? stepOf(chain, id, node) : { id }]

@@ -3,26 +3,26 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Decision, ServicePair } from '../intentions/decisions.ts'
+import type { IntentionDecision, ServicePair } from '../intentions/decisions.ts'
 import {
   createIntention,
-  intentionPath,
+  intentionApiPath,
+  intentionPageUrl,
   intentionRequestBody,
   intentionServiceLabel,
-  intentionUrl,
+  intentionSourceLabel,
   isSameName,
-  sourceLabelOf,
   toIntentionDraft,
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
-import { ManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { ManagedByKubernetesNotice } from '../parts/kubernetes.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { EditConflictError, writeIfUnchanged } from '../server/overwrite.ts'
 
 export interface EdgeIntentionDialogProps {
   readonly datacenter: string
   readonly pair: ServicePair
-  readonly decision: Decision
+  readonly decision: IntentionDecision
   /** Whether the form preselects "allowed" instead of the current decision. */
   readonly proposesAllow?: boolean
   readonly onClose: () => void
@@ -74,7 +74,7 @@ export function EdgeIntentionDialog({
     const action = form.get('action') === 'deny' ? 'deny' : 'allow'
     const draft = { ...shown, action, description: String(form.get('description') ?? '') } as const
     if (begun === undefined) return createIntention(datacenter, draft)
-    const path = intentionPath(serverInfo.primaryDatacenter, shown)
+    const path = intentionApiPath(serverInfo.primaryDatacenter, shown)
     await writeIfUnchanged({ path, draftOf: toIntentionDraft, shown, body: intentionRequestBody(draft) })
   }
   return (
@@ -86,7 +86,7 @@ export function EdgeIntentionDialog({
     >
       <p class="soft">{reasonOf(decision)}</p>
       {managed !== undefined && (
-        <ManagedByKubernetes kind="service-intentions" name={destination} meta={managed.Meta} />
+        <ManagedByKubernetesNotice kind="service-intentions" name={destination} meta={managed.Meta} />
       )}
       {children}
       {isPlain && (
@@ -98,7 +98,7 @@ export function EdgeIntentionDialog({
       )}
       {!isPlain && exact !== undefined && (
         <p>
-          <a href={intentionUrl(datacenter, exact)}>View the intention</a>
+          <a href={intentionPageUrl(datacenter, exact)}>View the intention</a>
         </p>
       )}
     </Dialog>
@@ -161,11 +161,11 @@ function Fields({
   )
 }
 
-function reasonOf({ verdict, intention }: Decision): string {
+function reasonOf({ verdict, intention }: IntentionDecision): string {
   if (verdict === 'unknown' || verdict === 'asking')
     return 'Cannot determine whether this call is allowed: your token needs intentions:read.'
   if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
-  return `This call is ${verdict} by the intention ${sourceLabelOf(intention)} → ${intentionServiceLabel(intention.DestinationName)}${from}.`
+  return `This call is ${verdict} by the intention ${intentionSourceLabel(intention)} → ${intentionServiceLabel(intention.DestinationName)}${from}.`
 }

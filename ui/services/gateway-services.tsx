@@ -3,10 +3,10 @@
  */
 
 import { useNamespaces } from '../intentions/namespaces.ts'
-import { Notice, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
-import { Rows } from '../parts/rows.tsx'
-import { useLive } from '../server/live.ts'
+import { Notice, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { RowList } from '../parts/rows.tsx'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import { ServiceName } from './service-name.tsx'
 
@@ -19,10 +19,10 @@ interface GatewayService {
 }
 
 export function GatewayServices({ datacenter, gateway }: { readonly datacenter: string; readonly gateway: string }) {
-  const live = useLive<readonly GatewayService[]>(apiPath(datacenter, '/v1/catalog/gateway-services', gateway))
+  const live = useLiveQuery<readonly GatewayService[]>(apiPath(datacenter, '/v1/catalog/gateway-services', gateway))
   const namespaceOf = useNamespaces((live.value ?? []).map(({ Service }) => Service.Name))
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs="service:read"
       isEmpty={(services) => services.length === 0}
@@ -33,16 +33,16 @@ export function GatewayServices({ datacenter, gateway }: { readonly datacenter: 
       }
     >
       {(services) => (
-        <Rows label="Linked services" items={services} keyOf={({ Service, Port }) => `${Service.Name} ${Port}`}>
+        <RowList label="Linked services" items={services} keyOf={({ Service, Port }) => `${Service.Name} ${Port}`}>
           {({ Service, Port = 0, Protocol = '', Hosts }) => (
-            <a href={pathTo(datacenter, 'services', Service.Name)}>
+            <a href={pageUrl(datacenter, 'services', Service.Name)}>
               <ServiceName name={Service.Name} namespace={namespaceOf(Service.Name)} />
               <span class="notes soft">{[Protocol, ...(Hosts ?? [])].filter((text) => text !== '').join(' · ')}</span>
               {Port > 0 && <span class="count">port {Port}</span>}
             </a>
           )}
-        </Rows>
+        </RowList>
       )}
-    </QueryResult>
+    </QueryResultView>
   )
 }

@@ -5,17 +5,17 @@
 
 import type { ComponentChildren } from 'preact'
 import { serviceLabel, useNamespaces } from '../intentions/namespaces.ts'
-import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
-import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { isSyntheticNode, nodeLabel, podFromMeta } from '../parts/pods.tsx'
-import { pathTo } from '../parts/router.ts'
-import { Rows } from '../parts/rows.tsx'
+import { HEALTH_LABELS, HealthCheckList, HealthIcon, healthOfChecks } from '../parts/health.tsx'
+import { CopyableText, DefinitionList, Notice, Page, QueryResultView } from '../parts/parts.tsx'
+import { isSyntheticNode, nodeDisplayName, podFromMeta } from '../parts/pods.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { RowList } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import { useLive } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
-import type { Instance, ProxyRegistration } from '../server/responses.ts'
-import { hostPort } from './instances.tsx'
-import { RejectedConfiguration } from './rejected-configuration.tsx'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
+import type { ProxyRegistration, ServiceInstance } from '../server/responses.ts'
+import { formatHostPort } from './instances.tsx'
+import { EnvoyNackNotice } from './rejected-configuration.tsx'
 import { ExternalSourceBadge } from './service-badges.tsx'
 import type { ServiceProps } from './service-page.tsx'
 
@@ -38,32 +38,34 @@ interface InstanceProps extends ServiceProps {
 
 export function InstancePage({ datacenter, service, node, id, tab }: InstanceProps) {
   const filter = `Node.Node == ${quoted(node)} and Service.ID == ${quoted(id)}`
-  const live = useLive<readonly Instance[]>(withQuery(apiPath(datacenter, '/v1/health/service', service), { filter }))
+  const live = useLiveQuery<readonly ServiceInstance[]>(
+    withQueryParams(apiPath(datacenter, '/v1/health/service', service), { filter }),
+  )
   const pod = podFromMeta(live.value?.[0]?.Service.Meta)
   const above = (
     <>
-      <a href={pathTo(datacenter, 'services')}>Services</a> <span aria-hidden="true">›</span>{' '}
-      <a href={pathTo(datacenter, 'services', service)}>
+      <a href={pageUrl(datacenter, 'services')}>Services</a> <span aria-hidden="true">›</span>{' '}
+      <a href={pageUrl(datacenter, 'services', service)}>
         <bdi>{service}</bdi>
       </a>
     </>
   )
   return (
     <Page title={pod?.Name ?? id} datacenter={datacenter} isName above={above}>
-      <QueryResult
+      <QueryResultView
         live={live}
         needs={`service:read on ${service}, and node:read on ${node}`}
         isEmpty={(found) => found.length === 0}
         empty={
           <Notice title="This instance no longer exists">
             <p>
-              <a href={pathTo(datacenter, 'services', service)}>View the service's current instances</a>
+              <a href={pageUrl(datacenter, 'services', service)}>View the service's current instances</a>
             </p>
           </Notice>
         }
       >
         {([instance]) => instance && <InstanceTabs datacenter={datacenter} instance={instance} tab={tab} />}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
@@ -75,7 +77,7 @@ function quoted(text: string): string {
 
 interface InstanceTabsProps {
   readonly datacenter: string
-  readonly instance: Instance
+  readonly instance: ServiceInstance
   readonly tab: string
 }
 
@@ -83,14 +85,14 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
   const { Node, Service, Checks: checks } = instance
   const shown = ALL.find((name) => name === tab) ?? 'health-checks'
   const hrefOf = (name: InstanceTab) =>
-    pathTo(datacenter, 'services', Service.Service, 'instances', Node.Node, Service.ID, name)
+    pageUrl(datacenter, 'services', Service.Service, 'instances', Node.Node, Service.ID, name)
   const counts: Partial<Record<InstanceTab, number>> = { 'health-checks': checks.length }
   const pod = podFromMeta(Service.Meta)
   return (
     <>
       <p class="summary">
-        <HealthMark health={healthOfChecks(checks)} words={HEALTH_LABELS[healthOfChecks(checks)]} />
-        <Copyable text={hostPort(Service.Address || Node.Address, Service.Port)} />
+        <HealthIcon health={healthOfChecks(checks)} words={HEALTH_LABELS[healthOfChecks(checks)]} />
+        <CopyableText text={formatHostPort(Service.Address || Node.Address, Service.Port)} />
         <span>
           {pod !== undefined && (
             <>
@@ -100,19 +102,19 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
             </>
           )}
           on{' '}
-          <a href={pathTo(datacenter, 'nodes', Node.Node)}>
-            <bdi>{nodeLabel(Node.Node, isSyntheticNode(Node.Meta))}</bdi>
+          <a href={pageUrl(datacenter, 'nodes', Node.Node)}>
+            <bdi>{nodeDisplayName(Node.Node, isSyntheticNode(Node.Meta))}</bdi>
           </a>
         </span>
         {Service.Meta?.['external-source'] && <ExternalSourceBadge source={Service.Meta['external-source']} hasWords />}
       </p>
-      <RejectedConfiguration datacenter={datacenter} instance={instance} />
+      <EnvoyNackNotice datacenter={datacenter} instance={instance} />
       <Tabs
         label="Instance details"
         tabs={ALL.map((name) => ({ href: hrefOf(name), title: TABS[name], count: counts[name] }))}
         at={hrefOf(shown)}
       />
-      {shown === 'health-checks' && <Checks checks={checks} />}
+      {shown === 'health-checks' && <HealthCheckList checks={checks} />}
       {shown === 'upstreams' && (
         <WithSidecar datacenter={datacenter} instance={instance}>
           {(proxy) => <Upstreams datacenter={datacenter} proxy={proxy} />}
@@ -131,7 +133,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
 
 interface WithSidecarProps {
   readonly datacenter: string
-  readonly instance: Instance
+  readonly instance: ServiceInstance
   readonly children: (proxy: ProxyRegistration) => ComponentChildren
 }
 
@@ -142,12 +144,12 @@ interface WithSidecarProps {
 function WithSidecar({ datacenter, instance: { Node, Service }, children }: WithSidecarProps) {
   const isProxy = Service.Kind === 'connect-proxy'
   const filter = `Node.Node == ${quoted(Node.Node)} and Service.Proxy.DestinationServiceID == ${quoted(Service.ID)}`
-  const live = useLive<readonly Instance[]>(
-    isProxy ? undefined : withQuery(apiPath(datacenter, '/v1/health/connect', Service.Service), { filter }),
+  const live = useLiveQuery<readonly ServiceInstance[]>(
+    isProxy ? undefined : withQueryParams(apiPath(datacenter, '/v1/health/connect', Service.Service), { filter }),
   )
   if (isProxy) return <>{children(Service.Proxy ?? {})}</>
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs="service:read and node:read"
       isEmpty={(proxies) => proxies.length === 0}
@@ -158,7 +160,7 @@ function WithSidecar({ datacenter, instance: { Node, Service }, children }: With
       }
     >
       {([found]) => children(found?.Service.Proxy ?? {})}
-    </QueryResult>
+    </QueryResultView>
   )
 }
 
@@ -171,7 +173,7 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
         {proxy.Mode === 'transparent' && (
           <p>
             A transparent proxy does not need explicit upstreams.{' '}
-            <a href={pathTo(datacenter, 'services', proxy.DestinationServiceName ?? '', 'topology')}>
+            <a href={pageUrl(datacenter, 'services', proxy.DestinationServiceName ?? '', 'topology')}>
               The topology shows the calls that the service makes
             </a>
           </p>
@@ -182,7 +184,7 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
   return (
     <>
       <p class="soft">The instance reaches its upstreams at these local addresses.</p>
-      <Rows
+      <RowList
         label="Upstreams"
         items={upstreams}
         keyOf={(each) => `${each.Datacenter} ${each.DestinationName} ${each.LocalBindPort} ${each.LocalBindSocketPath}`}
@@ -199,16 +201,18 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
             {DestinationType === 'prepared_query' ? (
               <bdi class="name">{DestinationName}</bdi>
             ) : (
-              <a class="name" href={pathTo(Datacenter || datacenter, 'services', DestinationName)}>
+              <a class="name" href={pageUrl(Datacenter || datacenter, 'services', DestinationName)}>
                 <bdi>{serviceLabel(DestinationName, namespaceOf(DestinationName))}</bdi>
               </a>
             )}
             {Datacenter && Datacenter !== datacenter && <bdi class="badge">{Datacenter}</bdi>}
             {DestinationType === 'prepared_query' && <span class="notes soft">a prepared query</span>}
-            <Copyable text={LocalBindSocketPath || hostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)} />
+            <CopyableText
+              text={LocalBindSocketPath || formatHostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)}
+            />
           </div>
         )}
-      </Rows>
+      </RowList>
     </>
   )
 }
@@ -223,7 +227,7 @@ function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyRegistration
     )
   }
   return (
-    <Rows label="Exposed paths" items={paths} keyOf={({ Path, ListenerPort }) => `${Path} ${ListenerPort}`}>
+    <RowList label="Exposed paths" items={paths} keyOf={({ Path, ListenerPort }) => `${Path} ${ListenerPort}`}>
       {({ Path, Protocol, ListenerPort, LocalPathPort }) => (
         <div>
           <bdi class="name">{Path}</bdi>
@@ -233,18 +237,18 @@ function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyRegistration
           </span>
         </div>
       )}
-    </Rows>
+    </RowList>
   )
 }
 
-function Addresses({ instance: { Node, Service } }: { readonly instance: Instance }) {
+function Addresses({ instance: { Node, Service } }: { readonly instance: ServiceInstance }) {
   const tagged = Object.entries(Service.TaggedAddresses ?? {}).sort(([left], [right]) => (left < right ? -1 : 1))
   const rows = [
-    ['Address', hostPort(Service.Address || Node.Address, Service.Port)],
+    ['Address', formatHostPort(Service.Address || Node.Address, Service.Port)],
     ['Node', Node.Address],
-    ...tagged.map(([tag, { Address, Port }]) => [tag, hostPort(Address, Port)]),
+    ...tagged.map(([tag, { Address, Port }]) => [tag, formatHostPort(Address, Port)]),
   ]
-  return <DefinitionList rows={rows.map(([name = '', text = '']) => [name, <Copyable key={name} text={text} />])} />
+  return <DefinitionList rows={rows.map(([name = '', text = '']) => [name, <CopyableText key={name} text={text} />])} />
 }
 
 interface MetadataProps {

@@ -3,7 +3,7 @@
  */
 import { isSameName } from '../intentions/intention.ts'
 import type { RequestError } from '../server/request.ts'
-import { type TrafficCoverage, type TrafficFigures, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+import { type TrafficCoverage, type TrafficStats, type TrafficSummary, useTraffic } from '../server/traffic.ts'
 
 /** A service in a specific datacenter. */
 export interface ServiceRef {
@@ -13,7 +13,7 @@ export interface ServiceRef {
 
 /** A caller or callee with its traffic metrics. The name is empty for services that the token may not read. */
 export interface TrafficPeer extends ServiceRef {
-  readonly figures: TrafficFigures
+  readonly figures: TrafficStats
 }
 
 /** Whether two references identify the same service. Service names are case-insensitive, as in the catalog. */
@@ -40,7 +40,7 @@ export function findCallersAndCallees(
  * Filters each datacenter's `SilentServices` (services with a proxy that sends no traffic reports) down to `services`,
  * so that a service's page warns only about related services.
  */
-export function filterCoverageToServices(
+export function filterNonReportingServices(
   coverage: readonly TrafficCoverage[],
   services: readonly ServiceRef[],
 ): readonly TrafficCoverage[] {
@@ -57,7 +57,7 @@ export function filterCoverageToServices(
  * that minute, and undefined if the metrics are unavailable.
  */
 interface RecentPeer extends ServiceRef {
-  readonly figures: TrafficFigures | null | undefined
+  readonly figures: TrafficStats | null | undefined
 }
 
 /** The calls of a service in the last hour. */

@@ -2,19 +2,21 @@
  * Shows the xDS updates that an instance's Envoy has rejected (NACKs), which explain why a change has no effect.
  */
 
-import { useLive } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
-import type { ConnectedProxies, Instance } from '../server/responses.ts'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
+import type { ConnectedProxies, ServiceInstance } from '../server/responses.ts'
 
 interface RejectedConfigurationProps {
   readonly datacenter: string
-  readonly instance: Instance
+  readonly instance: ServiceInstance
 }
 
 /** Shows each rejection with Envoy's error. Renders nothing if there is none or the instance has no Envoy. */
-export function RejectedConfiguration({ datacenter, instance: { Node, Service } }: RejectedConfigurationProps) {
+export function EnvoyNackNotice({ datacenter, instance: { Node, Service } }: RejectedConfigurationProps) {
   const service = Service.Proxy?.DestinationServiceName || Service.Service
-  const { value } = useLive<ConnectedProxies>(withQuery(apiPath(datacenter, '/v1/internal/proxies'), { service }))
+  const { value } = useLiveQuery<ConnectedProxies>(
+    withQueryParams(apiPath(datacenter, '/v1/internal/proxies'), { service }),
+  )
   const isOwn = ({ ID, ServiceID, Node: node }: ConnectedProxies['Proxies'][number]) =>
     node === Node.Node && (ID === Service.ID || ServiceID === Service.ID)
   const refusing = (value?.Proxies ?? []).filter((proxy) => isOwn(proxy) && proxy.Refusals.length > 0)

@@ -3,15 +3,15 @@
  * each step.
  */
 import { Fragment } from 'preact'
-import { type Curve, Curves } from '../parts/curves.tsx'
-import { HealthMark } from '../parts/health.tsx'
-import { Notice, pluralize, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
-import { useLive } from '../server/live.ts'
+import { type ConnectorLine, ConnectorLines } from '../parts/curves.tsx'
+import { HealthIcon } from '../parts/health.tsx'
+import { Notice, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { useLiveQuery } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ChainTarget, DiscoveryChain } from '../server/responses.ts'
-import { type ChainStep, type Lane, layOutChainColumns } from './chain.ts'
-import { OtherDatacenters } from './instances.tsx'
+import { type ChainStep, type ColumnCrossingLine, layOutChainColumns } from './chain.ts'
+import { LinksToOtherDatacenters } from './instances.tsx'
 import { type TargetHealth, targetHealthText, useTargetHealth } from './target-health.ts'
 
 interface RoutingProps {
@@ -20,17 +20,17 @@ interface RoutingProps {
 }
 
 /** Draws the discovery chain if any config entry affects it. */
-export function Routing({ datacenter, service }: RoutingProps) {
-  const live = useLive<{ readonly Chain: DiscoveryChain }>(apiPath(datacenter, '/v1/discovery-chain', service))
+export function ServiceRoutingTab({ datacenter, service }: RoutingProps) {
+  const live = useLiveQuery<{ readonly Chain: DiscoveryChain }>(apiPath(datacenter, '/v1/discovery-chain', service))
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs={`service:read on ${service}`}
       isEmpty={({ Chain }) => Chain.Default === true}
       empty={<Unrouted datacenter={datacenter} service={service} />}
     >
       {({ Chain }) => <Routed datacenter={datacenter} chain={Chain} />}
-    </QueryResult>
+    </QueryResultView>
   )
 }
 
@@ -46,9 +46,9 @@ function Unrouted({ datacenter, service }: RoutingProps) {
         isLost ? `Requests fail: ${datacenter} has no healthy instance` : `Requests go to ${found} in ${datacenter}`
       }
     >
-      {isLost && <OtherDatacenters datacenter={datacenter} service={service} />}
+      {isLost && <LinksToOtherDatacenters datacenter={datacenter} service={service} />}
       <p>
-        A <a href={pathTo(datacenter, 'config')}>config entry</a> can route requests by path, split them between
+        A <a href={pageUrl(datacenter, 'config')}>config entry</a> can route requests by path, split them between
         versions, or fail over to another datacenter when no local instance is healthy.
       </p>
     </Notice>
@@ -56,7 +56,13 @@ function Unrouted({ datacenter, service }: RoutingProps) {
 }
 
 function Routed({ datacenter, chain }: Omit<ChainProps, 'reachOf'>) {
-  return <ChainDrawing datacenter={datacenter} chain={chain} reachOf={useTargetHealth(Object.values(chain.Targets))} />
+  return (
+    <DiscoveryChainDiagram
+      datacenter={datacenter}
+      chain={chain}
+      reachOf={useTargetHealth(Object.values(chain.Targets))}
+    />
+  )
 }
 
 /** Sizes in pixels; they must match the style sheet. */
@@ -70,7 +76,7 @@ interface ChainProps {
   readonly reachOf: (target: ChainTarget) => TargetHealth | undefined
 }
 
-export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
+export function DiscoveryChainDiagram({ datacenter, chain, reachOf }: ChainProps) {
   const columns = layOutChainColumns(chain)
   const heights = columns.map((items) => items.reduce((sum, item) => sum + heightOf(item) + BETWEEN_PX, -BETWEEN_PX))
   const height = Math.max(...heights)
@@ -88,7 +94,12 @@ export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
       {placed.map((items, index) => (
         <Fragment key={index}>
           {index > 0 && (
-            <Curves width={GAP_PX} height={height} bend={[0, GAP_PX]} lines={linesTo(items, placed[index - 1] ?? [])} />
+            <ConnectorLines
+              width={GAP_PX}
+              height={height}
+              bend={[0, GAP_PX]}
+              lines={linesTo(items, placed[index - 1] ?? [])}
+            />
           )}
           <ul>
             {items.map(({ item }) =>
@@ -114,16 +125,16 @@ function nameOf({ type, name, branches }: ChainStep): string {
 }
 
 interface Placed {
-  readonly item: ChainStep | Lane
+  readonly item: ChainStep | ColumnCrossingLine
   readonly top: number
 }
 
-function heightOf({ branches }: ChainStep | Lane): number {
+function heightOf({ branches }: ChainStep | ColumnCrossingLine): number {
   return branches === undefined ? LANE_PX : HEAD_PX + branches.length * BRANCH_PX
 }
 
 /** The lines from the branches of one column to the steps of the next. */
-function linesTo(items: readonly Placed[], before: readonly Placed[]): readonly Curve[] {
+function linesTo(items: readonly Placed[], before: readonly Placed[]): readonly ConnectorLine[] {
   const entryOf = (id: string | undefined) => {
     const found = items.find(({ item }) => item.id === id)
     return found && found.top + (found.item.branches ? HEAD_PX : LANE_PX) / 2
@@ -152,7 +163,7 @@ function StepCard({ datacenter, step: { type, name, hasEntry, branches }, names,
       <h3>
         <bdi class="name">{name}</bdi>
         {hasEntry ? (
-          <a href={pathTo(datacenter, 'config', `service-${type}`, name)}>
+          <a href={pageUrl(datacenter, 'config', `service-${type}`, name)}>
             {TITLES[type]}
             <span class="unseen"> of {name}</span>
           </a>
@@ -185,7 +196,7 @@ function TargetStatus({ reaches }: { readonly reaches: readonly (TargetHealth | 
   const isTried = reaches.slice(0, -1).every((before) => before?.healthy === 0)
   const words = targetHealthText(reach)
   return isTried ? (
-    <HealthMark health={reach.healthy > 0 ? 'passing' : 'critical'} words={words} />
+    <HealthIcon health={reach.healthy > 0 ? 'passing' : 'critical'} words={words} />
   ) : (
     <span class="soft">{words}</span>
   )

@@ -20,7 +20,7 @@ const SOURCES: Readonly<Record<string, string>> = {
 }
 
 /** The display name of an `external-source` meta value. */
-export function sourceName(source: string): string {
+export function externalSourceLabel(source: string): string {
   return SOURCES[source] ?? source
 }
 
@@ -41,7 +41,7 @@ export function ExternalSourceBadge({
   readonly source: string
   readonly hasWords?: boolean
 }) {
-  if (source !== 'kubernetes') return <bdi class="badge">{sourceName(source)}</bdi>
+  if (source !== 'kubernetes') return <bdi class="badge">{externalSourceLabel(source)}</bdi>
   return (
     <span class="icon" title="Registered by Kubernetes">
       <svg viewBox="0 0 16 16" aria-hidden="true">
@@ -54,7 +54,7 @@ export function ExternalSourceBadge({
 }
 
 /** Marks a service that is called through sidecars. */
-export function InMesh({ hasWords = false }: { readonly hasWords?: boolean }) {
+export function InMeshBadge({ hasWords = false }: { readonly hasWords?: boolean }) {
   return (
     <span class="icon" title="In the mesh: has a sidecar proxy">
       <svg viewBox="0 0 16 16" aria-hidden="true">
@@ -72,7 +72,7 @@ export function ServiceBadges({ service }: { readonly service: ServiceSummary })
       {service.ExternalSources.map((source) => (
         <ExternalSourceBadge key={source} source={source} />
       ))}
-      {service.ConnectedWithProxy && <InMesh />}
+      {service.ConnectedWithProxy && <InMeshBadge />}
     </span>
   )
 }

@@ -5,11 +5,11 @@
 import { appliesToDatacenter } from '../intentions/intention.ts'
 import { IntentionRow, sourceAndDestinationNames } from '../intentions/intentions-page.tsx'
 import { useNamespaces } from '../intentions/namespaces.ts'
-import { QueryResult } from '../parts/parts.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
-import { Rows } from '../parts/rows.tsx'
-import { useLive } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
+import { QueryResultView } from '../parts/parts.tsx'
+import { navigateTo, pageUrl } from '../parts/router.ts'
+import { RowList } from '../parts/rows.tsx'
+import { useLiveQuery } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 
 interface ServiceIntentionsProps {
@@ -19,7 +19,7 @@ interface ServiceIntentionsProps {
 
 /** Lists a service's intentions by precedence, with a button to create one. */
 export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProps) {
-  const create = withQuery(pathTo(datacenter, 'intentions', 'create'), { destination: service })
+  const create = withQueryParams(pageUrl(datacenter, 'intentions', 'create'), { destination: service })
   return (
     <>
       <Matching
@@ -37,7 +37,7 @@ export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProp
         none="No intention matches this service as a source, so the default policy applies."
       />
       <p>
-        <button type="button" class="main" onClick={() => goTo(create)}>
+        <button type="button" class="main" onClick={() => navigateTo(create)}>
           Create an intention
         </button>
       </p>
@@ -52,8 +52,8 @@ interface MatchingProps extends ServiceIntentionsProps {
 }
 
 function Matching({ datacenter, service, by, title, none }: MatchingProps) {
-  const live = useLive<Readonly<Record<string, readonly Intention[]>>>(
-    withQuery(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
+  const live = useLiveQuery<Readonly<Record<string, readonly Intention[]>>>(
+    withQueryParams(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
   // An intention whose source is in another datacenter does not apply to calls from this datacenter.
   const applicable = (found: Readonly<Record<string, readonly Intention[]>>) =>
@@ -62,14 +62,14 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   return (
     <section>
       <h2>{title}</h2>
-      <QueryResult
+      <QueryResultView
         live={live}
         needs={`intention:read on ${service}`}
         isEmpty={(found) => applicable(found).length === 0}
         empty={<p class="soft">{none}</p>}
       >
         {(found) => (
-          <Rows
+          <RowList
             label={title}
             items={applicable(found)}
             keyOf={({ SourceName, SourceDatacenter = '', DestinationName }) =>
@@ -77,9 +77,9 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
             }
           >
             {(intention) => <IntentionRow datacenter={datacenter} intention={intention} namespaceOf={namespaceOf} />}
-          </Rows>
+          </RowList>
         )}
-      </QueryResult>
+      </QueryResultView>
     </section>
   )
 }

@@ -3,17 +3,17 @@
  */
 
 import { nameWithoutNamespace } from '../intentions/namespaces.ts'
-import { HEALTH_LABELS, HealthMark, healthOfCheckCounts } from '../parts/health.tsx'
-import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
+import { HEALTH_LABELS, HealthIcon, healthOfCheckCounts } from '../parts/health.tsx'
+import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
 import { Tabs } from '../parts/tabs.tsx'
-import { type Live, useLiveQueries } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
+import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { GatewayServices } from './gateway-services.tsx'
-import { Instances } from './instances.tsx'
-import { Routing } from './routing.tsx'
-import { ExternalSourceBadge, GATEWAY_KIND_LABELS, InMesh } from './service-badges.tsx'
+import { ServiceInstanceList } from './instances.tsx'
+import { ServiceRoutingTab } from './routing.tsx'
+import { ExternalSourceBadge, GATEWAY_KIND_LABELS, InMeshBadge } from './service-badges.tsx'
 import { ServiceIntentions } from './service-intentions.tsx'
 import { ServiceTraffic } from './service-traffic.tsx'
 import { Topology } from './topology.tsx'
@@ -46,26 +46,26 @@ const MESH_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'tags']
  */
 export function ServicePage({ datacenter, service, tab }: ServiceProps & { readonly tab: string }) {
   // Poll instead of blocking, because every catalog change would wake a blocking query.
-  const path = withQuery(apiPath(datacenter, '/v1/internal/summary/services'), { about: service })
+  const path = withQueryParams(apiPath(datacenter, '/v1/internal/summary/services'), { about: service })
   const [live = {}] = useLiveQueries<readonly ServiceSummary[]>([path], { polls: true })
   const summary = live.value?.find(({ Name }) => Name === service)
   const tabs = tabsOf(summary?.Kind ?? '')
   // Consul's "upstreams" tab maps to a gateway's linked services, or to a regular service's topology.
   const wanted = tab === 'upstreams' ? (tabs.includes('services') ? 'services' : 'topology') : tab
   const shown = tabs.find((name) => name === wanted) ?? 'instances'
-  const hrefOf = (name: ServiceTab) => pathTo(datacenter, 'services', service, name)
+  const hrefOf = (name: ServiceTab) => pageUrl(datacenter, 'services', service, name)
   return (
-    <Page title={service} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'services')}>Services</a>}>
+    <Page title={service} datacenter={datacenter} isName above={<a href={pageUrl(datacenter, 'services')}>Services</a>}>
       {summary !== undefined && <Summary datacenter={datacenter} summary={summary} />}
       <Tabs
         label="Service details"
         tabs={tabs.map((name) => ({ href: hrefOf(name), title: TABS[name], count: countOf(name, summary) }))}
         at={hrefOf(shown)}
       />
-      {shown === 'instances' && <Instances datacenter={datacenter} service={service} />}
+      {shown === 'instances' && <ServiceInstanceList datacenter={datacenter} service={service} />}
       {shown === 'topology' && <Topology datacenter={datacenter} service={service} live={live} />}
       {shown === 'traffic' && <ServiceTraffic datacenter={datacenter} service={service} />}
-      {shown === 'routing' && <Routing datacenter={datacenter} service={service} />}
+      {shown === 'routing' && <ServiceRoutingTab datacenter={datacenter} service={service} />}
       {shown === 'services' && <GatewayServices datacenter={datacenter} gateway={service} />}
       {shown === 'intentions' && <ServiceIntentions datacenter={datacenter} service={service} />}
       {shown === 'tags' && <Tags service={service} live={live} />}
@@ -90,12 +90,12 @@ function Summary({ datacenter, summary }: { readonly datacenter: string; readonl
   const failing = ChecksCritical + ChecksWarning
   return (
     <p class="summary">
-      <HealthMark
+      <HealthIcon
         health={health}
         words={failing > 0 ? `${pluralize(failing, 'check')} not passing` : HEALTH_LABELS[health]}
       />
       {Namespace !== undefined && (
-        <a href={withQuery(pathTo(datacenter, 'services'), { namespace: Namespace })}>
+        <a href={withQueryParams(pageUrl(datacenter, 'services'), { namespace: Namespace })}>
           <bdi>{nameWithoutNamespace(Name, Namespace)}</bdi> in namespace <bdi>{Namespace}</bdi>
         </a>
       )}
@@ -104,20 +104,20 @@ function Summary({ datacenter, summary }: { readonly datacenter: string; readonl
       {ExternalSources.map((source) => (
         <ExternalSourceBadge key={source} source={source} hasWords />
       ))}
-      {ConnectedWithProxy && <InMesh hasWords />}
+      {ConnectedWithProxy && <InMeshBadge hasWords />}
     </p>
   )
 }
 
 interface TagsProps {
   readonly service: string
-  readonly live: Live<readonly ServiceSummary[]>
+  readonly live: LiveQueryState<readonly ServiceSummary[]>
 }
 
 function Tags({ service, live }: TagsProps) {
   const tagsOf = (all: readonly ServiceSummary[]) => all.find(({ Name }) => Name === service)?.Tags ?? []
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(all) => tagsOf(all).length === 0}
@@ -136,6 +136,6 @@ function Tags({ service, live }: TagsProps) {
           ))}
         </ul>
       )}
-    </QueryResult>
+    </QueryResultView>
   )
 }

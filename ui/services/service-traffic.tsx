@@ -3,8 +3,8 @@
  */
 import { useState } from 'preact/hooks'
 import { type NamespaceLookup, useNamespaces } from '../intentions/namespaces.ts'
-import { Notice, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
+import { Notice, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
 import { FilterSelect, type ListFilter, selectedFilterValue } from '../parts/search.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import {
@@ -16,15 +16,20 @@ import {
   percentText,
   TRAFFIC_WINDOW_FILTER,
 } from '../parts/traffic-figures.ts'
-import { withQuery } from '../server/request.ts'
+import { withQueryParams } from '../server/request.ts'
 import {
-  type TrafficFigures,
   type TrafficSeries,
+  type TrafficStats,
   type TrafficSummary,
   useTraffic,
   useTrafficSeries,
 } from '../server/traffic.ts'
-import { filterCoverageToServices, findCallersAndCallees, type ServiceRef, type TrafficPeer } from './observed-calls.ts'
+import {
+  filterNonReportingServices,
+  findCallersAndCallees,
+  type ServiceRef,
+  type TrafficPeer,
+} from './observed-calls.ts'
 import { ServiceName } from './service-name.tsx'
 import { TrafficCharts } from './traffic-charts.tsx'
 
@@ -51,15 +56,15 @@ export function ServiceTraffic({ datacenter, service }: { readonly datacenter: s
     <>
       <div class="search period">
         <FilterSelect filter={PERIOD} />
-        <a href={withQuery(pathTo(datacenter, 'traffic'), { focus: `${datacenter}/${service}` })}>
+        <a href={withQueryParams(pageUrl(datacenter, 'traffic'), { focus: `${datacenter}/${service}` })}>
           Show in the traffic graph
         </a>
       </div>
-      <QueryResult live={live} needs={`service:read on ${service}`}>
+      <QueryResultView live={live} needs={`service:read on ${service}`}>
         {(value) => (
           <Figures service={{ name: service, datacenter }} period={PERIOD.options[period] ?? ''} {...value} />
         )}
-      </QueryResult>
+      </QueryResultView>
     </>
   )
 }
@@ -100,12 +105,12 @@ function Figures({ service, period, series, summary }: FiguresProps) {
           <PeerTable heading="Callee" peers={callees} {...table} />
         </section>
       )}
-      <NonReportingServicesNotice datacenters={filterCoverageToServices(coverage, [service, ...callers])} />
+      <NonReportingServicesNotice datacenters={filterNonReportingServices(coverage, [service, ...callers])} />
     </>
   )
 }
 
-const COLUMNS: Readonly<Record<string, (figures: TrafficFigures) => string>> = {
+const COLUMNS: Readonly<Record<string, (figures: TrafficStats) => string>> = {
   Volume: (figures) => formatTrafficVolume(figures) || NO_VALUE_PLACEHOLDER,
   Errors: (figures) => percentText(errorRate(figures)),
   Denied: ({ Denied }) => formatCompactNumber(Denied),
@@ -148,7 +153,7 @@ function PeerTable({ heading, datacenter, peers, namespaceOf }: PeerTableProps) 
                   {name === '' ? (
                     <span class="soft">services that your token cannot read</span>
                   ) : (
-                    <a href={pathTo(where, 'services', name, 'traffic')}>
+                    <a href={pageUrl(where, 'services', name, 'traffic')}>
                       <ServiceName name={name} namespace={namespaceOf(name)} />
                     </a>
                   )}{' '}

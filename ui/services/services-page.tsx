@@ -4,14 +4,20 @@
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { ANY_NAMESPACE, buildNamespaceFilter, DEFAULT_NAMESPACE, serviceLabel } from '../intentions/namespaces.ts'
-import { FailingChecks, HEALTH_LABELS, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
-import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
-import { FilteredRows, type ListFilter, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
-import { type Live, useLiveQueries } from '../server/live.ts'
+import {
+  compareHealthWorstFirst,
+  FailingCheckCount,
+  HEALTH_LABELS,
+  HealthIcon,
+  healthOfCheckCounts,
+} from '../parts/health.tsx'
+import { Notice, Page, pluralize, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
+import { FilteredRows, type ListFilter, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
-import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-badges.tsx'
+import { externalSourceLabel, GATEWAY_KIND_LABELS, ServiceBadges } from './service-badges.tsx'
 import { ServiceName } from './service-name.tsx'
 
 const WHERE: ListFilter = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }
@@ -36,7 +42,8 @@ interface Listed extends ServiceSummary {
 type Order = (left: Listed, right: Listed) => number
 const byName: Order = (left, right) => (left.Name < right.Name ? -1 : left.Name > right.Name ? 1 : 0)
 const ORDERS: Readonly<Record<string, Order>> = {
-  health: (left, right) => worstFirst(healthOfCheckCounts(left), healthOfCheckCounts(right)) || byName(left, right),
+  health: (left, right) =>
+    compareHealthWorstFirst(healthOfCheckCounts(left), healthOfCheckCounts(right)) || byName(left, right),
   name: byName,
   instances: (left, right) => right.InstanceCount - left.InstanceCount || byName(left, right),
 }
@@ -57,13 +64,13 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   )
   return (
     <Page title="Services" datacenter={datacenter}>
-      <Search label="Search by name or tag" choices={choices} />
+      <SearchBar label="Search by name or tag" choices={choices} />
       {silent.length > 0 && (
         <p class="banner warning" role="alert">
           Data may be stale or missing for {silent.join(', ')}: {lives.find(({ error }) => error)?.error?.message}
         </p>
       )}
-      <QueryResult
+      <QueryResultView
         live={live}
         needs="service:read and node:read"
         isEmpty={(services) => services.length === 0}
@@ -76,13 +83,16 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
         }
       >
         {(services) => <List services={services} showsDatacenter={isAll} source={source} namespaces={namespaces} />}
-      </QueryResult>
+      </QueryResultView>
     </Page>
   )
 }
 
 /** Merges the service lists of several datacenters, skipping the lists that have not loaded yet. */
-function joined(names: readonly string[], lives: readonly Live<readonly ServiceSummary[]>[]): Live<readonly Listed[]> {
+function joined(
+  names: readonly string[],
+  lives: readonly LiveQueryState<readonly ServiceSummary[]>[],
+): LiveQueryState<readonly Listed[]> {
   const values = lives.map(({ value }) => value)
   return useMemo(() => {
     const isPartial = lives.some((live) => live.isPartial)
@@ -101,7 +111,7 @@ function joined(names: readonly string[], lives: readonly Live<readonly ServiceS
 function sourceChoice(services: readonly Listed[]): ListFilter | undefined {
   const sources = [...new Set(services.flatMap(({ ExternalSources }) => ExternalSources))].sort()
   if (sources.length === 0) return undefined
-  const named = Object.fromEntries(sources.map((source) => [source, sourceName(source)]))
+  const named = Object.fromEntries(sources.map((source) => [source, externalSourceLabel(source)]))
   return { name: 'source', label: 'Source', options: { any: 'any', ...named, [NO_SOURCE]: 'none' } }
 }
 
@@ -148,14 +158,14 @@ function List({ services, showsDatacenter, source: sources, namespaces }: ListPr
 function Row({ service, showsDatacenter }: { readonly service: Listed; readonly showsDatacenter: boolean }) {
   const { Name, Kind, Tags, InstanceCount } = service
   return (
-    <a href={pathTo(service.datacenter, 'services', Name)}>
-      <HealthMark health={healthOfCheckCounts(service)} />
+    <a href={pageUrl(service.datacenter, 'services', Name)}>
+      <HealthIcon health={healthOfCheckCounts(service)} />
       <ServiceName name={Name} namespace={service.Namespace} />
       {showsDatacenter && <bdi class="badge">{service.datacenter}</bdi>}
       <span class="notes soft">
         {[GATEWAY_KIND_LABELS[Kind], ...Tags].filter((note) => note !== undefined).join(' · ')}
       </span>
-      <FailingChecks of={service} />
+      <FailingCheckCount of={service} />
       <ServiceBadges service={service} />
       <span class="count">{pluralize(InstanceCount, 'instance')}</span>
     </a>

@@ -3,7 +3,7 @@
  */
 
 import { useLiveQueries } from '../server/live.ts'
-import { apiPath, withQuery } from '../server/request.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 import type { ChainTarget, InstanceSummary } from '../server/responses.ts'
 
 /** A target's total number of instances, and how many of them receive traffic. */
@@ -27,7 +27,7 @@ export function useTargetHealth(targets: readonly ChainTarget[]): (target: Chain
 
 function pathOf({ Service, Datacenter, Subset }: ChainTarget): string {
   const path = apiPath(Datacenter, '/v1/internal/summary/instances', Service)
-  return withQuery(path, { filter: Subset?.Filter || undefined })
+  return withQueryParams(path, { filter: Subset?.Filter || undefined })
 }
 
 /** Formats the counts: "2 healthy", "1 of 3 healthy". */

@@ -4,19 +4,24 @@
  */
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { type Decision, type ServicePair, useIntentionDecisions, type Verdict } from '../intentions/decisions.ts'
-import { Curves } from '../parts/curves.tsx'
-import { type Health, HealthMark, healthOfCheckCounts, worstFirst } from '../parts/health.tsx'
-import { Loading, Notice, QueryResult } from '../parts/parts.tsx'
-import { pathTo } from '../parts/router.ts'
+import {
+  type IntentionDecision,
+  type IntentionVerdict,
+  type ServicePair,
+  useIntentionDecisions,
+} from '../intentions/decisions.ts'
+import { ConnectorLines } from '../parts/curves.tsx'
+import { compareHealthWorstFirst, type Health, HealthIcon, healthOfCheckCounts } from '../parts/health.tsx'
+import { Loading, Notice, QueryResultView } from '../parts/parts.tsx'
+import { pageUrl } from '../parts/router.ts'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { formatTrafficStats, trafficHealth } from '../parts/traffic-figures.ts'
-import { type Live, useLiveQueries } from '../server/live.ts'
+import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
-import type { TrafficFigures } from '../server/traffic.ts'
+import type { TrafficStats } from '../server/traffic.ts'
 import { describeCall, EdgeIntentionDialog } from './edge-intention.tsx'
 import {
-  filterCoverageToServices,
+  filterNonReportingServices,
   isSameService,
   type ObservedCalls,
   type ServiceRef,
@@ -33,28 +38,28 @@ interface Neighbour extends ServiceRef {
    * Traffic metrics for the last minute. Null if there were calls in the last hour but not in the last minute;
    * undefined if no calls were observed.
    */
-  readonly figures?: TrafficFigures | null | undefined
+  readonly figures?: TrafficStats | null | undefined
 }
 
 interface TopologyProps {
   readonly datacenter: string
   readonly service: string
   /** The service and its downstreams in the same datacenter. */
-  readonly live: Live<readonly ServiceSummary[]>
+  readonly live: LiveQueryState<readonly ServiceSummary[]>
 }
 
 /** Draws the calls that proxies reported in the last hour, plus the explicit upstreams in sidecar registrations. */
 export function Topology({ datacenter, service, live }: TopologyProps) {
   const observed = useObservedCalls({ name: service, datacenter })
   return (
-    <QueryResult
+    <QueryResultView
       live={live}
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(near) => near.length + observed.callers.length + observed.callees.length === 0}
       empty={<NoCalls observed={observed} />}
     >
       {(near) => <Calls datacenter={datacenter} service={service} near={near} observed={observed} />}
-    </QueryResult>
+    </QueryResultView>
   )
 }
 
@@ -154,7 +159,7 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
         <p class="soft said">Failed to load the observed calls: {observed.error.message}</p>
       )}
       <NonReportingServicesNotice
-        datacenters={filterCoverageToServices(observed.coverage, [{ name: service, datacenter }, ...calling])}
+        datacenters={filterNonReportingServices(observed.coverage, [{ name: service, datacenter }, ...calling])}
       />
     </>
   )
@@ -189,7 +194,7 @@ interface TopologyDiagramProps {
   readonly health: Health
   readonly callers: readonly Neighbour[]
   readonly upstreams: readonly Neighbour[]
-  readonly decide: (pair: ServicePair) => Decision
+  readonly decide: (pair: ServicePair) => IntentionDecision
 }
 
 /** Draws the downstreams on the left, the service in the middle and the upstreams on the right. */
@@ -208,7 +213,7 @@ export function TopologyDiagram({
     const sorted = side.toSorted(
       (left, right) =>
         Number(hasFailingCalls(right)) - Number(hasFailingCalls(left)) ||
-        worstFirst(left.health, right.health) ||
+        compareHealthWorstFirst(left.health, right.health) ||
         left.name.localeCompare(right.name),
     )
     return isAll ? sorted : sorted.slice(0, INITIAL_NEIGHBOUR_COUNT)
@@ -226,17 +231,17 @@ export function TopologyDiagram({
     <>
       <div class="topology">
         <Column title="Called by" side={left} {...column} />
-        <Curves
+        <ConnectorLines
           width={GAP_PX}
           height={height}
           bend={[LEVEL_PX, GAP_PX]}
           lines={lines(left).map(({ at, look }) => ({ from: at, to: height / 2, look }))}
         />
         <div class="card this">
-          <HealthMark health={health} />
+          <HealthIcon health={health} />
           <ServiceName name={service} namespace={namespace} />
         </div>
-        <Curves
+        <ConnectorLines
           width={GAP_PX}
           height={height}
           bend={[0, GAP_PX - LEVEL_PX]}
@@ -269,7 +274,7 @@ function hasFailingCalls({ figures }: Neighbour): boolean {
   return figures ? figures.Denied > 0 || trafficHealth(figures) === 'critical' : false
 }
 
-const LOOKS: Readonly<Record<Verdict, string>> = {
+const LOOKS: Readonly<Record<IntentionVerdict, string>> = {
   allowed: 'allow',
   denied: 'deny',
   'per request': 'allow',
@@ -281,7 +286,7 @@ interface ColumnProps {
   readonly title: string
   readonly datacenter: string
   readonly side: readonly Neighbour[]
-  readonly decide: (pair: ServicePair) => Decision
+  readonly decide: (pair: ServicePair) => IntentionDecision
   readonly onEdit: (pair: ServicePair) => void
 }
 
@@ -295,8 +300,8 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
           const { verdict } = decide(pair)
           return (
             <li key={`${where}/${name}`}>
-              <a class="card" href={pathTo(where, 'services', name, 'topology')}>
-                <HealthMark health={health} />
+              <a class="card" href={pageUrl(where, 'services', name, 'topology')}>
+                <HealthIcon health={health} />
                 <ServiceName name={name} namespace={namespace} />
                 {where !== datacenter && <bdi class="badge">{where}</bdi>}
                 {figures !== undefined && <CallFigures figures={figures} />}
@@ -319,7 +324,7 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
 
 const FIGURE_LOOKS: Readonly<Partial<Record<Health, string>>> = { critical: 'wrong', warning: 'doubtful' }
 
-function CallFigures({ figures }: { readonly figures: TrafficFigures | null }) {
+function CallFigures({ figures }: { readonly figures: TrafficStats | null }) {
   const text = figures === null ? 'idle' : formatTrafficStats(figures)
   const look = figures && (figures.Denied > 0 ? 'wrong' : FIGURE_LOOKS[trafficHealth(figures)])
   return (

@@ -12,17 +12,17 @@ import {
   requestRateText,
 } from '../parts/traffic-figures.ts'
 import { formatByteRate } from '../parts/units.tsx'
-import type { TrafficFigures, TrafficStep } from '../server/traffic.ts'
+import type { TrafficSeriesPoint, TrafficStats } from '../server/traffic.ts'
 
 interface TrafficChartsProps {
-  readonly steps: readonly TrafficStep[]
+  readonly steps: readonly TrafficSeriesPoint[]
   /** The metrics aggregated over the whole period. */
-  readonly total: TrafficFigures
+  readonly total: TrafficStats
   /** When traffic collection began. Earlier intervals have no data, so they are left blank instead of drawn as zero. */
   readonly sinceMs: number
 }
 
-type Reading = (figures: TrafficFigures, seconds: number) => number | null
+type Reading = (figures: TrafficStats, seconds: number) => number | null
 
 const orNoFigure = (format: (value: number) => string) => (value: number | null) =>
   value === null ? NO_VALUE_PLACEHOLDER : format(value)

@@ -9,17 +9,17 @@ import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, DefinitionList } from '../parts/parts.tsx'
 import { durationSeconds, latencyText, percentText, requestRateText } from '../parts/traffic-figures.ts'
 import { formatByteRate } from '../parts/units.tsx'
-import type { TrafficFigures } from '../server/traffic.ts'
+import type { TrafficStats } from '../server/traffic.ts'
 import { EdgeIntentionDialog } from '../services/edge-intention.tsx'
-import { type Call, formatCallLabel } from './calls.ts'
+import { formatCallLabel, type ServicePairTraffic } from './calls.ts'
 
 interface CallDialogProps {
   readonly datacenter: string
-  readonly call: Call
+  readonly call: ServicePairTraffic
   readonly onClose: () => void
 }
 
-export function CallDialog(props: CallDialogProps) {
+export function CallDetailsDialog(props: CallDialogProps) {
   const { call, onClose } = props
   // Decide only once, when the dialog opens, so that the intention form does not vanish when the denied calls age out
   // of the time window.
@@ -57,7 +57,7 @@ function DeniedCall({ datacenter, call: { from, to, figures }, onClose }: CallDi
  * Shows the YAML that the user must add to a ServiceIntentions resource to allow a call. The UI cannot edit Kubernetes
  * resources itself.
  */
-function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
+function ResourceSource({ from, to }: Pick<ServicePairTraffic, 'from' | 'to'>) {
   // If only the destination has a namespace, write `default` for the source explicitly. In ServiceIntentions, an
   // omitted source namespace means the destination's namespace.
   const namespace = from.namespace ?? (to.namespace === undefined ? undefined : DEFAULT_NAMESPACE)
@@ -76,7 +76,7 @@ function ResourceSource({ from, to }: Pick<Call, 'from' | 'to'>) {
 }
 
 /** Lists the traffic metrics, omitting those that are zero or unavailable. */
-function Figures({ figures }: { readonly figures: TrafficFigures }) {
+function Figures({ figures }: { readonly figures: TrafficStats }) {
   const seconds = durationSeconds(figures)
   const { Requests, Errors, Denied, Connections, FailedConnections, OpenConnections, BytesSent, BytesReceived } =
     figures

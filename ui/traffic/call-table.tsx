@@ -14,8 +14,8 @@ import {
   trafficHealth,
 } from '../parts/traffic-figures.ts'
 import { ServiceName } from '../services/service-name.tsx'
-import { type Call, type CallParticipant, formatCallLabel, severityRank, trafficVolume } from './calls.ts'
-import { trafficUrl } from './links.ts'
+import { type CallParticipant, formatCallLabel, type ServicePairTraffic, severityRank, trafficVolume } from './calls.ts'
+import { trafficPageUrl } from './links.ts'
 
 export const CALL_SORT_OPTIONS: ListFilter = {
   name: 'sort',
@@ -23,7 +23,7 @@ export const CALL_SORT_OPTIONS: ListFilter = {
   options: { problems: 'problems first', name: 'by name', volume: 'busiest first', latency: 'slowest first' },
 }
 /** The sort key for each sort option. The input is already sorted by name, so ties stay in name order. */
-const ORDERS: Readonly<Record<string, (call: Call) => number>> = {
+const ORDERS: Readonly<Record<string, (call: ServicePairTraffic) => number>> = {
   problems: ({ figures }) => severityRank(figures),
   volume: ({ figures }) => -trafficVolume(figures),
   latency: ({ figures }) => -(figures.P95Ms ?? -1),
@@ -32,8 +32,8 @@ const ROWS_AT_ONCE = 50
 const ERROR_CLASSES: Readonly<Record<string, string>> = { critical: 'wrong', warning: 'doubtful' }
 
 interface CallTableProps {
-  readonly calls: readonly Call[]
-  readonly onOpen: (call: Call) => void
+  readonly calls: readonly ServicePairTraffic[]
+  readonly onOpen: (call: ServicePairTraffic) => void
 }
 
 export function CallTable({ calls, onOpen }: CallTableProps) {
@@ -73,7 +73,13 @@ export function CallTable({ calls, onOpen }: CallTableProps) {
   )
 }
 
-function Row({ call, onOpen }: { readonly call: Call; readonly onOpen: (call: Call) => void }) {
+function Row({
+  call,
+  onOpen,
+}: {
+  readonly call: ServicePairTraffic
+  readonly onOpen: (call: ServicePairTraffic) => void
+}) {
   const { from, to, figures } = call
   const isDenied = figures.Denied > 0
   return (
@@ -106,7 +112,7 @@ function End({ title, end }: { readonly title: string; readonly end: CallPartici
       {end.service === '' ? (
         <span class="soft">{end.label}</span>
       ) : (
-        <a href={trafficUrl({ focus: end.key })}>
+        <a href={trafficPageUrl({ focus: end.key })}>
           <ServiceName name={end.service} namespace={end.namespace} />
         </a>
       )}{' '}

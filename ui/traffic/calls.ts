@@ -1,9 +1,9 @@
 /**
- * The rows of the Traffic page: one `Call` for each pair of caller and callee, and the filters for those rows.
+ * The rows of the Traffic page: one `ServicePairTraffic` for each pair of caller and callee, and the filters for those rows.
  */
 import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
 import { trafficHealth } from '../parts/traffic-figures.ts'
-import type { TrafficEdge, TrafficFigures } from '../server/traffic.ts'
+import type { TrafficEdge, TrafficStats } from '../server/traffic.ts'
 
 /** The label shown in place of callers that the ACL token cannot read. */
 export const HIDDEN_CALLERS_LABEL = 'hidden callers'
@@ -22,15 +22,18 @@ export interface CallParticipant {
 }
 
 /** The traffic from one service to another. */
-export interface Call {
+export interface ServicePairTraffic {
   readonly key: string
   readonly from: CallParticipant
   readonly to: CallParticipant
-  readonly figures: TrafficFigures
+  readonly figures: TrafficStats
 }
 
 /** Converts the API's edges to calls, sorted by name. */
-export function edgesToCalls(edges: readonly TrafficEdge[], namespaceOf: NamespaceLookup): readonly Call[] {
+export function edgesToServicePairTraffic(
+  edges: readonly TrafficEdge[],
+  namespaceOf: NamespaceLookup,
+): readonly ServicePairTraffic[] {
   const endOf = (service: string, datacenter: string): CallParticipant => {
     const namespace = namespaceOf(service)
     const key = `${datacenter}/${service}`
@@ -44,11 +47,11 @@ export function edgesToCalls(edges: readonly TrafficEdge[], namespaceOf: Namespa
       const to = endOf(edge.Destination, edge.DestinationDatacenter)
       return { key: `${edge.SourceDatacenter}/${edge.Source}\n${to.key}`, from, to, figures: edge.Figures }
     })
-    .sort(byKey)
+    .sort(compareByKey)
 }
 
 /** Comparator that sorts by key. */
-export function byKey(left: { readonly key: string }, right: { readonly key: string }): number {
+export function compareByKey(left: { readonly key: string }, right: { readonly key: string }): number {
   return left.key < right.key ? -1 : left.key > right.key ? 1 : 0
 }
 
@@ -64,7 +67,7 @@ export function formatCallLabel({
 export const TRAFFIC_SEVERITIES = ['critical', 'denied', 'warning', 'passing'] as const
 export type TrafficSeverity = (typeof TRAFFIC_SEVERITIES)[number]
 
-export function trafficSeverity(figures: TrafficFigures): TrafficSeverity {
+export function trafficSeverity(figures: TrafficStats): TrafficSeverity {
   const health = trafficHealth(figures)
   // Report `critical` only if errors outnumber denials. A denied call can be counted as an error until the callee's
   // proxy reports the denial, and those temporary errors must not hide the `denied` status.
@@ -74,12 +77,12 @@ export function trafficSeverity(figures: TrafficFigures): TrafficSeverity {
 }
 
 /** Returns a sort key for the traffic's severity, where 0 is the most severe. */
-export function severityRank(figures: TrafficFigures): number {
+export function severityRank(figures: TrafficStats): number {
   return TRAFFIC_SEVERITIES.indexOf(trafficSeverity(figures))
 }
 
 /** The number of requests or connections, used to sort calls by volume. */
-export function trafficVolume({ Requests, Connections, OpenConnections, Denied }: TrafficFigures): number {
+export function trafficVolume({ Requests, Connections, OpenConnections, Denied }: TrafficStats): number {
   return Math.max(Requests, Connections, OpenConnections, Denied)
 }
 
@@ -99,7 +102,7 @@ export interface CallFilter {
 }
 
 /** Whether a service is in the namespace and the datacenter that the filter selects. */
-export function isInScope(end: CallParticipant, { namespace, datacenter }: CallFilter): boolean {
+export function matchesNamespaceAndDatacenter(end: CallParticipant, { namespace, datacenter }: CallFilter): boolean {
   return (
     (namespace === '' || (end.service !== '' && (end.namespace ?? DEFAULT_NAMESPACE) === namespace)) &&
     (datacenter === '' || end.datacenter === datacenter)
@@ -107,10 +110,11 @@ export function isInScope(end: CallParticipant, { namespace, datacenter }: CallF
 }
 
 /** Returns the calls whose caller or callee matches the filter. */
-export function filterCalls(calls: readonly Call[], filter: CallFilter): readonly Call[] {
+export function filterCalls(calls: readonly ServicePairTraffic[], filter: CallFilter): readonly ServicePairTraffic[] {
   const { text, focus, source, destination, only } = filter
   const matches = (end: CallParticipant) =>
-    isInScope(end, filter) && [end.service, end.label].some((name) => name.toLowerCase().includes(text))
+    matchesNamespaceAndDatacenter(end, filter) &&
+    [end.service, end.label].some((name) => name.toLowerCase().includes(text))
   return calls.filter(
     ({ from, to, figures }) =>
       (matches(from) || matches(to)) &&

@@ -3,7 +3,7 @@
  */
 
 /** An edge between two nodes, by their keys. */
-export interface Link {
+export interface LayoutEdge {
   readonly from: string
   readonly to: string
 }
@@ -21,9 +21,9 @@ const EXTRA_COLUMNS = 2
  *
  * @returns each node's zero-based column index; no column is left empty
  */
-export function assignColumns(
+export function assignGraphColumns(
   nodes: readonly string[],
-  links: readonly Link[],
+  links: readonly LayoutEdge[],
   maxColumns: number,
 ): Map<string, number> {
   const callees = Map.groupBy(
@@ -65,9 +65,9 @@ const COLUMN_SOFT_LIMIT_NODES = 6
  * @param bands - each node's datacenter, which is drawn as a horizontal band
  * @param fitting - the number of columns that fit without scrolling
  */
-export function balanceColumns(
+export function balanceGraphColumns(
   columns: ReadonlyMap<string, number>,
-  links: readonly Link[],
+  links: readonly LayoutEdge[],
   bands: ReadonlyMap<string, string>,
   fitting: number,
 ): Map<string, number> {
@@ -86,7 +86,7 @@ export function balanceColumns(
   return placed
 }
 
-function connectedGroups(nodes: readonly string[], links: readonly Link[]): string[][] {
+function connectedGroups(nodes: readonly string[], links: readonly LayoutEdge[]): string[][] {
   const left = new Set(nodes)
   const groups: string[][] = []
   for (const start of left) {

@@ -4,13 +4,13 @@
  */
 import { DEFAULT_NAMESPACE } from '../intentions/namespaces.ts'
 import { sumTrafficStats } from '../parts/traffic-figures.ts'
-import type { TrafficFigures } from '../server/traffic.ts'
+import type { TrafficStats } from '../server/traffic.ts'
 import {
-  byKey,
-  type Call,
   type CallFilter,
   type CallParticipant,
-  isInScope,
+  compareByKey,
+  matchesNamespaceAndDatacenter,
+  type ServicePairTraffic,
   severityRank,
   trafficVolume,
 } from './calls.ts'
@@ -36,7 +36,7 @@ export interface GraphNode {
    * All inbound calls that match the page's filters, including calls within a namespace node and calls that are not
    * drawn.
    */
-  readonly received: readonly Call[]
+  readonly received: readonly ServicePairTraffic[]
 }
 
 /** The calls from one node to another. */
@@ -44,15 +44,15 @@ export interface GraphEdge {
   readonly key: string
   readonly from: GraphNode
   readonly to: GraphNode
-  readonly calls: readonly Call[]
-  readonly figures: TrafficFigures
+  readonly calls: readonly ServicePairTraffic[]
+  readonly figures: TrafficStats
 }
 
 /**
  * The traffic graph to draw. Nodes and edges are sorted by key, so that the layout stays stable when the metrics
  * change.
  */
-export interface Graph {
+export interface TrafficGraphData {
   readonly nodes: readonly GraphNode[]
   readonly edges: readonly GraphEdge[]
   /** The number of edges that are not drawn. */
@@ -67,11 +67,11 @@ export interface Graph {
  *   severity displace them.
  */
 export function buildTrafficGraph(
-  calls: readonly Call[],
+  calls: readonly ServicePairTraffic[],
   filter: CallFilter,
   grouping: string,
   drawn: ReadonlySet<string>,
-): Graph {
+): TrafficGraphData {
   const { nodes, edges } = merge(calls, groupingRule(calls, filter, grouping))
   const isOverview = nodes.every(({ isGroup, end }) => isGroup || end.service === '')
   const kept = edges
@@ -92,8 +92,8 @@ export function buildTrafficGraph(
     .sort((left, right) => left.rank - right.rank)
     .slice(0, MAX_EDGES)
   return {
-    nodes: [...linked, ...alone.map(({ node }) => node)].sort(byKey),
-    edges: kept.sort(byKey),
+    nodes: [...linked, ...alone.map(({ node }) => node)].sort(compareByKey),
+    edges: kept.sort(compareByKey),
     omitted: edges.length - kept.length,
   }
 }
@@ -102,19 +102,26 @@ export function buildTrafficGraph(
  * Decides which services are collapsed into a namespace node. Services that the user selected, directly or by
  * namespace, are never collapsed.
  */
-function groupingRule(calls: readonly Call[], filter: CallFilter, grouping: string): (end: CallParticipant) => boolean {
+function groupingRule(
+  calls: readonly ServicePairTraffic[],
+  filter: CallFilter,
+  grouping: string,
+): (end: CallParticipant) => boolean {
   const isAskedFor = (end: CallParticipant) =>
     end.key === filter.focus ||
     end.groupKey === filter.source ||
     end.groupKey === filter.destination ||
-    (filter.namespace !== '' && isInScope(end, filter))
+    (filter.namespace !== '' && matchesNamespaceAndDatacenter(end, filter))
   const namespaces = new Set(calls.flatMap(({ from, to }) => [from.namespace, to.namespace]))
   const isGrouped = grouping === 'auto' ? calls.length > MAX_EDGES && namespaces.size > 1 : grouping === 'namespaces'
   return (end) => isGrouped && end.service !== '' && !isAskedFor(end)
 }
 
-function merge(calls: readonly Call[], isGrouped: (end: CallParticipant) => boolean): Pick<Graph, 'nodes' | 'edges'> {
-  const nodes = new Map<string, GraphNode & { services: Set<string>; received: Call[] }>()
+function merge(
+  calls: readonly ServicePairTraffic[],
+  isGrouped: (end: CallParticipant) => boolean,
+): Pick<TrafficGraphData, 'nodes' | 'edges'> {
+  const nodes = new Map<string, GraphNode & { services: Set<string>; received: ServicePairTraffic[] }>()
   const nodeOf = (end: CallParticipant) => {
     const isGroup = isGrouped(end)
     const key = isGroup ? `${end.groupKey} group` : `${end.key} service`
@@ -125,7 +132,7 @@ function merge(calls: readonly Call[], isGrouped: (end: CallParticipant) => bool
     node.services.add(end.service)
     return node
   }
-  const edges = new Map<string, Omit<GraphEdge, 'figures'> & { calls: Call[] }>()
+  const edges = new Map<string, Omit<GraphEdge, 'figures'> & { calls: ServicePairTraffic[] }>()
   for (const call of calls) {
     const [from, to] = [nodeOf(call.from), nodeOf(call.to)]
     to.received.push(call)

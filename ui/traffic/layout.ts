@@ -7,8 +7,8 @@
  * Positions depend only on which nodes and edges exist, so they do not move when the metrics change.
  */
 import { nameWithoutNamespace } from '../intentions/namespaces.ts'
-import { assignColumns, balanceColumns } from './columns.ts'
-import type { Graph, GraphEdge, GraphNode } from './graph.ts'
+import { assignGraphColumns, balanceGraphColumns } from './columns.ts'
+import type { GraphEdge, GraphNode, TrafficGraphData } from './graph.ts'
 
 /** The width of the edge label area to the left of a node, and the height of one label's row. */
 export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 42]
@@ -29,7 +29,7 @@ const [PADDING, BAND_TITLE, BAND_GAP, SPACING] = [16, 36, 10, 12]
 /** The layout may always use this many columns, even if the graph must then scroll horizontally. */
 const MIN_COLUMNS = 4
 
-export interface Box {
+export interface LayoutBox {
   readonly left: number
   readonly top: number
   readonly width: number
@@ -43,7 +43,7 @@ export interface EdgePath {
   readonly y: number
 }
 
-export interface Layout {
+export interface TrafficGraphLayout {
   readonly width: number
   readonly height: number
   /**
@@ -53,7 +53,7 @@ export interface Layout {
   readonly left: number
   readonly bands: readonly { readonly datacenter: string; readonly top: number; readonly height: number }[]
   /** Each node's bounding box, by node key. Ordered by datacenter, then column, then row. */
-  readonly boxes: ReadonlyMap<string, Box>
+  readonly boxes: ReadonlyMap<string, LayoutBox>
   /** Each edge's path, by edge key. */
   readonly routes: ReadonlyMap<string, EdgePath>
 }
@@ -75,13 +75,17 @@ interface Slot {
  * @param datacenters - the datacenter names, in top-to-bottom order
  * @param available - the width to fill; the result is wider if the columns do not fit
  */
-export function layOutTrafficGraph(graph: Graph, datacenters: readonly string[], available: number): Layout {
+export function layOutTrafficGraph(
+  graph: TrafficGraphData,
+  datacenters: readonly string[],
+  available: number,
+): TrafficGraphLayout {
   const pitch = MIN_BEND + LABEL_WIDTH + NODE_WIDTH
   const links = graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key }))
   const bandOfNode = new Map(graph.nodes.map(({ key, datacenter }) => [key, datacenter]))
   const visibleColumns = 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)
-  const byCalls = assignColumns([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, visibleColumns))
-  const columns = balanceColumns(byCalls, links, bandOfNode, visibleColumns)
+  const byCalls = assignGraphColumns([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, visibleColumns))
+  const columns = balanceGraphColumns(byCalls, links, bandOfNode, visibleColumns)
   const { slots, nodeSlots, chains } = slotsOf(graph, columns)
   const count = Math.max(0, ...columns.values()) + 1
   const bands = arrange(slots, datacenters, count)
@@ -95,7 +99,7 @@ export function layOutTrafficGraph(graph: Graph, datacenters: readonly string[],
   const leftOf = ({ column }: Slot) => PADDING + before + column * (NODE_WIDTH + bend + LABEL_WIDTH)
   const roomAfter = (column: number) => (column < 0 || column === count - 1 ? MIN_BEND / 2 + PADDING : bend)
 
-  const boxes = new Map<string, Box>()
+  const boxes = new Map<string, LayoutBox>()
   const routes = new Map<string, EdgePath>()
   const bandOf = (slot: Slot) => bands.findIndex(({ datacenter }) => datacenter === slot.datacenter)
   const inReadingOrder = [...nodeSlots].sort(
@@ -124,7 +128,7 @@ function newSlot(datacenter: string, column: number, height: number): Slot {
  * Creates a slot for each node and lane. Also lists the slots that each edge visits: the caller, a lane in each column
  * that the edge crosses, and the callee.
  */
-function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) {
+function slotsOf({ nodes, edges }: TrafficGraphData, columns: ReadonlyMap<string, number>) {
   const nodeSlots = new Map<GraphNode, Slot>()
   for (const node of nodes) {
     const rows = edges.filter(({ to }) => to === node).length
@@ -163,7 +167,7 @@ function slotsOf({ nodes, edges }: Graph, columns: ReadonlyMap<string, number>) 
 }
 
 /** Sets the vertical positions: each slot moves towards its neighbours, which removes most crossings. */
-function arrange(slots: readonly Slot[], order: readonly string[], count: number): Layout['bands'] {
+function arrange(slots: readonly Slot[], order: readonly string[], count: number): TrafficGraphLayout['bands'] {
   const byDatacenter = Map.groupBy(slots, ({ datacenter }) => datacenter)
   let top = 0
   const bands = [...new Set([...order, ...byDatacenter.keys()])].flatMap((datacenter) => {

@@ -4,7 +4,7 @@
 import { Fragment } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { nameWithoutNamespace } from '../intentions/namespaces.ts'
-import { HealthMark } from '../parts/health.tsx'
+import { HealthIcon } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import {
   errorRate,
@@ -16,11 +16,11 @@ import {
   sumTrafficStats,
   trafficHealth,
 } from '../parts/traffic-figures.ts'
-import type { TrafficFigures } from '../server/traffic.ts'
-import { type Call, formatCallLabel, severityRank, trafficSeverity, trafficVolume } from './calls.ts'
-import type { Graph, GraphEdge, GraphNode } from './graph.ts'
-import { ARROW_WIDTH, type Box, type EdgePath, LABEL_WIDTH, layOutTrafficGraph, ROW_HEIGHT } from './layout.ts'
-import { trafficUrl } from './links.ts'
+import type { TrafficStats } from '../server/traffic.ts'
+import { formatCallLabel, type ServicePairTraffic, severityRank, trafficSeverity, trafficVolume } from './calls.ts'
+import type { GraphEdge, GraphNode, TrafficGraphData } from './graph.ts'
+import { ARROW_WIDTH, type EdgePath, LABEL_WIDTH, type LayoutBox, layOutTrafficGraph, ROW_HEIGHT } from './layout.ts'
+import { trafficPageUrl } from './links.ts'
 
 /** Minimum zoom factor. A graph that is still too wide at this scale scrolls horizontally. */
 const MIN_ZOOM = 0.85
@@ -35,12 +35,12 @@ const MAX_CENTERED_HEIGHT = 400
 const BAND_TITLE_INSET = 5
 
 interface TrafficGraphProps {
-  readonly graph: Graph
+  readonly graph: TrafficGraphData
   readonly datacenters: readonly string[]
   /** Each service's total inbound traffic, keyed by `<datacenter>/<service>`. */
-  readonly totals: ReadonlyMap<string, TrafficFigures>
+  readonly totals: ReadonlyMap<string, TrafficStats>
   readonly focus: string
-  readonly onOpen: (call: Call) => void
+  readonly onOpen: (call: ServicePairTraffic) => void
 }
 
 export function TrafficGraph({ graph, datacenters, totals, focus, onOpen }: TrafficGraphProps) {
@@ -130,12 +130,12 @@ type Events = Readonly<Record<'onPointerEnter' | 'onPointerLeave' | 'onFocus' | 
   readonly 'data-lit': boolean
 }
 
-function styleOf({ left, top, width, height }: Box) {
+function styleOf({ left, top, width, height }: LayoutBox) {
   return { left: `${left}px`, top: `${top}px`, width: `${width}px`, height: `${height}px` }
 }
 
 /** A short label for the traffic's most severe problem, such as "3 denied"; empty if there is none. */
-function problemText(figures: TrafficFigures): string {
+function problemText(figures: TrafficStats): string {
   if (trafficSeverity(figures) === 'denied') return `${formatCompactNumber(figures.Denied)} denied`
   const share = errorRate(figures)
   return share ? `${percentText(share)} errors` : ''
@@ -143,8 +143,8 @@ function problemText(figures: TrafficFigures): string {
 
 interface NodeProps {
   readonly node: GraphNode
-  readonly box: Box
-  readonly total: TrafficFigures | undefined
+  readonly box: LayoutBox
+  readonly total: TrafficStats | undefined
   readonly isFocus: boolean
   readonly events: Events
 }
@@ -169,7 +169,7 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
     const count = new Set(troubled.map(({ to }) => to.key)).size
     const sum = sumTrafficStats(received.map(({ figures }) => figures))
     return (
-      <a {...common} class="node group" href={trafficUrl({ namespace: label, datacenter })}>
+      <a {...common} class="node group" href={trafficPageUrl({ namespace: label, datacenter })}>
         <bdi class="name">{label}</bdi>
         {where}
         <small>{pluralize(services.size, 'service')}</small>
@@ -184,10 +184,10 @@ function Node({ node, box, total, isFocus, events }: NodeProps) {
   const health = total === undefined ? 'passing' : trafficHealth(total)
   const latency = total === undefined || total.P95Ms === null ? '' : `p95 ${latencyText(total.P95Ms)}`
   return (
-    <a {...common} class="node" href={trafficUrl({ focus: end.key })} aria-current={isFocus ? 'true' : undefined}>
+    <a {...common} class="node" href={trafficPageUrl({ focus: end.key })} aria-current={isFocus ? 'true' : undefined}>
       <span>
         <bdi class="name">{nameWithoutNamespace(end.service, end.namespace)}</bdi>
-        {health !== 'passing' && <HealthMark health={health} />}
+        {health !== 'passing' && <HealthIcon health={health} />}
       </span>
       {where}
       <span>
@@ -203,7 +203,7 @@ interface EdgeLabelProps {
   readonly route: EdgePath
   readonly namesCaller: boolean
   readonly events: Events
-  readonly onOpen: (call: Call) => void
+  readonly onOpen: (call: ServicePairTraffic) => void
 }
 
 /**
@@ -238,7 +238,7 @@ function EdgeLabel({ edge, route: { x, y }, namesCaller, events, onOpen }: EdgeL
   }
   const focus = [from, to].find(({ isGroup }) => !isGroup)?.end.key
   return (
-    <a {...common} href={trafficUrl({ source: from.end.groupKey, destination: to.end.groupKey, focus })}>
+    <a {...common} href={trafficPageUrl({ source: from.end.groupKey, destination: to.end.groupKey, focus })}>
       {content}
     </a>
   )

@@ -4,17 +4,17 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { ANY_NAMESPACE, buildNamespaceFilter, useNamespaces } from '../intentions/namespaces.ts'
-import { countOfTotal, Notice, Page, QueryResult } from '../parts/parts.tsx'
-import { currentRoute, pathTo } from '../parts/router.ts'
-import { type ListFilter, NothingFound, Search, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { formatCountOfTotal, Notice, Page, QueryResultView } from '../parts/parts.tsx'
+import { currentRoute, pageUrl } from '../parts/router.ts'
+import { type ListFilter, NothingFound, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { formatTrafficStats, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
-import { type TrafficFigures, type TrafficSummary, useTraffic } from '../server/traffic.ts'
-import { CallDialog } from './call-dialog.tsx'
+import { type TrafficStats, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+import { CallDetailsDialog } from './call-dialog.tsx'
 import { CALL_SORT_OPTIONS, CallTable } from './call-table.tsx'
-import { type Call, type CallFilter, edgesToCalls, filterCalls } from './calls.ts'
-import { buildTrafficGraph, type Graph } from './graph.ts'
-import { trafficUrl } from './links.ts'
+import { type CallFilter, edgesToServicePairTraffic, filterCalls, type ServicePairTraffic } from './calls.ts'
+import { buildTrafficGraph, type TrafficGraphData } from './graph.ts'
+import { trafficPageUrl } from './links.ts'
 import { TrafficGraph } from './traffic-graph.tsx'
 
 const ONLY: ListFilter = {
@@ -35,29 +35,29 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
     (edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
     { infersUnlisted: true },
   )
-  const calls = useMemo(() => edgesToCalls(edges ?? [], namespaceOf), [edges, namespaceOf])
+  const calls = useMemo(() => edgesToServicePairTraffic(edges ?? [], namespaceOf), [edges, namespaceOf])
   const datacenters = useDatacenters()
   const { filter, choices } = filterOf(calls, datacenters)
   const isDenied = live.isPartial === true && calls.length === 0
   // Store the dialog's state at page level, so that the dialog stays open even if all calls age out of the time window
   // and the graph unmounts.
-  const [opened, setOpened] = useState<Call>()
+  const [opened, setOpened] = useState<ServicePairTraffic>()
   return (
     <Page title="Traffic" datacenter={datacenter}>
-      <Search label="Search by service" choices={choices} />
+      <SearchBar label="Search by service" choices={choices} />
       {!isDenied && <MissingTrafficBanner datacenters={live.value?.Datacenters ?? null} />}
-      <QueryResult
+      <QueryResultView
         live={live}
         needs="service:read"
         isEmpty={() => calls.length === 0}
         empty={<NoTraffic summary={live.value} />}
       >
         {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
-      </QueryResult>
+      </QueryResultView>
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <NonReportingServicesNotice datacenters={live.value?.Datacenters ?? null} />
       {opened !== undefined && (
-        <CallDialog
+        <CallDetailsDialog
           key={opened.key}
           datacenter={datacenter}
           call={calls.find(({ key }) => key === opened.key) ?? opened}
@@ -71,7 +71,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
 /**
  * Reads the filters from the URL. A selected namespace or datacenter stays in its dropdown even if it has no traffic.
  */
-function filterOf(calls: readonly Call[], datacenters: readonly string[]) {
+function filterOf(calls: readonly ServicePairTraffic[], datacenters: readonly string[]) {
   const parameter = (name: string) => currentRoute.value.query.get(name) ?? ''
   const namespace = parameter('namespace').replace(ANY_NAMESPACE, '')
   const datacenter = parameter('datacenter')
@@ -136,9 +136,9 @@ function NoTraffic({ summary }: { readonly summary: TrafficSummary | undefined }
 interface CallsProps {
   readonly datacenters: readonly string[]
   readonly summary: TrafficSummary
-  readonly calls: readonly Call[]
+  readonly calls: readonly ServicePairTraffic[]
   readonly filter: CallFilter
-  readonly onOpen: (call: Call) => void
+  readonly onOpen: (call: ServicePairTraffic) => void
 }
 
 function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
@@ -181,7 +181,7 @@ function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
           </section>
           <section class="traffic">
             <h2 id="calls" tabIndex={-1}>
-              {countOfTotal(selected.length, calls.length, 'edge')}
+              {formatCountOfTotal(selected.length, calls.length, 'edge')}
             </h2>
             <CallTable key={view} calls={selected} onOpen={onOpen} />
           </section>
@@ -191,7 +191,7 @@ function Calls({ datacenters, summary, calls, filter, onOpen }: CallsProps) {
   )
 }
 
-function captionOf({ nodes, edges, omitted }: Graph): string {
+function captionOf({ nodes, edges, omitted }: TrafficGraphData): string {
   const hint = nodes.some(({ isGroup }) => isGroup)
     ? 'Services are grouped by namespace: select a namespace to see its services.'
     : 'Select a service to see only its calls.'
@@ -209,8 +209,8 @@ function SkipToTable() {
 
 interface SelectionProps {
   readonly filter: CallFilter
-  readonly calls: readonly Call[]
-  readonly totals: ReadonlyMap<string, TrafficFigures>
+  readonly calls: readonly ServicePairTraffic[]
+  readonly totals: ReadonlyMap<string, TrafficStats>
 }
 
 /** Shows the filters that the user set by clicking in the graph, since the search bar does not show them. */
@@ -228,7 +228,7 @@ function Selection({ filter: { focus, source, destination }, calls, totals }: Se
         {service !== '' && (
           <>
             {' of '}
-            <a href={pathTo(datacenter, 'services', service)}>
+            <a href={pageUrl(datacenter, 'services', service)}>
               <bdi>{label}</bdi> in <bdi>{datacenter}</bdi>
             </a>
           </>
@@ -237,7 +237,7 @@ function Selection({ filter: { focus, source, destination }, calls, totals }: Se
         {destination !== '' && ` to ${group(destination)}`}
         {total !== undefined && <span class="soft"> · receives {formatTrafficStats(total)}</span>}
       </p>
-      <a href={trafficUrl()}>Show all services</a>
+      <a href={trafficPageUrl()}>Show all services</a>
     </div>
   )
 }

@@ -31,7 +31,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -205,7 +205,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -338,7 +338,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -643,7 +643,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -843,7 +843,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1036,7 +1036,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1156,7 +1156,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1352,7 +1352,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1450,7 +1450,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date
@@ -1692,7 +1692,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Synced")].status
         - name: Last Synced
           type: date
-          description: When it was last written there
+          description: When the config entry was last written to the primary datacenter
           jsonPath: .status.lastSyncedTime
         - name: Age
           type: date

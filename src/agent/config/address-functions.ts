@@ -4,22 +4,22 @@
  * Source: the public documentation of go-sockaddr's templates, the syntax that Consul accepts in address settings.
  */
 import { compileRegex, RegexCompileError } from '#codec'
-import type { Machine, MachineAddress } from './files.ts'
+import type { HostEnvironment, HostInterfaceAddress } from './files.ts'
 import {
   containingNetwork,
   formatIpNumber,
   type IpNetwork,
-  isForwardable,
+  isForwardableAddress,
   isInNetwork,
   isSpecialPurposeAddress,
-  lastAddressOf,
+  lastAddressInNetwork,
+  NETWORKS_BY_RFC,
   parseIpToNumber,
   parseNetwork,
-  RFC_NETWORKS,
 } from './ip-networks.ts'
 
 /** A host address with its network. */
-interface NetworkAddress extends MachineAddress {
+interface NetworkAddress extends HostInterfaceAddress {
   /** Whether the address belongs to the interface that has the default route. */
   readonly isDefault: boolean
   /** The interface's Linux flag bits, as listed in `IFF`. */
@@ -28,18 +28,22 @@ interface NetworkAddress extends MachineAddress {
 }
 
 /** A value passed between the functions of a pipeline. */
-export type TemplateValue = string | number | readonly NetworkAddress[]
+export type AddressTemplateValue = string | number | readonly NetworkAddress[]
 
 /** Thrown by template functions. `expandAddressTemplates()` adds the template to the message. */
-export class TemplateProblem extends Error {}
+export class AddressTemplateError extends Error {}
 
-type AddressFunction = (machine: Machine, args: readonly TemplateValue[]) => TemplateValue
+type AddressFunction = (machine: HostEnvironment, args: readonly AddressTemplateValue[]) => AddressTemplateValue
 
-/** Calls a template function. @throws TemplateProblem if the function is unknown or its arguments are invalid */
-export function callTemplateFunction(name: string, machine: Machine, args: readonly TemplateValue[]): TemplateValue {
+/** Calls a template function. @throws AddressTemplateError if the function is unknown or its arguments are invalid */
+export function callTemplateFunction(
+  name: string,
+  machine: HostEnvironment,
+  args: readonly AddressTemplateValue[],
+): AddressTemplateValue {
   const called = Object.hasOwn(FUNCTIONS, name) ? FUNCTIONS[name] : undefined
   if (!called) {
-    throw new TemplateProblem(`unknown function "${name}" (supported: ${Object.keys(FUNCTIONS).join(', ')})`)
+    throw new AddressTemplateError(`unknown function "${name}" (supported: ${Object.keys(FUNCTIONS).join(', ')})`)
   }
   return called(machine, args)
 }
@@ -80,9 +84,9 @@ const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
   join: filter(2, (entries, selector, separator) => entries.map((entry) => attribute(entry, selector)).join(separator)),
 }
 
-function source(make: (entries: readonly NetworkAddress[]) => TemplateValue): AddressFunction {
+function source(make: (entries: readonly NetworkAddress[]) => AddressTemplateValue): AddressFunction {
   return (machine, args) => {
-    if (args.length > 0) throw new TemplateProblem('an address lookup function takes no arguments')
+    if (args.length > 0) throw new AddressTemplateError('an address lookup function takes no arguments')
     return make(entriesOf(machine))
   }
 }
@@ -90,13 +94,13 @@ function source(make: (entries: readonly NetworkAddress[]) => TemplateValue): Ad
 /** Defines a function whose last argument, usually piped in, is a list of addresses. */
 function filter(
   count: 1 | 2,
-  make: (entries: readonly NetworkAddress[], first: string, second: string) => TemplateValue,
+  make: (entries: readonly NetworkAddress[], first: string, second: string) => AddressTemplateValue,
 ): AddressFunction {
   return (_machine, args) => {
     const entries = args[count]
     const words = args.slice(0, count)
     if (args.length !== count + 1 || !Array.isArray(entries) || words.some((word) => typeof word === 'object')) {
-      throw new TemplateProblem(
+      throw new AddressTemplateError(
         `a filter takes ${count === 1 ? 'one argument' : 'two arguments'} and a list of addresses`,
       )
     }
@@ -104,7 +108,7 @@ function filter(
   }
 }
 
-function entriesOf(machine: Machine): readonly NetworkAddress[] {
+function entriesOf(machine: HostEnvironment): readonly NetworkAddress[] {
   const routed = machine.defaultInterface?.()
   return machine.addresses().flatMap((each) => {
     const ip = parseIpToNumber(each.address)
@@ -119,7 +123,7 @@ function entriesOf(machine: Machine): readonly NetworkAddress[] {
 /** Returns the forwardable addresses of the interface with the default route. */
 function defaultRouteAddresses(entries: readonly NetworkAddress[]): readonly NetworkAddress[] {
   return sorted(
-    entries.filter(({ isDefault, address }) => isDefault && isForwardable(address)),
+    entries.filter(({ isDefault, address }) => isDefault && isForwardableAddress(address)),
     'type,size',
   )
 }
@@ -129,18 +133,22 @@ function firstMatchingAddress(entries: readonly NetworkAddress[], fits: (address
 }
 
 function all(entries: readonly NetworkAddress[], fits: (address: string) => boolean): string {
-  return joined(sorted(entries, 'type,size').filter(({ address }) => isForwardable(address) && fits(address)))
+  return joined(sorted(entries, 'type,size').filter(({ address }) => isForwardableAddress(address) && fits(address)))
 }
 
 const joined = (entries: readonly NetworkAddress[]) => entries.map(({ address }) => address).join(' ')
 
-function onInterface(machine: Machine, [name, ...more]: readonly TemplateValue[]): readonly NetworkAddress[] {
-  if (typeof name !== 'string' || more.length > 0) throw new TemplateProblem('the function takes one interface name')
+function onInterface(
+  machine: HostEnvironment,
+  [name, ...more]: readonly AddressTemplateValue[],
+): readonly NetworkAddress[] {
+  if (typeof name !== 'string' || more.length > 0)
+    throw new AddressTemplateError('the function takes one interface name')
   const entries = entriesOf(machine)
   const named = entries.filter((entry) => entry.name === name)
   const fits = regex(name)
   const found = sorted(named.length > 0 ? named : entries.filter((entry) => fits(entry.name)), 'type,size')
-  const forwardable = found.filter(({ address }) => isForwardable(address))
+  const forwardable = found.filter(({ address }) => isForwardableAddress(address))
   return forwardable.length > 0 ? forwardable : found
 }
 
@@ -165,7 +173,8 @@ function sorted(entries: readonly NetworkAddress[], selectors: string): readonly
   const orders = selectors.split(',').map((selector) => {
     const name = selector.trim().replace(/^[+-]/, '')
     const order = Object.hasOwn(ORDERS, name) ? ORDERS[name] : undefined
-    if (!order) throw new TemplateProblem(`unknown sort key "${name}" (supported: ${Object.keys(ORDERS).join(', ')})`)
+    if (!order)
+      throw new AddressTemplateError(`unknown sort key "${name}" (supported: ${Object.keys(ORDERS).join(', ')})`)
     const sign = selector.trim().startsWith('-') ? -1 : 1
     return (left: NetworkAddress, right: NetworkAddress) => sign * order(left, right)
   })
@@ -211,7 +220,7 @@ function matcher(selector: string, value: string): (entry: NetworkAddress) => bo
     case 'type':
       return ({ network }) => values.some((type) => ['ip', typeOf(network)].includes(type.toLowerCase()))
     default:
-      throw new TemplateProblem(
+      throw new AddressTemplateError(
         `unknown selector "${selector}" (supported: address, flag, name, network, port, rfc, size, type)`,
       )
   }
@@ -222,20 +231,20 @@ function regex(pattern: string): (text: string) => boolean {
     return compileRegex(pattern)
   } catch (thrown) {
     if (!(thrown instanceof RegexCompileError)) throw thrown
-    throw new TemplateProblem(`"${pattern}" is not a valid regular expression: ${thrown.message}`)
+    throw new AddressTemplateError(`"${pattern}" is not a valid regular expression: ${thrown.message}`)
   }
 }
 
 function networkFrom(text: string): IpNetwork {
   const network = parseNetwork(text)
-  if (!network) throw new TemplateProblem(`"${text}" is not a network such as 10.0.0.0/8`)
+  if (!network) throw new AddressTemplateError(`"${text}" is not a network such as 10.0.0.0/8`)
   return network
 }
 
 function rfcNetworks(rfc: string): readonly IpNetwork[] {
-  const found = Object.hasOwn(RFC_NETWORKS, rfc) ? RFC_NETWORKS[rfc] : undefined
+  const found = Object.hasOwn(NETWORKS_BY_RFC, rfc) ? NETWORKS_BY_RFC[rfc] : undefined
   if (!found) {
-    throw new TemplateProblem(`unknown RFC "${rfc}" (supported: ${Object.keys(RFC_NETWORKS).join(', ')})`)
+    throw new AddressTemplateError(`unknown RFC "${rfc}" (supported: ${Object.keys(NETWORKS_BY_RFC).join(', ')})`)
   }
   return found
 }
@@ -258,7 +267,7 @@ const FLAGS: Readonly<Record<string, (entry: NetworkAddress) => boolean>> = {
   broadcast: ({ flags }) => (flags & IFF.broadcast) !== 0,
   multicast: ({ flags }) => (flags & IFF.multicast) !== 0,
   'point-to-point': ({ flags }) => (flags & IFF.pointToPoint) !== 0,
-  forwardable: ({ address }) => isForwardable(address),
+  forwardable: ({ address }) => isForwardableAddress(address),
   'global unicast': ({ address, internal }) => !internal && !within(address, [...MULTICAST, ...LINK_LOCAL]),
   'link-local unicast': ({ address }) => within(address, LINK_LOCAL),
   'link-local multicast': ({ address }) => within(address, ['224.0.0.0/24', 'ff02::/16'].map(networkFrom)),
@@ -268,13 +277,13 @@ const FLAGS: Readonly<Record<string, (entry: NetworkAddress) => boolean>> = {
 
 function hasFlag(entry: NetworkAddress, flag: string): boolean {
   const test = Object.hasOwn(FLAGS, flag) ? FLAGS[flag] : undefined
-  if (!test) throw new TemplateProblem(`unknown flag "${flag}" (supported: ${Object.keys(FLAGS).join(', ')})`)
+  if (!test) throw new AddressTemplateError(`unknown flag "${flag}" (supported: ${Object.keys(FLAGS).join(', ')})`)
   return test(entry)
 }
 
 const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = {
   address: ({ address }) => address,
-  broadcast: ({ network }) => (network.bits === 32 ? textOf(lastAddressOf(network), network) : ''),
+  broadcast: ({ network }) => (network.bits === 32 ? textOf(lastAddressInNetwork(network), network) : ''),
   first_usable: ({ network }) => textOf(network.first + (hasReservedEnds(network) ? 1n : 0n), network),
   flags: (entry) =>
     Object.entries(FLAGS)
@@ -282,7 +291,7 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
       .map(([name]) => name)
       .join('|'),
   host: ({ address }) => address,
-  last_usable: ({ network }) => textOf(lastAddressOf(network) - (hasReservedEnds(network) ? 1n : 0n), network),
+  last_usable: ({ network }) => textOf(lastAddressInNetwork(network) - (hasReservedEnds(network) ? 1n : 0n), network),
   mask_bits: ({ network }) => String(network.prefixBits),
   name: ({ name }) => name,
   netmask: ({ network }) => textOf(((1n << BigInt(network.prefixBits)) - 1n) << hostBits(network), network),
@@ -302,13 +311,13 @@ const textOf = (value: bigint, { bits }: IpNetwork) => formatIpNumber(value, bit
 function attribute(entry: NetworkAddress, name: string): string {
   const read = Object.hasOwn(ATTRIBUTES, name.toLowerCase()) ? ATTRIBUTES[name.toLowerCase()] : undefined
   if (!read) {
-    throw new TemplateProblem(`unknown attribute "${name}" (supported: ${Object.keys(ATTRIBUTES).join(', ')})`)
+    throw new AddressTemplateError(`unknown attribute "${name}" (supported: ${Object.keys(ATTRIBUTES).join(', ')})`)
   }
   return read(entry)
 }
 
 function parseInteger(text: string): number {
-  if (!/^-?\d{1,9}$/.test(text)) throw new TemplateProblem(`"${text}" is not an integer`)
+  if (!/^-?\d{1,9}$/.test(text)) throw new AddressTemplateError(`"${text}" is not an integer`)
   return Number(text)
 }
 
@@ -321,21 +330,21 @@ function applyMath(entry: NetworkAddress, selector: string, operation: string): 
   if (selector === 'mask') {
     const prefixBits = parseInteger(operation)
     if (prefixBits < 0 || prefixBits > network.bits)
-      throw new TemplateProblem(`a mask of ${operation} bits is out of range`)
+      throw new AddressTemplateError(`a mask of ${operation} bits is out of range`)
     const changed = containingNetwork(numberOf(entry.address), network.bits, prefixBits)
     return { ...entry, address: textOf(changed.first, network), network: changed }
   }
   if (!/^[+-]\d{1,39}$/.test(operation))
-    throw new TemplateProblem(`"${operation}" is not an offset such as "+5" or "-5"`)
+    throw new AddressTemplateError(`"${operation}" is not an offset such as "+5" or "-5"`)
   const offset = BigInt(operation.replace('+', ''))
   if (selector !== 'address' && selector !== 'network') {
-    throw new TemplateProblem(`unknown math selector "${selector}" (supported: address, network, mask)`)
+    throw new AddressTemplateError(`unknown math selector "${selector}" (supported: address, network, mask)`)
   }
   const from =
-    selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastAddressOf(network) + 1n : network.first
+    selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastAddressInNetwork(network) + 1n : network.first
   const address = formatIpNumber(from + offset, network.bits)
   if (address === undefined || (selector === 'network' && !isInNetwork(address, network))) {
-    throw new TemplateProblem(`offset "${operation}" from ${entry.address} is out of range`)
+    throw new AddressTemplateError(`offset "${operation}" from ${entry.address} is out of range`)
   }
   const { value } = parseIpToNumber(address) ?? { value: 0n }
   return { ...entry, address, network: containingNetwork(value, network.bits, network.prefixBits) }

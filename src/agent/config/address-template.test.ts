@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { expandAddressTemplates, MAX_TEMPLATE_CHARACTERS } from './address-template.ts'
-import type { Machine } from './files.ts'
+import type { HostEnvironment } from './files.ts'
 
 const entry = (name: string, cidr: string) => {
   const address = cidr.split('/')[0] ?? ''
   return { name, address, cidr, family: address.includes(':') ? 'IPv6' : 'IPv4', internal: name === 'lo' } as const
 }
-const machine: Machine = {
+const machine: HostEnvironment = {
   hostname: () => 'n',
   addresses: () => [
     entry('lo', '127.0.0.1/8'),

@@ -5,8 +5,8 @@
  * The grammar is the subset of Go's text/template that the go-sockaddr documentation uses: pipelines, parentheses,
  * quoted and raw strings, and integers. The functions are in address-functions.ts. No I/O.
  */
-import { callTemplateFunction, TemplateProblem, type TemplateValue } from './address-functions.ts'
-import type { Machine } from './files.ts'
+import { AddressTemplateError, type AddressTemplateValue, callTemplateFunction } from './address-functions.ts'
+import type { HostEnvironment } from './files.ts'
 
 /** Maximum template length, in characters. */
 export const MAX_TEMPLATE_CHARACTERS = 4096
@@ -16,16 +16,16 @@ const MAX_TEMPLATE_DEPTH = 20
 /** Expands every `{{ … }}` in the text. Returns the result or an error description. */
 export function expandAddressTemplates(
   text: string,
-  machine: Machine,
+  machine: HostEnvironment,
 ): { readonly text: string } | { readonly problem: string } {
   if (!text.includes('{{')) return { text }
   try {
     if (text.length > MAX_TEMPLATE_CHARACTERS) {
-      throw new TemplateProblem(`the template is longer than ${MAX_TEMPLATE_CHARACTERS} characters`)
+      throw new AddressTemplateError(`the template is longer than ${MAX_TEMPLATE_CHARACTERS} characters`)
     }
     return { text: new TemplateReader(text, machine).read() }
   } catch (thrown) {
-    if (!(thrown instanceof TemplateProblem)) throw thrown
+    if (!(thrown instanceof AddressTemplateError)) throw thrown
     return { problem: `"${text.trim().slice(0, 200)}" cannot be evaluated: ${thrown.message}` }
   }
 }
@@ -39,12 +39,12 @@ type Token =
 
 class TemplateReader {
   readonly #text: string
-  readonly #machine: Machine
+  readonly #machine: HostEnvironment
   #at = 0
   #depth = 0
   #token: Token = { type: 'end' }
 
-  constructor(text: string, machine: Machine) {
+  constructor(text: string, machine: HostEnvironment) {
     this.#text = text
     this.#machine = machine
   }
@@ -60,9 +60,9 @@ class TemplateReader {
       this.#at = open + (trims ? 3 : 2)
       this.#advance()
       const value = this.#pipeline()
-      if (this.#token.type !== 'end') throw new TemplateProblem('unexpected ")"')
+      if (this.#token.type !== 'end') throw new AddressTemplateError('unexpected ")"')
       if (typeof value === 'object')
-        throw new TemplateProblem(
+        throw new AddressTemplateError(
           'the result is a list of addresses; select an attribute, for example | attr "address"',
         )
       out += String(value)
@@ -70,7 +70,7 @@ class TemplateReader {
   }
 
   /** Evaluates commands joined by `|`. Each command receives the previous result as its last argument. */
-  #pipeline(): TemplateValue {
+  #pipeline(): AddressTemplateValue {
     let value = this.#command()
     while (this.#token.type === '|') {
       this.#advance()
@@ -79,21 +79,21 @@ class TemplateReader {
     return value
   }
 
-  #command(piped?: TemplateValue): TemplateValue {
+  #command(piped?: AddressTemplateValue): AddressTemplateValue {
     const { name, args } = this.#words()
-    if (name === undefined && args.length === 0) throw new TemplateProblem('expected a function')
+    if (name === undefined && args.length === 0) throw new AddressTemplateError('expected a function')
     const all = piped === undefined ? args : [...args, piped]
     if (name !== undefined) return callTemplateFunction(name, this.#machine, all)
     const [only, ...more] = all
-    if (only === undefined || more.length > 0) throw new TemplateProblem('expected a function')
+    if (only === undefined || more.length > 0) throw new AddressTemplateError('expected a function')
     return only
   }
 
   /** Parses a function name with its arguments, or a single value. */
-  #words(): { readonly name: string | undefined; readonly args: readonly TemplateValue[] } {
+  #words(): { readonly name: string | undefined; readonly args: readonly AddressTemplateValue[] } {
     const begin = this.#token
     if (begin.type === 'name') this.#advance()
-    const args: TemplateValue[] = []
+    const args: AddressTemplateValue[] = []
     for (;;) {
       const token = this.#token
       if (token.type === 'value') args.push(token.value)
@@ -104,11 +104,11 @@ class TemplateReader {
     }
   }
 
-  #nested(): TemplateValue {
-    if (++this.#depth > MAX_TEMPLATE_DEPTH) throw new TemplateProblem('parentheses are nested too deeply')
+  #nested(): AddressTemplateValue {
+    if (++this.#depth > MAX_TEMPLATE_DEPTH) throw new AddressTemplateError('parentheses are nested too deeply')
     this.#advance()
     const value = this.#pipeline()
-    if (this.#token.type !== ')') throw new TemplateProblem('missing ")"')
+    if (this.#token.type !== ')') throw new AddressTemplateError('missing ")"')
     this.#depth--
     return value
   }
@@ -118,7 +118,7 @@ class TemplateReader {
     const match = TOKEN.exec(this.#text)
     if (!match) {
       const rest = this.#text.slice(this.#at).trim()
-      throw new TemplateProblem(rest === '' ? 'missing "}}"' : `unexpected "${rest.slice(0, 20)}"`)
+      throw new AddressTemplateError(rest === '' ? 'missing "}}"' : `unexpected "${rest.slice(0, 20)}"`)
     }
     this.#at = TOKEN.lastIndex
     const [, end, sign, name, number, quoted, raw] = match
@@ -141,7 +141,7 @@ function unquoted(text: string): string {
   try {
     return String(JSON.parse(text))
   } catch {
-    throw new TemplateProblem(
+    throw new AddressTemplateError(
       `${text} contains an unknown escape sequence; use a raw string (\`…\`) for a literal "\\"`,
     )
   }

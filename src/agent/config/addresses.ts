@@ -3,21 +3,21 @@
  */
 import { isIP } from 'node:net'
 import { expandAddressTemplates } from './address-template.ts'
-import type { Machine } from './files.ts'
+import type { HostEnvironment } from './files.ts'
 import { isInNetwork, isSpecialPurposeAddress, parseNetwork } from './ip-networks.ts'
 
 /** The resolved addresses, or an error description. */
 export type ResolvedAddresses = { readonly addresses: readonly string[] } | { readonly problem: string }
 
 /** Prefix of a Unix socket address. */
-export const UNIX_PREFIX = 'unix://'
+export const UNIX_SOCKET_PREFIX = 'unix://'
 
 /**
  * Resolves a space-separated list of addresses.
  *
  * @param sockets - whether `unix:///path` is allowed
  */
-export function resolveAddresses(text: string, machine: Machine, sockets = false): ResolvedAddresses {
+export function resolveAddresses(text: string, machine: HostEnvironment, sockets = false): ResolvedAddresses {
   const expanded = expandAddressTemplates(text, machine)
   if ('problem' in expanded) return expanded
   const words = expanded.text.split(/\s+/).filter((word) => word !== '')
@@ -25,7 +25,7 @@ export function resolveAddresses(text: string, machine: Machine, sockets = false
   const addresses: string[] = []
   for (const word of words) {
     const bare = /^\[(.*)\]$/.exec(word)?.[1] ?? word
-    const isSocket = sockets && word.startsWith(`${UNIX_PREFIX}/`)
+    const isSocket = sockets && word.startsWith(`${UNIX_SOCKET_PREFIX}/`)
     if (!isSocket && isIP(bare) === 0) return { problem: `expected ${expected(sockets)}, got "${word}"` }
     addresses.push(isSocket ? word : bare)
   }
@@ -39,7 +39,7 @@ function expected(sockets: boolean): string {
 /** Resolves a setting that takes exactly one address. */
 export function resolveAddress(
   text: string,
-  machine: Machine,
+  machine: HostEnvironment,
 ): { readonly address: string } | { readonly problem: string } {
   const resolved = resolveAddresses(text, machine)
   if ('problem' in resolved) return resolved
@@ -53,7 +53,7 @@ export function resolveAddress(
  * first private IPv4 address. For `::`, chooses the first public IPv6 address, or else a private IPv6 address. The
  * fallback is loopback.
  */
-export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
+export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: HostEnvironment): string {
   const reachable = machine.addresses().filter(({ internal, address }) => !internal && !isLinkLocal(address))
   const ipv4 = reachable.find(({ family, address }) => family === 'IPv4' && isPrivate(address))?.address
   if (bindAddress === '0.0.0.0') return ipv4 ?? '127.0.0.1'
@@ -75,7 +75,7 @@ const isPrivate = within('10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.6
  * because it uses no port.
  */
 export function addressesOverlap(left: string, right: string): boolean {
-  if (left.startsWith(UNIX_PREFIX) || right.startsWith(UNIX_PREFIX)) return false
+  if (left.startsWith(UNIX_SOCKET_PREFIX) || right.startsWith(UNIX_SOCKET_PREFIX)) return false
   const all = (address: string) => address === '0.0.0.0' || address === '::'
   return left === right || all(left) || all(right)
 }

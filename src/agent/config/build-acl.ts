@@ -2,11 +2,11 @@
  * Builds the ACL configuration from the merged configuration tree. A key in the `acl` section takes precedence over its
  * legacy equivalent.
  */
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { AclConfig } from './runtime.ts'
 
 /** Builds the ACL settings, falling back to Consul's legacy keys if the current keys are unset. */
-export function buildAcl(reader: TreeReader): AclConfig {
+export function buildAclConfig(reader: ConfigTreeReader): AclConfig {
   const named = (key: string, old: string) => (!reader.has(`acl.${key}`) && reader.has(old) ? old : `acl.${key}`)
   const intentionPolicy = reader.string('default_intention_policy')
   return {
@@ -39,7 +39,7 @@ const OLD_TOKENS = [
   ['default', 'acl_token'],
 ] as const
 
-function tokensOf(reader: TreeReader): Readonly<Record<string, string>> {
+function tokensOf(reader: ConfigTreeReader): Readonly<Record<string, string>> {
   const { master: _old, agent_master: _older, ...tokens } = reader.stringMap('acl.tokens')
   for (const [name, old] of OLD_TOKENS) tokens[name] ||= reader.text(old)
   return Object.fromEntries(Object.entries(tokens).filter(([, token]) => token !== ''))

@@ -3,7 +3,7 @@
  */
 import { join } from 'node:path'
 import { type BackupSettings, isValidAgePublicKey } from '#backup'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { AuditLogConfig } from './runtime.ts'
 
 const MIN_INTERVAL_MS = 1000
@@ -12,7 +12,7 @@ const MAX_RECIPIENTS = 16
 const S3_KEYS = ['region', 'prefix', 'credentials_file'].map((key) => `backup.s3.${key}`)
 
 /** Builds the settings for scheduled backups. Returns undefined if backups are disabled. */
-export function buildBackupSettings(reader: TreeReader): BackupSettings | undefined {
+export function buildBackupSettings(reader: ConfigTreeReader): BackupSettings | undefined {
   const recipients = reader.strings('backup.recipients')
   if (recipients.length === 0) return undefined
   const bucketUrl = reader.text('backup.s3.bucket_url').replace(/\/+$/, '')
@@ -33,7 +33,7 @@ export function buildBackupSettings(reader: TreeReader): BackupSettings | undefi
 }
 
 /** Builds the audit log settings. Returns undefined if the audit log is disabled. */
-export function buildAuditLogConfig(reader: TreeReader): AuditLogConfig | undefined {
+export function buildAuditLogConfig(reader: ConfigTreeReader): AuditLogConfig | undefined {
   if (!reader.bool('audit_log.enabled')) return undefined
   const dataDir = reader.text('data_dir')
   return {
@@ -50,7 +50,7 @@ export function buildAuditLogConfig(reader: TreeReader): AuditLogConfig | undefi
  * Validates the backup and audit log settings, and calls `problem` for each error. The messages never quote a recipient
  * key or a URL, because these values could contain a secret.
  */
-export function validateBackupSettings(reader: TreeReader, problem: (key: string, reason: string) => void): void {
+export function validateBackupSettings(reader: ConfigTreeReader, problem: (key: string, reason: string) => void): void {
   for (const key of ['audit_log.rotate_bytes', 'audit_log.rotate_max_files']) {
     if (reader.number(key) < 0) problem(key, 'it must not be negative')
   }

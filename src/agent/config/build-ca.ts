@@ -2,11 +2,11 @@
  * Builds the initial mesh CA configuration of a federation from `connect.ca_provider` and `connect.ca_config`. Once the
  * CA exists, use `connect ca set-config` to change the CA configuration.
  */
-import { messageOf } from '#base'
-import { checkConfiguration, DEFAULT_CONFIGURATION } from '#ca'
+import { errorMessageOf } from '#base'
+import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from '#ca'
 import { CAConfiguration } from '#codec'
 import { type ConfigProblems, configError } from './errors.ts'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
 /**
@@ -23,7 +23,7 @@ const CLUSTER_ID = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/i
  * Returns `cluster_id` from `connect.ca_config`. The cluster ID determines the trust domain of a new federation. If the
  * result is empty, a random ID is used.
  */
-export function buildClusterId(reader: TreeReader, problems: ConfigProblems): string {
+export function readConfiguredClusterId(reader: ConfigTreeReader, problems: ConfigProblems): string {
   const [, given = ''] = Object.entries(reader.get('connect.ca_config') ?? {}).find(([name]) => isClusterId(name)) ?? []
   if (given === '' || (typeof given === 'string' && CLUSTER_ID.test(given))) return given
   const [key, problem] = ['connect.ca_config', '"cluster_id" may contain only letters, digits and hyphens']
@@ -35,7 +35,10 @@ export function buildClusterId(reader: TreeReader, problems: ConfigProblems): st
  * Returns the paths in `connect.ca_cert_file` and `connect.ca_key_file`. The files are not read here: they can change
  * at run time, so the mesh CA reads them itself.
  */
-export function buildCaFiles(reader: TreeReader, problems: ConfigProblems): RuntimeConfig['connect']['caFiles'] {
+export function buildCaFilePaths(
+  reader: ConfigTreeReader,
+  problems: ConfigProblems,
+): RuntimeConfig['connect']['caFiles'] {
   const [certFile, keyFile] = [reader.text('connect.ca_cert_file'), reader.text('connect.ca_key_file')]
   if (certFile === '' && keyFile === '') return undefined
   const key = certFile === '' ? 'connect.ca_key_file' : 'connect.ca_cert_file'
@@ -50,11 +53,11 @@ export function buildCaFiles(reader: TreeReader, problems: ConfigProblems): Runt
 }
 
 /** Builds the initial CA configuration. Errors are added to `problems`. */
-export function buildCaConfig(reader: TreeReader, problems: ConfigProblems): CAConfiguration {
+export function buildCaConfig(reader: ConfigTreeReader, problems: ConfigProblems): CAConfiguration {
   const provider = reader.text('connect.ca_provider')
   const given = reader.get('connect.ca_config')
   const key =
-    reader.has('connect.ca_provider') && provider !== DEFAULT_CONFIGURATION.Provider ? 'ca_provider' : 'ca_config'
+    reader.has('connect.ca_provider') && provider !== DEFAULT_CA_CONFIGURATION.Provider ? 'ca_provider' : 'ca_config'
   const path = `connect.${key}`
   const refuse = (problem: string) =>
     problems.add(configError('CONFIG_INVALID_VALUE', { key: path, place: reader.place(path), problem }))
@@ -66,9 +69,9 @@ export function buildCaConfig(reader: TreeReader, problems: ConfigProblems): CAC
   }
   const configuration = CAConfiguration.of({ Provider: provider, Config: config })
   try {
-    checkConfiguration(configuration)
+    validateCAConfiguration(configuration)
   } catch (error) {
-    refuse(messageOf(error))
+    refuse(errorMessageOf(error))
   }
   return configuration
 }

@@ -4,8 +4,8 @@
 import { expandAddressTemplates } from './address-template.ts'
 import { addressesOverlap, defaultAdvertiseAddress, resolveAddress, resolveAddresses } from './addresses.ts'
 import { type ConfigProblems, configError } from './errors.ts'
-import type { Machine } from './files.ts'
-import { durationMs, type TreeReader } from './read.ts'
+import type { HostEnvironment } from './files.ts'
+import { type ConfigTreeReader, durationStringToMs } from './read.ts'
 import type {
   DnsConfig,
   GossipConfig,
@@ -43,7 +43,7 @@ export interface ResolvedPorts {
 }
 
 /** Builds the port numbers. Invalid values are added to `problems`. */
-export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigProblems): ResolvedPorts {
+export function buildPortsConfig(reader: ConfigTreeReader, dev: boolean, problems: ConfigProblems): ResolvedPorts {
   const port = (name: PortName) => {
     const path = `ports.${PORT_KEYS[name]}`
     const value = reader.number(path)
@@ -81,7 +81,7 @@ export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigPro
 export function checkPortConflicts(
   ports: PortsConfig,
   listen: ListenAddresses,
-  reader: TreeReader,
+  reader: ConfigTreeReader,
   problems: ConfigProblems,
 ): void {
   for (const [index, right] of PORT_NAMES.entries()) {
@@ -99,7 +99,7 @@ export function checkPortConflicts(
 }
 
 /** A server's bind, listen and advertise addresses. */
-export interface Addresses {
+export interface AgentAddresses {
   readonly bindAddress: string
   readonly advertiseAddress: string
   readonly advertiseAddressWan: string
@@ -107,7 +107,11 @@ export interface Addresses {
 }
 
 /** Builds the addresses, expanding templates on this host. Invalid values are added to `problems`. */
-export function buildAddresses(reader: TreeReader, machine: Machine, problems: ConfigProblems): Addresses {
+export function buildAddresses(
+  reader: ConfigTreeReader,
+  machine: HostEnvironment,
+  problems: ConfigProblems,
+): AgentAddresses {
   const one = (path: string, otherwise = ''): string => {
     const text = reader.text(path)
     if (text === '') return otherwise
@@ -150,17 +154,17 @@ export function buildAddresses(reader: TreeReader, machine: Machine, problems: C
 }
 
 /** Returns the provider of a cloud auto-join entry, or undefined for a plain address. */
-export function cloudProviderOf(entry: string): string | undefined {
+export function parseAutoJoinProvider(entry: string): string | undefined {
   return /(?:^|\s)provider="?([\w-]*)/.exec(entry)?.[1]
 }
 
 /** Builds a list of join addresses. A template may expand to several addresses. Cloud auto-join entries are skipped. */
 export function buildJoinAddresses(
   key: string,
-  { reader, machine, problems }: { reader: TreeReader; machine: Machine; problems: ConfigProblems },
+  { reader, machine, problems }: { reader: ConfigTreeReader; machine: HostEnvironment; problems: ConfigProblems },
 ): readonly string[] {
   return reader.strings(key).flatMap((entry) => {
-    if (cloudProviderOf(entry) !== undefined) return []
+    if (parseAutoJoinProvider(entry) !== undefined) return []
     const expanded = expandAddressTemplates(entry, machine)
     // Split on whitespace only if the entry contained a template.
     if ('text' in expanded) return expanded.text === entry ? [entry] : expanded.text.split(/\s+/).filter(Boolean)
@@ -171,7 +175,7 @@ export function buildJoinAddresses(
 }
 
 /** Builds the owner and permissions of the HTTP API's Unix sockets. Errors are added to `problems`. */
-export function buildUnixSockets(reader: TreeReader, problems: ConfigProblems): UnixSocketsConfig {
+export function buildUnixSocketsConfig(reader: ConfigTreeReader, problems: ConfigProblems): UnixSocketsConfig {
   const number = (path: string, digits: RegExp, wanted: string, base: 8 | 10): number | undefined => {
     const text = reader.text(path)
     if (text === '' || digits.test(text)) return text === '' ? undefined : Number.parseInt(text, base)
@@ -186,7 +190,7 @@ export function buildUnixSockets(reader: TreeReader, problems: ConfigProblems): 
   }
 }
 
-export function buildGossip(reader: TreeReader, pool: 'gossip_lan' | 'gossip_wan'): GossipConfig {
+export function buildGossipConfig(reader: ConfigTreeReader, pool: 'gossip_lan' | 'gossip_wan'): GossipConfig {
   return {
     gossipIntervalMs: reader.durationMs(`${pool}.gossip_interval`),
     gossipNodes: reader.number(`${pool}.gossip_nodes`),
@@ -197,11 +201,11 @@ export function buildGossip(reader: TreeReader, pool: 'gossip_lan' | 'gossip_wan
   }
 }
 
-export function buildDns(reader: TreeReader): DnsConfig {
+export function buildDnsConfig(reader: ConfigTreeReader): DnsConfig {
   const ttls = Object.entries(reader.stringMap('dns_config.service_ttl'))
   return {
     nodeTtlMs: reader.durationMs('dns_config.node_ttl'),
-    serviceTtlMs: Object.fromEntries(ttls.map(([service, ttl]) => [service, durationMs(ttl)])),
+    serviceTtlMs: Object.fromEntries(ttls.map(([service, ttl]) => [service, durationStringToMs(ttl)])),
     onlyPassing: reader.bool('dns_config.only_passing'),
     udpAnswerLimit: reader.number('dns_config.udp_answer_limit'),
     aRecordLimit: reader.number('dns_config.a_record_limit'),
@@ -219,7 +223,7 @@ export function buildDns(reader: TreeReader): DnsConfig {
   }
 }
 
-export function buildLimits(reader: TreeReader): LimitsConfig {
+export function buildLimitsConfig(reader: ConfigTreeReader): LimitsConfig {
   return {
     httpMaxConnsPerClient: reader.number('limits.http_max_conns_per_client'),
     httpsHandshakeTimeoutMs: reader.timeoutMs('limits.https_handshake_timeout'),

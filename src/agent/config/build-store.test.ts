@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { loadConfig } from './load.ts'
 
 const load = (text: string, ...args: string[]) =>
@@ -90,8 +90,8 @@ for (const { text, says } of WRONG) {
     assert.throws(
       () => stored(`store { ${text} }`),
       (error) => {
-        assert.ok(messageOf(error).includes(says), messageOf(error))
-        assert.doesNotMatch(messageOf(error), /u:p@/)
+        assert.ok(errorMessageOf(error).includes(says), errorMessageOf(error))
+        assert.doesNotMatch(errorMessageOf(error), /u:p@/)
         return true
       },
     )

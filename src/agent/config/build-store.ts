@@ -3,14 +3,14 @@
  * etcd.
  */
 import { isIP } from 'node:net'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { StoreConfig } from './runtime.ts'
 
 /** Callback that reports an invalid store setting. */
 export type ReportInvalidSetting = (setting: string, reason: string) => void
 
 /** Selects the store: SQLite, an external etcd, or a managed etcd member next to the server. */
-export function buildStoreConfig(reader: TreeReader, datacenter: string, dev: boolean): StoreConfig {
+export function buildStoreConfig(reader: ConfigTreeReader, datacenter: string, dev: boolean): StoreConfig {
   const text = (key: string) => reader.text(`store.etcd.${key}`)
   const endpoints = reader.strings('store.etcd.endpoints')
   const bootstrapServers = bootstrapServersOf(reader)
@@ -39,7 +39,7 @@ export function buildStoreConfig(reader: TreeReader, datacenter: string, dev: bo
  * Returns the number of servers that bootstrap etcd together. A server with join addresses but no `bootstrap_expect`
  * only joins an existing cluster, and never bootstraps a cluster.
  */
-function bootstrapServersOf(reader: TreeReader): number {
+function bootstrapServersOf(reader: ConfigTreeReader): number {
   const expect = reader.number('bootstrap_expect', reader.bool('bootstrap') ? 1 : 0)
   const hasJoinAddresses = ['retry_join', 'start_join'].some((key) => reader.strings(key).length > 0)
   return expect === 0 && !hasJoinAddresses ? 1 : expect
@@ -51,7 +51,7 @@ function bootstrapServersOf(reader: TreeReader): number {
  * @param expect - the configured value of `bootstrap_expect`
  */
 export function validateStoreConfig(
-  reader: TreeReader,
+  reader: ConfigTreeReader,
   dev: boolean,
   expect: number,
   problem: ReportInvalidSetting,
@@ -80,7 +80,7 @@ export function validateStoreConfig(
 }
 
 /** Validates the TLS files for an external etcd. A managed etcd uses the server's RPC certificates. */
-function validateFiles(reader: TreeReader, endpoints: readonly string[], problem: ReportInvalidSetting): void {
+function validateFiles(reader: ConfigTreeReader, endpoints: readonly string[], problem: ReportInvalidSetting): void {
   const given = ['ca_file', 'cert_file', 'key_file', 'server_name'].filter(
     (key) => reader.text(`store.etcd.${key}`) !== '',
   )
@@ -101,7 +101,7 @@ function validateFiles(reader: TreeReader, endpoints: readonly string[], problem
   }
 }
 
-function validateManagedEtcd(reader: TreeReader, problem: ReportInvalidSetting): void {
+function validateManagedEtcd(reader: ConfigTreeReader, problem: ReportInvalidSetting): void {
   const portOf = (key: string) => reader.number(`store.etcd.${key}`)
   const ports = { client_port: portOf('client_port'), peer_port: portOf('peer_port') }
   for (const [key, port] of Object.entries(ports)) {

@@ -3,7 +3,7 @@
  * section take precedence over `tls.defaults`, which in turn takes precedence over the legacy top-level keys.
  */
 import { CIPHER_SUITES } from '#net'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig, TlsConfig, TlsInterfaceConfig } from './runtime.ts'
 
 const OLD_MIN_VERSIONS: Readonly<Record<string, string>> = { tls12: 'TLSv1_2', tls13: 'TLSv1_3' }
@@ -16,7 +16,7 @@ export const TLS_MIN_VERSION_VALUES: readonly string[] = [
   ...UNSUPPORTED_TLS_VERSIONS,
 ]
 
-export function buildTls(reader: TreeReader): TlsConfig {
+export function buildTlsConfig(reader: ConfigTreeReader): TlsConfig {
   return {
     internalRpc: buildInterface(reader, 'internal_rpc', 'verify_incoming_rpc'),
     https: buildInterface(reader, 'https', 'verify_incoming_https'),
@@ -24,7 +24,7 @@ export function buildTls(reader: TreeReader): TlsConfig {
   }
 }
 
-function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: string): TlsInterfaceConfig {
+function buildInterface(reader: ConfigTreeReader, name: string, oldVerifyIncoming?: string): TlsInterfaceConfig {
   const text = (key: string) =>
     reader.string(`tls.${name}.${key}`) ?? reader.string(`tls.defaults.${key}`) ?? reader.text(key)
   const flag = (key: string) => reader.bool(`tls.${name}.${key}`, reader.bool(`tls.defaults.${key}`, reader.bool(key)))
@@ -51,7 +51,7 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
  * Returns `ca_file` or `ca_path`. The two keys are inherited from `tls.defaults` as a pair, so that a default `ca_file`
  * cannot override the `ca_path` set for one interface.
  */
-function caSetting(reader: TreeReader, name: string, key: string, other: string): string {
+function caSetting(reader: ConfigTreeReader, name: string, key: string, other: string): string {
   for (const level of [`tls.${name}.`, 'tls.defaults.']) {
     const own = reader.string(level + key)
     if (own !== undefined || reader.text(level + other) !== '') return own ?? ''
@@ -76,7 +76,11 @@ interface Faults {
 }
 
 /** Checks that the cipher suites are supported, and that every interface that verifies certificates has a CA. */
-export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader: TreeReader, faults: Faults): void {
+export function validateTlsConfig(
+  { tls, ports, optionalPorts }: RuntimeConfig,
+  reader: ConfigTreeReader,
+  faults: Faults,
+): void {
   for (const key of ['tls_cipher_suites', ...INTERFACES.map((name) => `tls.${name}.tls_cipher_suites`)]) {
     for (const suite of cipherSuitesOf(reader.text(key))) {
       if (Object.hasOwn(CIPHER_SUITES, suite)) continue

@@ -4,13 +4,13 @@
 import { isIP } from 'node:net'
 import { type HostPort, parseHostPort } from '#base'
 import type { TelemetryDefaults } from '#xds'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 
 const ENDPOINT = 'traffic.tracing.otlp_endpoint'
 const SAMPLING = 'traffic.tracing.sampling_percent'
 const OTLP_GRPC_PORT = 4317
 
-export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
+export function buildProxyTelemetry(reader: ConfigTreeReader): TelemetryDefaults {
   const collector = parseCollectorAddress(reader.text(ENDPOINT))
   return {
     accessLogs: reader.bool('traffic.access_logs'),
@@ -22,7 +22,7 @@ export function buildProxyTelemetry(reader: TreeReader): TelemetryDefaults {
  * Validates the tracing settings, and calls `problem` for each error. The messages never quote the OTLP endpoint,
  * because it could contain a password.
  */
-export function validateProxyTelemetry(reader: TreeReader, problem: (key: string, reason: string) => void): void {
+export function validateProxyTelemetry(reader: ConfigTreeReader, problem: (key: string, reason: string) => void): void {
   const endpoint = reader.text(ENDPOINT)
   if (endpoint !== '' && !parseCollectorAddress(endpoint)) {
     problem(ENDPOINT, 'it must be the HOST:PORT of an OTLP/gRPC receiver without TLS, such as "otel-collector:4317"')

@@ -3,36 +3,36 @@
  * that involve several keys are checked in validate.ts.
  */
 import { parseLogLevel } from '#base'
-import { PENDING_PRIMARY } from '#federation'
-import { buildAcl } from './build-acl.ts'
+import { PLACEHOLDER_PRIMARY_NAME } from '#federation'
+import { buildAclConfig } from './build-acl.ts'
 import { buildAuditLogConfig, buildBackupSettings } from './build-backup.ts'
-import { buildCaConfig, buildCaFiles, buildClusterId } from './build-ca.ts'
+import { buildCaConfig, buildCaFilePaths, readConfiguredClusterId } from './build-ca.ts'
 import {
   buildAddresses,
-  buildDns,
-  buildGossip,
+  buildDnsConfig,
+  buildGossipConfig,
   buildJoinAddresses,
-  buildLimits,
-  buildPorts,
-  buildUnixSockets,
+  buildLimitsConfig,
+  buildPortsConfig,
+  buildUnixSocketsConfig,
   checkPortConflicts,
 } from './build-network.ts'
 import { buildStoreConfig } from './build-store.ts'
-import { buildTls } from './build-tls.ts'
+import { buildTlsConfig } from './build-tls.ts'
 import { buildProxyTelemetry } from './build-traffic.ts'
-import { checkRegistrationBodies, serviceRegistrationBodies } from './definitions.ts'
+import { buildCheckDefinitions, buildServiceDefinitions } from './definitions.ts'
 import { buildConfigEntries } from './entries.ts'
 import type { ConfigProblems } from './errors.ts'
-import type { Machine } from './files.ts'
-import type { TreeReader } from './read.ts'
+import type { HostEnvironment } from './files.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { ConfigTree } from './tree.ts'
 import { buildWatches } from './watches.ts'
 
-export interface BuildInput {
+export interface BuildConfigInput {
   readonly tree: ConfigTree
-  readonly reader: TreeReader
-  readonly machine: Machine
+  readonly reader: ConfigTreeReader
+  readonly machine: HostEnvironment
   readonly dev: boolean
   readonly problems: ConfigProblems
 }
@@ -41,20 +41,20 @@ export interface BuildInput {
  * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if `problems`
  * stays empty.
  */
-export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput): RuntimeConfig {
+export function buildConfig({ tree, reader, machine, dev, problems }: BuildConfigInput): RuntimeConfig {
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
   const invitationFile = reader.text('federation.invitation_file')
   const expect = reader.number('bootstrap_expect')
   const allowTls = reader.bool('auto_encrypt.allow_tls')
   const nodeName = reader.string('node_name') ?? machine.hostname()
-  const { ports, optionalPorts } = buildPorts(reader, dev, problems)
+  const { ports, optionalPorts } = buildPortsConfig(reader, dev, problems)
   const addresses = buildAddresses(reader, machine, problems)
   checkPortConflicts(ports, addresses.listen, reader, problems)
   const joinAddresses = (key: string) => buildJoinAddresses(key, { reader, machine, problems })
   return {
     datacenter,
-    primaryDatacenter: primaryDatacenter || (invitationFile === '' ? datacenter : PENDING_PRIMARY),
+    primaryDatacenter: primaryDatacenter || (invitationFile === '' ? datacenter : PLACEHOLDER_PRIMARY_NAME),
     namesPrimary: primaryDatacenter !== '',
     nodeName,
     nodeId: reader.string('node_id')?.toLowerCase(),
@@ -77,14 +77,14 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
 
     ...addresses,
     translateWanAddresses: reader.bool('translate_wan_addrs'),
-    unixSockets: buildUnixSockets(reader, problems),
+    unixSockets: buildUnixSocketsConfig(reader, problems),
     ports,
     optionalPorts,
 
     domain: withoutDot(reader.text('domain')),
     altDomain: withoutDot(reader.text('alt_domain')),
     recursors: [...new Set(reader.strings('recursors'))],
-    dnsConfig: buildDns(reader),
+    dnsConfig: buildDnsConfig(reader),
     httpConfig: {
       blockEndpoints: reader.strings('http_config.block_endpoints'),
       responseHeaders: reader.stringMap('http_config.response_headers'),
@@ -98,8 +98,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     disableKeyringFile: reader.bool('disable_keyring_file'),
     serfLanAllowedCidrs: reader.strings('serf_lan_allowed_cidrs'),
     serfWanAllowedCidrs: reader.strings('serf_wan_allowed_cidrs'),
-    gossipLan: buildGossip(reader, 'gossip_lan'),
-    gossipWan: buildGossip(reader, 'gossip_wan'),
+    gossipLan: buildGossipConfig(reader, 'gossip_lan'),
+    gossipWan: buildGossipConfig(reader, 'gossip_wan'),
     reconnectTimeoutLanMs: reader.timeoutMs('reconnect_timeout'),
     reconnectTimeoutWanMs: reader.timeoutMs('reconnect_timeout_wan'),
     disableCoordinates: reader.bool('disable_coordinates'),
@@ -122,8 +122,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       enabled: allowTls || reader.bool('connect.enabled'),
       enableMeshGatewayWanFederation: reader.bool('connect.enable_mesh_gateway_wan_federation'),
       authority: buildCaConfig(reader, problems),
-      clusterId: buildClusterId(reader, problems),
-      caFiles: buildCaFiles(reader, problems),
+      clusterId: readConfiguredClusterId(reader, problems),
+      caFiles: buildCaFilePaths(reader, problems),
     },
 
     rejoinAfterLeave: reader.bool('rejoin_after_leave'),
@@ -134,7 +134,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },
 
-    tls: buildTls(reader),
+    tls: buildTlsConfig(reader),
 
     logLevel: parseLogLevel(reader.text('log_level')) ?? 'info',
     logJson: reader.bool('log_json'),
@@ -158,7 +158,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       disableHostname: reader.bool('telemetry.disable_hostname'),
     },
 
-    limits: buildLimits(reader),
+    limits: buildLimitsConfig(reader),
     defaultQueryTimeMs: reader.durationMs('default_query_time'),
     maxQueryTimeMs: reader.durationMs('max_query_time'),
     sessionTtlMinMs: reader.durationMs('session_ttl_min'),
@@ -171,10 +171,10 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
         ? 'configuration'
         : 'none',
     agentTlsForChecks: reader.bool('enable_agent_tls_for_checks'),
-    acl: buildAcl(reader),
+    acl: buildAclConfig(reader),
 
-    services: serviceRegistrationBodies(tree, problems),
-    checks: checkRegistrationBodies(tree, problems),
+    services: buildServiceDefinitions(tree, problems),
+    checks: buildCheckDefinitions(tree, problems),
     watches: buildWatches(tree, problems),
     configEntries: buildConfigEntries(reader, problems),
   }

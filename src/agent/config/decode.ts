@@ -7,10 +7,16 @@
  */
 import { parseDuration } from '#base'
 import { ConfigProblems, configError } from './errors.ts'
-import { mergeValue } from './merge.ts'
-import { type ConfigValueType, findKey, type KeySpec, type KeyTable, suggestSimilarKey } from './spec.ts'
+import { mergeConfigValue } from './merge.ts'
+import {
+  type ConfigKeySpec,
+  type ConfigKeyTable,
+  type ConfigValueType,
+  findCanonicalConfigKey,
+  suggestSimilarKey,
+} from './spec.ts'
 import { entriesWithDuplicates, type ParsedConfigObject, type ParsedConfigValue } from './text.ts'
-import { type ConfigTree, type ConfigTreeValue, setKeySource } from './tree.ts'
+import { type ConfigTree, type ConfigTreeValue, setConfigKeySource } from './tree.ts'
 
 /** Maximum nesting depth of free-form values (`any`), such as a proxy's options. */
 const MAX_ANY_DEPTH = 50
@@ -44,13 +50,18 @@ const EXPECTED: Readonly<Record<ConfigValueType, string>> = {
  * Decodes an object against a key table. Errors are added to `context.problems`, and the remaining keys are still
  * returned.
  */
-export function decodeTree(source: ParsedConfigObject, table: KeyTable, context: DecodeContext, path = ''): ConfigTree {
+export function decodeConfigTree(
+  source: ParsedConfigObject,
+  table: ConfigKeyTable,
+  context: DecodeContext,
+  path = '',
+): ConfigTree {
   const tree: ConfigTree = {}
   const earlierPlaces = new Map<string, string>()
   for (const { key, value, position, isReplaced } of entriesWithDuplicates(source)) {
     if (value === null || key.startsWith('//')) continue
     const place = position ? `${context.file}:${position.line}` : context.file
-    const name = findKey(table, key, DEFINITION.test(path))
+    const name = findCanonicalConfigKey(table, key, DEFINITION.test(path))
     const spec = name === undefined ? undefined : table[name]
     const fullKey = path === '' ? (name ?? key) : `${path}.${name ?? key}`
     if (name === undefined || !spec) {
@@ -73,8 +84,8 @@ export function decodeTree(source: ParsedConfigObject, table: KeyTable, context:
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)
     if (decoded === undefined) continue
-    tree[name] = merges && earlier !== undefined ? mergeValue(tree[name], decoded) : decoded
-    setKeySource(tree, name, place)
+    tree[name] = merges && earlier !== undefined ? mergeConfigValue(tree[name], decoded) : decoded
+    setConfigKeySource(tree, name, place)
   }
   return tree
 }
@@ -82,7 +93,7 @@ export function decodeTree(source: ParsedConfigObject, table: KeyTable, context:
 /** Decodes the value of a known key. On a type mismatch, adds a problem and returns undefined. */
 function decodeKey(
   value: ParsedConfigValue,
-  spec: KeySpec,
+  spec: ConfigKeySpec,
   context: DecodeContext,
   key: string,
   place: string,
@@ -98,7 +109,12 @@ function decodeKey(
 }
 
 /** Warns that a key has no effect. If ignoring the key would drop a security restriction, reports an error instead. */
-function noteUnused(key: string, place: string, { always }: KeySpec, { problems, warnings }: DecodeContext): void {
+function noteUnused(
+  key: string,
+  place: string,
+  { always }: ConfigKeySpec,
+  { problems, warnings }: DecodeContext,
+): void {
   if (always?.refused !== undefined) {
     problems.add(
       configError('CONFIG_INVALID_VALUE', { key, place, problem: `not supported by Hanse: ${always.refused}` }),
@@ -115,7 +131,7 @@ function noteUnused(key: string, place: string, { always }: KeySpec, { problems,
 /** Decodes a value as the key's type. Returns undefined on a type mismatch. */
 function decodeValue(
   value: ParsedConfigValue,
-  spec: KeySpec,
+  spec: ConfigKeySpec,
   context: DecodeContext,
   path: string,
 ): ConfigTreeValue | undefined {
@@ -140,17 +156,17 @@ function decodeValue(
       return mapOf(value, (item) => (isDuration(item) ? item : undefined))
     case 'object': {
       const object = oneObject(value)
-      return object && decodeTree(object, spec.keys ?? {}, context, path)
+      return object && decodeConfigTree(object, spec.keys ?? {}, context, path)
     }
     case 'objects': {
       const list = Array.isArray(value) ? value : [value]
       if (!list.every(isObject)) return undefined
-      return list.map((item) => decodeTree(item, spec.keys ?? {}, context, path))
+      return list.map((item) => decodeConfigTree(item, spec.keys ?? {}, context, path))
     }
     case 'objects by name':
       return mapOf(value, (item) => {
         const object = oneObject(item)
-        return object && decodeTree(object, spec.keys ?? {}, context, path)
+        return object && decodeConfigTree(object, spec.keys ?? {}, context, path)
       })
     case 'any':
       return value === null ? undefined : plain(value, 0)

@@ -6,21 +6,21 @@
  */
 
 import { type ConfigProblems, configError } from './errors.ts'
-import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
-import type { KeySpec, KeyTable } from './spec.ts'
-import { type ConfigTree, type ConfigTreeValue, sourceOfKey } from './tree.ts'
+import { CHECK_CONFIG_KEYS, SERVICE_CONFIG_KEYS } from './keys-definitions.ts'
+import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
+import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource } from './tree.ts'
 
 /** A JSON value in a service or check definition. */
-export type DefinitionValue =
+export type DefinitionJsonValue =
   | string
   | number
   | boolean
-  | DefinitionValue[]
-  | { readonly [key: string]: DefinitionValue }
+  | DefinitionJsonValue[]
+  | { readonly [key: string]: DefinitionJsonValue }
 
 /** JSON body of `/v1/agent/service/register`. `Name` is set and `Port` is between 0 and 65535. */
 export interface ServiceDefinitionBody {
-  readonly [key: string]: DefinitionValue
+  readonly [key: string]: DefinitionJsonValue
 }
 /** JSON body of `/v1/agent/check/register`. */
 export type CheckDefinitionBody = ServiceDefinitionBody
@@ -60,7 +60,7 @@ const RENAMED: Readonly<Record<string, string | undefined>> = {
  * Converts a configuration key to its agent API field name, such as `tls_server_name` to `TLSServerName`. Returns
  * undefined if the API has no such field.
  */
-export function apiFieldNameOf(key: string): string | undefined {
+export function configKeyToApiField(key: string): string | undefined {
   if (Object.hasOwn(RENAMED, key)) return RENAMED[key]
   return key
     .split('_')
@@ -85,7 +85,7 @@ function withoutScripts(checks: readonly ConfigTree[], problems: ConfigProblems)
   return checks.filter((check) => {
     if (check['script'] === undefined || CHECK_KINDS.some((kind) => check[kind] !== undefined)) return true
     const problem = 'this key is no longer supported: use args, such as ["/usr/local/bin/check-web"]'
-    const place = sourceOfKey(check, 'script')
+    const place = describeConfigKeySource(check, 'script')
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'check.script', place, problem }))
     return false
   })
@@ -107,7 +107,7 @@ const isTree = (value: ConfigTreeValue | undefined): value is ConfigTree =>
   typeof value === 'object' && !Array.isArray(value)
 
 /** Returns the request bodies for `service` and `services`. Errors are added to `problems`. */
-export function serviceRegistrationBodies(tree: ConfigTree, problems: ConfigProblems): ServiceDefinitionBody[] {
+export function buildServiceDefinitions(tree: ConfigTree, problems: ConfigProblems): ServiceDefinitionBody[] {
   const seen = new Map<string, string>()
   return [...trees(tree['service']), ...trees(tree['services'])].map((service) => {
     const { name, id, port } = service
@@ -118,7 +118,11 @@ export function serviceRegistrationBodies(tree: ConfigTree, problems: ConfigProb
     if (typeof port === 'number' && (port < 0 || port > 65535)) {
       const problem = `port ${port} of service "${name}" is not between 0 and 65535`
       problems.add(
-        configError('CONFIG_INVALID_VALUE', { key: 'service.port', place: sourceOfKey(service, 'port'), problem }),
+        configError('CONFIG_INVALID_VALUE', {
+          key: 'service.port',
+          place: describeConfigKeySource(service, 'port'),
+          problem,
+        }),
       )
     }
     const key = typeof id === 'string' && id !== '' ? id : String(name)
@@ -128,12 +132,12 @@ export function serviceRegistrationBodies(tree: ConfigTree, problems: ConfigProb
       problems.add(configError('CONFIG_INVALID_VALUE', { key: 'service', place, problem }))
     }
     seen.set(key, place)
-    return placed(body(withUsableChecks(service, problems), SERVICE_KEYS), place)
+    return placed(body(withUsableChecks(service, problems), SERVICE_CONFIG_KEYS), place)
   })
 }
 
 /** Returns the request bodies for `check` and `checks`. Errors are added to `problems`. */
-export function checkRegistrationBodies(tree: ConfigTree, problems: ConfigProblems): CheckDefinitionBody[] {
+export function buildCheckDefinitions(tree: ConfigTree, problems: ConfigProblems): CheckDefinitionBody[] {
   return withoutScripts([...trees(tree['check']), ...trees(tree['checks'])], problems).map((check) => {
     const hasName = ['name', 'id', 'check_id'].some((key) => typeof check[key] === 'string' && check[key] !== '')
     if (!hasName) {
@@ -145,7 +149,7 @@ export function checkRegistrationBodies(tree: ConfigTree, problems: ConfigProble
         }),
       )
     }
-    const definition = body(check, CHECK_KEYS)
+    const definition = body(check, CHECK_CONFIG_KEYS)
     return placed({ ...definition, Name: definition.Name || definition.CheckID || '' }, firstPlace(check))
   })
 }
@@ -162,13 +166,13 @@ function trees(value: ConfigTreeValue | undefined): ConfigTree[] {
 
 function firstPlace(tree: ConfigTree): string {
   const [first] = Object.keys(tree)
-  return first === undefined ? 'an empty block' : sourceOfKey(tree, first)
+  return first === undefined ? 'an empty block' : describeConfigKeySource(tree, first)
 }
 
-function body(tree: ConfigTree, table: KeyTable): ServiceDefinitionBody {
-  const out: { [key: string]: DefinitionValue } = {}
+function body(tree: ConfigTree, table: ConfigKeyTable): ServiceDefinitionBody {
+  const out: { [key: string]: DefinitionJsonValue } = {}
   for (const [key, value] of Object.entries(tree)) {
-    const name = apiFieldNameOf(key)
+    const name = configKeyToApiField(key)
     const spec = table[key]
     // A check's `id` and `check_id` are synonyms. Map both to `CheckID`, the only spelling that all registration
     // endpoints accept.
@@ -178,7 +182,7 @@ function body(tree: ConfigTree, table: KeyTable): ServiceDefinitionBody {
   return out
 }
 
-function bodyValue(value: ConfigTreeValue, spec: KeySpec): DefinitionValue {
+function bodyValue(value: ConfigTreeValue, spec: ConfigKeySpec): DefinitionJsonValue {
   if (!spec.keys || typeof value !== 'object') return value
   if (Array.isArray(value)) return trees(value).map((item) => body(item, spec.keys ?? {}))
   if (spec.kind !== 'objects by name') return body(value, spec.keys)

@@ -2,17 +2,17 @@
  * Builds the datacenter's initial config entries from `config_entries.bootstrap`. An invalid entry is a configuration
  * error.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { ConfigEntry } from '#codec'
-import { entryFromValue, normalizeAndHashEntry, validateEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 
 /** Maximum number of bootstrap config entries. This is a sanity limit, far above any realistic configuration. */
-export const MAX_BOOTSTRAP_ENTRIES = 1000
+export const MAX_BOOTSTRAP_CONFIG_ENTRIES = 1000
 
 /** Returns the bootstrap config entries. Errors are added to `problems`. */
-export function buildConfigEntries(reader: TreeReader, problems: ConfigProblems): readonly ConfigEntry[] {
+export function buildConfigEntries(reader: ConfigTreeReader, problems: ConfigProblems): readonly ConfigEntry[] {
   const key = 'config_entries.bootstrap'
   const fault = (problem: string) => {
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
@@ -22,15 +22,15 @@ export function buildConfigEntries(reader: TreeReader, problems: ConfigProblems)
   if (given === undefined) return []
   // A single HCL block is treated as a one-element list.
   const list = Array.isArray(given) ? given : [given]
-  if (list.length > MAX_BOOTSTRAP_ENTRIES)
-    return fault(`there are ${list.length} entries, but the limit is ${MAX_BOOTSTRAP_ENTRIES}`)
+  if (list.length > MAX_BOOTSTRAP_CONFIG_ENTRIES)
+    return fault(`there are ${list.length} entries, but the limit is ${MAX_BOOTSTRAP_CONFIG_ENTRIES}`)
   return list.flatMap((value, index) => {
     try {
-      const entry = entryFromValue(value)
+      const entry = decodeEntryValue(value)
       validateEntry(normalizeAndHashEntry(entry))
       return [entry]
     } catch (error) {
-      return fault(`config entry ${index + 1}: ${messageOf(error)}`)
+      return fault(`config entry ${index + 1}: ${errorMessageOf(error)}`)
     }
   })
 }

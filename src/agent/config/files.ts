@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { extname, join } from 'node:path'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { decodeFileText, parseHcl, parseJson } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
@@ -15,9 +15,9 @@ import { type ParsedConfigObject, type ParsedConfigValue, recordDuplicateKey, re
 const MAX_DIRECTORY_FILES = 10_000
 
 /** The host information that the configuration depends on. */
-export interface Machine {
+export interface HostEnvironment {
   hostname(): string
-  addresses(): readonly MachineAddress[]
+  addresses(): readonly HostInterfaceAddress[]
   /** Returns the name of the interface that has the default route, or undefined if that interface is unknown. */
   defaultInterface?(): string | undefined
   /** Returns an interface's Linux flags, or undefined if they are unknown. */
@@ -25,7 +25,7 @@ export interface Machine {
 }
 
 /** An address of this host, with its interface. */
-export interface MachineAddress {
+export interface HostInterfaceAddress {
   /** Interface name. */
   readonly name: string
   readonly address: string
@@ -36,7 +36,7 @@ export interface MachineAddress {
   readonly cidr?: string | null
 }
 
-export const thisMachine: Machine = {
+export const realHostEnvironment: HostEnvironment = {
   hostname,
   addresses: () =>
     Object.entries(networkInterfaces()).flatMap(([name, list]) =>
@@ -65,7 +65,7 @@ function systemText(path: string): string {
 }
 
 /** A parsed configuration source, with the name that identifies the source in messages. */
-export interface ParsedSource {
+export interface ParsedConfigSource {
   readonly name: string
   readonly value: ParsedConfigObject
 }
@@ -77,7 +77,10 @@ export interface ParsedSource {
  * @throws HanseError CONFIG_FILE_FORMAT if the format of an explicitly named file is unknown; CONFIG_FILE_UNREADABLE,
  *   HCL_SYNTAX, JSON_SYNTAX, TEXT_ENCODING, TEXT_TOO_LARGE
  */
-export function readSources(sources: readonly ConfigSource[], format: 'json' | 'hcl' | undefined): ParsedSource[] {
+export function readConfigSources(
+  sources: readonly ConfigSource[],
+  format: 'json' | 'hcl' | undefined,
+): ParsedConfigSource[] {
   return sources.flatMap((source) => {
     if (source.type === 'text') return [{ name: source.name, value: parseHcl(source.text, textSource(source.name)) }]
     const isDirectory = onDisk(source.path, () => statSync(source.path).isDirectory())
@@ -108,7 +111,7 @@ function directoryFiles(path: string, format: string | undefined): string[] {
     .filter((file) => onDisk(file, () => statSync(file).isFile()))
 }
 
-function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedSource[] {
+function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedConfigSource[] {
   const kind = format ?? extname(file).slice(1).toLowerCase()
   if (kind !== 'json' && kind !== 'hcl') throw configError('CONFIG_FILE_FORMAT', { file })
   const text = readText(file)
@@ -120,7 +123,7 @@ function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedSource
 }
 
 /** Reads a single value from a file, without surrounding whitespace. @throws HanseError CONFIG_FILE_UNREADABLE */
-export function readValueFile(file: string): string {
+export function readConfigValueFromFile(file: string): string {
   return readText(file).trim()
 }
 
@@ -138,9 +141,9 @@ function onDisk<T>(file: string, read: () => T): T {
   try {
     return read()
   } catch (thrown) {
-    const code = codeOf(thrown)
+    const code = errorCodeOf(thrown)
     const reason =
-      code === 'ENOENT' ? 'no such file or directory' : code === 'EACCES' ? 'permission denied' : messageOf(thrown)
+      code === 'ENOENT' ? 'no such file or directory' : code === 'EACCES' ? 'permission denied' : errorMessageOf(thrown)
     throw configError('CONFIG_FILE_UNREADABLE', { file, reason }, thrown)
   }
 }

@@ -103,7 +103,7 @@ export type ConfigSource =
   | { readonly type: 'text'; readonly text: string; readonly name: string }
 
 /** A configuration key path, and the file that contains its value. */
-export interface ValueFile {
+export interface FileBackedSetting {
   readonly key: readonly string[]
   readonly path: string
 }
@@ -118,7 +118,7 @@ export interface AgentFlags {
    */
   readonly settings: readonly { readonly flag: string; readonly value: ParsedConfigObject }[]
   /** Settings whose values are read from files, which keeps secrets out of the configuration and the command line. */
-  readonly valueFiles: readonly ValueFile[]
+  readonly valueFiles: readonly FileBackedSetting[]
   readonly format: 'json' | 'hcl' | undefined
   readonly dev: boolean
 }
@@ -132,7 +132,7 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
   const sources: ConfigSource[] = []
   const fragments: ConfigSource[] = []
   const settings: { flag: string; value: ParsedConfigObject }[] = []
-  const valueFiles: ValueFile[] = []
+  const valueFiles: FileBackedSetting[] = []
   let format: 'json' | 'hcl' | undefined
   let dev = false
   for (const { name, value } of splitFlags(args)) {
@@ -156,7 +156,7 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
  *   false, the word may be a mistyped secret, as in `-encrypt= KEY`. The word is then passed on to the flag parser,
  *   which rejects it without printing it.
  */
-export function separateFlags(
+export function splitFlagsAndPositionals(
   words: readonly string[],
   isOther: (word: string) => boolean = () => true,
 ): {
@@ -184,7 +184,7 @@ export function separateFlags(
   return { flags, rest }
 }
 
-function valueFile(text: string): ValueFile {
+function valueFile(text: string): FileBackedSetting {
   const equals = text.indexOf('=')
   if (equals < 1) {
     throw configError('CONFIG_FLAG', { flag: 'value-file', problem: 'expected key=file' })

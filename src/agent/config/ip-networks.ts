@@ -41,7 +41,7 @@ export function containingNetwork(value: bigint, bits: 32 | 128, prefixBits: num
   return { bits, prefixBits, first: (value >> hostBits) << hostBits }
 }
 
-export function lastAddressOf({ first, bits, prefixBits }: IpNetwork): bigint {
+export function lastAddressInNetwork({ first, bits, prefixBits }: IpNetwork): bigint {
   return first + (1n << BigInt(bits - prefixBits)) - 1n
 }
 
@@ -49,7 +49,7 @@ export function lastAddressOf({ first, bits, prefixBits }: IpNetwork): bigint {
 export function isInNetwork(address: string, network: IpNetwork): boolean {
   const ip = parseIpToNumber(address)
   if (!ip || ip.bits !== network.bits) return false
-  return ip.value >= network.first && ip.value <= lastAddressOf(network)
+  return ip.value >= network.first && ip.value <= lastAddressInNetwork(network)
 }
 
 function networks(list: string): readonly IpNetwork[] {
@@ -61,7 +61,7 @@ function networks(list: string): readonly IpNetwork[] {
 }
 
 /** Networks by RFC number. */
-export const RFC_NETWORKS: Readonly<Record<string, readonly IpNetwork[]>> = {
+export const NETWORKS_BY_RFC: Readonly<Record<string, readonly IpNetwork[]>> = {
   1918: networks('10.0.0.0/8 172.16.0.0/12 192.168.0.0/16'),
   3927: networks('169.254.0.0/16'),
   4193: networks('fc00::/7'),
@@ -82,11 +82,11 @@ const NOT_FORWARDABLE = networks(
 )
 
 /** Whether routers may forward packets to an address, according to RFC 6890. */
-export function isForwardable(address: string): boolean {
+export function isForwardableAddress(address: string): boolean {
   return !NOT_FORWARDABLE.some((network) => isInNetwork(address, network))
 }
 
 /** Whether an address is in a private or special-purpose range of RFC 6890. */
 export function isSpecialPurposeAddress(address: string): boolean {
-  return RFC_NETWORKS[6890]?.some((network) => isInNetwork(address, network)) ?? false
+  return NETWORKS_BY_RFC[6890]?.some((network) => isInNetwork(address, network)) ?? false
 }

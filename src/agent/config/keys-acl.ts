@@ -4,13 +4,13 @@
  *
  * Source: the public configuration reference of Consul 1.21, and its pages on versions before 1.4.
  */
-import { fixedValueKey, ignoredKeys, type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, fixedValueKey, ignoredKeys, supportedKey, supportedSection } from './spec.ts'
 
 const old = (kind: 'string' | 'bool' | 'duration', key: string, secret = false) =>
   supportedKey(kind, `Legacy name of \`${key}\``, secret ? { secret } : {})
 
-export const ACL_KEYS: KeyTable = {
-  acl: section('Access control (ACLs)', {
+export const ACL_CONFIG_KEYS: ConfigKeyTable = {
+  acl: supportedSection('Access control (ACLs)', {
     enabled: supportedKey('bool', 'Enforce ACLs', { default: false }),
     default_policy: supportedKey('string', 'Policy for requests that match no rule: `allow` or `deny`', {
       default: 'allow',
@@ -42,7 +42,7 @@ export const ACL_KEYS: KeyTable = {
     enable_key_list_policy: supportedKey('bool', 'Require the `list` permission, not just `read`, to list keys', {
       default: false,
     }),
-    tokens: section('Tokens that the agent uses', {
+    tokens: supportedSection('Tokens that the agent uses', {
       initial_management: supportedKey('string', 'Secret ID of the initial management token', { secret: true }),
       local_management: supportedKey(
         'string',

@@ -1,10 +1,10 @@
 /**
  * Configuration keys for scheduled backups and the audit log. These sections are specific to Hanse.
  */
-import { type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, supportedKey, supportedSection } from './spec.ts'
 
-export const BACKUP_KEYS: KeyTable = {
-  backup: section('Scheduled, encrypted snapshots', {
+export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
+  backup: supportedSection('Scheduled, encrypted snapshots', {
     recipients: supportedKey(
       'strings',
       'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any one of the matching private keys can decrypt a backup. Backups are enabled if this list is not empty',
@@ -14,7 +14,7 @@ export const BACKUP_KEYS: KeyTable = {
     directory: supportedKey('string', 'Directory for the backups', {
       unset: '`backups` in the data directory, unless `backup.s3.bucket_url` is set',
     }),
-    s3: section('Upload backups to an S3 or S3-compatible bucket', {
+    s3: supportedSection('Upload backups to an S3 or S3-compatible bucket', {
       bucket_url: supportedKey('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
       region: supportedKey('string', 'Region of the bucket', { default: 'us-east-1' }),
       prefix: supportedKey('string', 'Prefix of the object keys, such as `hanse/`'),
@@ -24,7 +24,7 @@ export const BACKUP_KEYS: KeyTable = {
       ),
     }),
   }),
-  audit_log: section(
+  audit_log: supportedSection(
     'Audit log, which records who changed or read ACLs, config entries, the CA, snapshots and membership',
     {
       enabled: supportedKey('bool', 'Write the audit log', { default: false }),

@@ -7,9 +7,9 @@
  * Source: the public reference of service and check definitions.
  */
 import { DEFAULT_WEIGHTS } from '#codec'
-import { ignoredKeys, type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, ignoredKeys, supportedKey, supportedSection } from './spec.ts'
 
-export const CHECK_KEYS: KeyTable = {
+export const CHECK_CONFIG_KEYS: ConfigKeyTable = {
   id: supportedKey('string', 'Check ID, unique on the node; generated if omitted'),
   check_id: supportedKey('string', 'Legacy name of `id`'),
   name: supportedKey('string', 'Human-readable name'),
@@ -71,12 +71,12 @@ export const CHECK_KEYS: KeyTable = {
 }
 
 /** A check nested in a service has no `service_id` or `token` key, because it inherits both from the service. */
-const { service_id: _serviceId, token: _token, ...SERVICE_CHECK } = CHECK_KEYS
-export const SERVICE_CHECK_KEYS: KeyTable = SERVICE_CHECK
+const { service_id: _serviceId, token: _token, ...SERVICE_CHECK } = CHECK_CONFIG_KEYS
+export const SERVICE_CHECK_CONFIG_KEYS: ConfigKeyTable = SERVICE_CHECK
 
-const MESH_GATEWAY: KeyTable = { mode: supportedKey('string', '`local`, `remote` or `none`') }
+const MESH_GATEWAY: ConfigKeyTable = { mode: supportedKey('string', '`local`, `remote` or `none`') }
 
-const UPSTREAM_KEYS: KeyTable = {
+const UPSTREAM_KEYS: ConfigKeyTable = {
   destination_name: supportedKey('string', 'Name of the upstream service'),
   destination_type: supportedKey('string', '`service` or `prepared_query`', { default: 'service' }),
   destination_namespace: supportedKey('string', 'Namespace of the destination'),
@@ -94,7 +94,7 @@ const UPSTREAM_KEYS: KeyTable = {
   local_bind_socket_path: supportedKey('string', 'Unix socket on which the proxy listens for this upstream'),
   local_bind_socket_mode: supportedKey('string', 'File mode of the Unix socket, in octal'),
   config: supportedKey('any', 'Proxy options for this upstream'),
-  mesh_gateway: section('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
+  mesh_gateway: supportedSection('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
 }
 
 const PORTS = {
@@ -105,25 +105,29 @@ const PORTS = {
   }),
 }
 
-const PROXY_KEYS: KeyTable = {
+const PROXY_KEYS: ConfigKeyTable = {
   destination_service_name: supportedKey('string', 'Name of the service that the proxy represents'),
   destination_service_id: supportedKey('string', 'ID of the service instance that the proxy represents'),
   local_service_address: supportedKey('string', 'Address on which the application listens', { default: '127.0.0.1' }),
   local_service_port: supportedKey('int', 'Port on which the application listens'),
-  local_service_ports: section('Named application ports that downstream services can select', PORTS, 'objects'),
+  local_service_ports: supportedSection(
+    'Named application ports that downstream services can select',
+    PORTS,
+    'objects',
+  ),
   local_service_socket_path: supportedKey('string', 'Unix socket on which the application listens'),
   mode: supportedKey('string', '`direct` or `transparent`'),
   mutual_tls_mode: supportedKey('string', '`strict` or `permissive`'),
   config: supportedKey('any', 'Proxy options'),
-  upstreams: section('Upstream services that the application calls', UPSTREAM_KEYS, 'objects'),
-  mesh_gateway: section('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
-  transparent_proxy: section('Transparent proxy settings', {
+  upstreams: supportedSection('Upstream services that the application calls', UPSTREAM_KEYS, 'objects'),
+  mesh_gateway: supportedSection('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
+  transparent_proxy: supportedSection('Transparent proxy settings', {
     outbound_listener_port: supportedKey('int', 'Port that receives redirected outbound traffic'),
     dialed_directly: supportedKey('bool', 'Allow downstream services to dial instances directly by IP address'),
   }),
-  expose: section('HTTP paths exposed to clients outside the mesh, without mTLS', {
+  expose: supportedSection('HTTP paths exposed to clients outside the mesh, without mTLS', {
     checks: supportedKey('bool', 'Expose the paths of the service’s HTTP checks'),
-    paths: section(
+    paths: supportedSection(
       'Paths',
       {
         path: supportedKey('string', 'Path'),
@@ -134,7 +138,7 @@ const PROXY_KEYS: KeyTable = {
       'objects',
     ),
   }),
-  access_logs: section('Proxy access logs', {
+  access_logs: supportedSection('Proxy access logs', {
     enabled: supportedKey('bool', 'Enable access logs', { default: false }),
     disable_listener_logs: supportedKey(
       'bool',
@@ -151,7 +155,7 @@ const PROXY_KEYS: KeyTable = {
   envoy_extensions: supportedKey('any', 'Envoy extensions'),
 }
 
-const BASE_SERVICE_KEYS: KeyTable = {
+const BASE_SERVICE_KEYS: ConfigKeyTable = {
   id: supportedKey('string', 'Service instance ID, unique on the node', { unset: 'name' }),
   name: supportedKey('string', 'Name of the service'),
   kind: supportedKey('string', '`mesh-gateway`, `connect-proxy`, … or empty for an ordinary service'),
@@ -159,33 +163,33 @@ const BASE_SERVICE_KEYS: KeyTable = {
   meta: supportedKey('string map', 'Metadata'),
   address: supportedKey('string', 'Service address; if omitted, the node’s address'),
   port: supportedKey('int', 'Port'),
-  ports: section('Multiple named ports, instead of `port`', PORTS, 'objects'),
+  ports: supportedSection('Multiple named ports, instead of `port`', PORTS, 'objects'),
   socket_path: supportedKey('string', 'Unix socket'),
-  tagged_addresses: section(
+  tagged_addresses: supportedSection(
     'Additional addresses by tag (`lan`, `wan`, …)',
     { address: supportedKey('string', 'Address'), port: supportedKey('int', 'Port') },
     'objects by name',
   ),
-  weights: section('Weights in DNS SRV answers', {
+  weights: supportedSection('Weights in DNS SRV answers', {
     passing: supportedKey('int', 'Weight while the status is passing', { default: DEFAULT_WEIGHTS.Passing }),
     warning: supportedKey('int', 'Weight while the status is warning', { default: DEFAULT_WEIGHTS.Warning }),
   }),
   enable_tag_override: supportedKey('bool', 'Allow the tags to be changed through the catalog', { default: false }),
   token: supportedKey('string', 'ACL token used to register the service', { secret: true }),
-  check: section('A check', SERVICE_CHECK_KEYS),
-  checks: section('Checks', SERVICE_CHECK_KEYS, 'objects'),
-  proxy: section('Proxy configuration', PROXY_KEYS),
-  locality: section('Region and zone of the instance', {
+  check: supportedSection('A check', SERVICE_CHECK_CONFIG_KEYS),
+  checks: supportedSection('Checks', SERVICE_CHECK_CONFIG_KEYS, 'objects'),
+  proxy: supportedSection('Proxy configuration', PROXY_KEYS),
+  locality: supportedSection('Region and zone of the instance', {
     region: supportedKey('string', 'Region'),
     zone: supportedKey('string', 'Zone'),
   }),
   ...ignoredKeys('namespace:s partition:s'),
 }
 
-export const SERVICE_KEYS: KeyTable = {
+export const SERVICE_CONFIG_KEYS: ConfigKeyTable = {
   ...BASE_SERVICE_KEYS,
-  connect: section('Service mesh settings', {
+  connect: supportedSection('Service mesh settings', {
     native: supportedKey('bool', 'The application integrates with the mesh natively, without a proxy'),
-    sidecar_service: section('Sidecar proxy registration', BASE_SERVICE_KEYS),
+    sidecar_service: supportedSection('Sidecar proxy registration', BASE_SERVICE_KEYS),
   }),
 }

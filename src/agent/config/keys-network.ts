@@ -5,9 +5,9 @@
  */
 import { DEFAULT_DNS_SETTINGS as DNS_DEFAULTS } from '#api'
 import { GOSSIP_TIMING_PROFILES, type GossipTiming } from '#gossip'
-import { ignoredKeys, ignoredSection, type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, ignoredKeys, ignoredSection, supportedKey, supportedSection } from './spec.ts'
 
-const PORTS: KeyTable = {
+const PORTS: ConfigKeyTable = {
   http: supportedKey('int', 'HTTP API and UI', { default: 8500 }),
   https: supportedKey('int', 'HTTP API and UI over TLS', { default: -1 }),
   dns: supportedKey('int', 'DNS, UDP and TCP', { default: 8600 }),
@@ -25,7 +25,7 @@ const PORTS: KeyTable = {
   ),
 }
 
-const LISTENER_ADDRESSES: KeyTable = {
+const LISTENER_ADDRESSES: ConfigKeyTable = {
   http: supportedKey('string', 'HTTP; also accepts Unix sockets as `unix:///path`', { unset: 'client_addr' }),
   https: supportedKey('string', 'HTTPS; also accepts Unix sockets', { unset: 'client_addr' }),
   dns: supportedKey('string', 'DNS', { unset: 'client_addr' }),
@@ -33,7 +33,7 @@ const LISTENER_ADDRESSES: KeyTable = {
   grpc_tls: supportedKey('string', 'gRPC over TLS; also accepts Unix sockets', { unset: 'client_addr' }),
 }
 
-const TLS_LISTENER: KeyTable = {
+const TLS_LISTENER: ConfigKeyTable = {
   ca_file: supportedKey('string', 'PEM file of CA certificates', { reload: true }),
   ca_path: supportedKey('string', 'Directory of PEM CA certificates, in files named `*.pem` or `*.crt`', {
     reload: true,
@@ -71,7 +71,7 @@ const VERIFY_SERVER_HOSTNAME = {
   ),
 }
 
-function gossipKeys(timing: GossipTiming): KeyTable {
+function gossipKeys(timing: GossipTiming): ConfigKeyTable {
   return {
     gossip_interval: supportedKey('duration', 'Interval between gossip rounds', { default: timing.gossipIntervalMs }),
     gossip_nodes: supportedKey('int', 'Number of nodes to gossip to in each round', { default: timing.gossipNodes }),
@@ -94,7 +94,7 @@ function gossipKeys(timing: GossipTiming): KeyTable {
   }
 }
 
-const DNS: KeyTable = {
+const DNS: ConfigKeyTable = {
   node_ttl: supportedKey('duration', 'TTL of node lookups', { default: DNS_DEFAULTS.nodeTtlSeconds, reload: true }),
   service_ttl: supportedKey('durations by name', 'TTL of service lookups, by service name; `*` matches all services', {
     reload: true,
@@ -139,7 +139,7 @@ const DNS: KeyTable = {
       reload: true,
     },
   ),
-  soa: section('Values of the SOA record, in seconds', {
+  soa: supportedSection('Values of the SOA record, in seconds', {
     refresh: supportedKey('int', 'Refresh', { default: DNS_DEFAULTS.soa.refreshSeconds, reload: true }),
     retry: supportedKey('int', 'Retry', { default: DNS_DEFAULTS.soa.retrySeconds, reload: true }),
     expire: supportedKey('int', 'Expire', { default: DNS_DEFAULTS.soa.expireSeconds, reload: true }),
@@ -148,7 +148,7 @@ const DNS: KeyTable = {
   ...ignoredKeys('allow_stale:b cache_max_age:d max_stale:d prefer_namespace:b use_cache:b'),
 }
 
-export const ADDRESS_KEYS: KeyTable = {
+export const ADDRESS_CONFIG_KEYS: ConfigKeyTable = {
   bind_addr: supportedKey(
     'string',
     'Bind address for RPC and gossip. Like all address settings, it can be an IP address or a template such as `{{ GetPrivateIP }}`',
@@ -169,20 +169,20 @@ export const ADDRESS_KEYS: KeyTable = {
     },
   ),
   client_addr: supportedKey('string', 'Space-separated bind addresses for HTTP and DNS', { default: '127.0.0.1' }),
-  addresses: section('Bind addresses of individual listeners', LISTENER_ADDRESSES),
-  unix_sockets: section('Ownership and permissions of Unix sockets', {
+  addresses: supportedSection('Bind addresses of individual listeners', LISTENER_ADDRESSES),
+  unix_sockets: supportedSection('Ownership and permissions of Unix sockets', {
     user: supportedKey('string', 'Owner, as a user name or UID', { unset: 'the server’s user' }),
     group: supportedKey('string', 'Group, as a numeric GID', { unset: 'the server’s group' }),
     mode: supportedKey('string', 'File mode, such as "0660". Anyone with write access to the socket can use the API', {
       unset: 'determined by the umask',
     }),
   }),
-  ports: section('Ports. -1 disables a listener, and 0 selects any free port', PORTS),
+  ports: supportedSection('Ports. -1 disables a listener, and 0 selects any free port', PORTS),
   serf_lan: supportedKey('string', 'Bind address for LAN gossip', { unset: 'bind_addr' }),
   serf_wan: supportedKey('string', 'Bind address for WAN gossip', { unset: 'bind_addr' }),
 }
 
-export const GOSSIP_KEYS: KeyTable = {
+export const GOSSIP_CONFIG_KEYS: ConfigKeyTable = {
   encrypt: supportedKey(
     'string',
     'Gossip encryption key: 16, 24 or 32 bytes in base64, identical in all datacenters. If set, all gossip is encrypted',
@@ -193,8 +193,8 @@ export const GOSSIP_KEYS: KeyTable = {
     'CIDRs (such as `10.0.0.0/8`) from which LAN gossip is accepted; empty allows all',
   ),
   serf_wan_allowed_cidrs: supportedKey('strings', 'CIDRs from which WAN gossip is accepted; empty allows all'),
-  gossip_lan: section('LAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.lan)),
-  gossip_wan: section('WAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.wan)),
+  gossip_lan: supportedSection('LAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.lan)),
+  gossip_wan: supportedSection('WAN gossip tuning', gossipKeys(GOSSIP_TIMING_PROFILES.wan)),
   reconnect_timeout: supportedKey('duration', 'How long a failed member stays in the LAN pool before it is removed', {
     default: GOSSIP_TIMING_PROFILES.lan.reconnectTimeoutMs,
   }),
@@ -208,12 +208,12 @@ export const GOSSIP_KEYS: KeyTable = {
 }
 
 /** The TLS keys, including Consul's legacy top-level keys. */
-export const TLS_KEYS: KeyTable = {
-  tls: section('TLS settings per interface. Unset keys are inherited from `defaults`', {
-    defaults: section('Defaults for all interfaces', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
-    internal_rpc: section('RPC between servers', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
-    https: section('HTTPS', TLS_LISTENER),
-    grpc: section(
+export const TLS_CONFIG_KEYS: ConfigKeyTable = {
+  tls: supportedSection('TLS settings per interface. Unset keys are inherited from `defaults`', {
+    defaults: supportedSection('Defaults for all interfaces', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
+    internal_rpc: supportedSection('RPC between servers', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
+    https: supportedSection('HTTPS', TLS_LISTENER),
+    grpc: supportedSection(
       'TLS for gRPC. If no certificate is configured, the server uses a certificate from the mesh CA and renews it automatically',
       {
         ...TLS_LISTENER,
@@ -238,7 +238,7 @@ export const TLS_KEYS: KeyTable = {
   tls_cipher_suites: supportedKey('string', 'Legacy name of `tls.defaults.tls_cipher_suites`', { reload: true }),
 }
 
-export const DNS_KEYS: KeyTable = {
+export const DNS_CONFIG_KEYS: ConfigKeyTable = {
   domain: supportedKey('string', 'DNS domain; must be identical in all datacenters', { default: DNS_DEFAULTS.domain }),
   alt_domain: supportedKey('string', 'Additional DNS domain'),
   recursors: supportedKey(
@@ -246,11 +246,11 @@ export const DNS_KEYS: KeyTable = {
     'Upstream DNS servers for names outside `domain`. If a recursor refuses the query or times out, the next one is tried',
     { reload: true },
   ),
-  dns_config: section('DNS', DNS),
+  dns_config: supportedSection('DNS', DNS),
 }
 
-export const HTTP_KEYS: KeyTable = {
-  http_config: section('HTTP API', {
+export const HTTP_CONFIG_KEYS: ConfigKeyTable = {
+  http_config: supportedSection('HTTP API', {
     block_endpoints: supportedKey('strings', 'Path prefixes to block'),
     response_headers: supportedKey('string map', 'Headers added to every response'),
     allow_write_http_from: supportedKey('strings', 'CIDRs from which write requests are accepted; empty allows all'),
@@ -263,7 +263,7 @@ export const HTTP_KEYS: KeyTable = {
     ),
     ...ignoredKeys('use_cache:b'),
   }),
-  ui_config: section('Web interface', {
+  ui_config: supportedSection('Web interface', {
     enabled: supportedKey('bool', 'Serve the web interface at `/ui/`', { default: true }),
     ...ignoredKeys(
       'dir:s content_path:s metrics_provider:s metrics_provider_files:l metrics_provider_options_json:s ' +

@@ -1,10 +1,10 @@
 /**
  * Configuration keys for the storage engine. This section is specific to Hanse and does not exist in Consul.
  */
-import { type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, supportedKey, supportedSection } from './spec.ts'
 
-export const STORE_KEYS: KeyTable = {
-  store: section('Storage of the datacenter’s state', {
+export const STORE_CONFIG_KEYS: ConfigKeyTable = {
+  store: supportedSection('Storage of the datacenter’s state', {
     engine: supportedKey(
       'string',
       '`sqlite` (single server) or `etcd` (one or more servers; required for high availability)',
@@ -13,7 +13,7 @@ export const STORE_KEYS: KeyTable = {
           '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. If the data directory already contains data, the default is the engine that wrote the data',
       },
     ),
-    etcd: section(
+    etcd: supportedSection(
       'etcd settings: either for an external cluster that you operate, or for a managed etcd, which runs one member next to each server',
       {
         endpoints: supportedKey(

@@ -4,9 +4,9 @@
  * Source: the public reference of watches.
  */
 import { DEFAULT_HANDLER_TIMEOUT_MS } from '#watch'
-import { type KeyTable, section, supportedKey } from './spec.ts'
+import { type ConfigKeyTable, supportedKey, supportedSection } from './spec.ts'
 
-export const WATCH_KEYS: KeyTable = {
+export const WATCH_CONFIG_KEYS: ConfigKeyTable = {
   type: supportedKey('string', 'Watch type, as for `hanse watch -type`'),
   key: supportedKey('string', 'For type `key`: the key'),
   prefix: supportedKey('string', 'For type `keyprefix`: the key prefix'),
@@ -24,7 +24,7 @@ export const WATCH_KEYS: KeyTable = {
   handler_type: supportedKey('string', '`script` or `http`', { default: 'script' }),
   args: supportedKey('strings', 'Handler command and arguments, run without a shell'),
   handler: supportedKey('string', 'Legacy alternative to `args`: a command line for `sh -c`'),
-  http_handler_config: section('Settings of the HTTP handler', {
+  http_handler_config: supportedSection('Settings of the HTTP handler', {
     path: supportedKey('string', 'URL', { secret: true }),
     method: supportedKey('string', 'HTTP method', { default: 'POST' }),
     header: supportedKey('lists by name', 'HTTP headers to send', { secret: true }),

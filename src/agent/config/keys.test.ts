@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { CONFIG_KEYS } from './keys.ts'
 import { loadConfig } from './load.ts'
 import type { RuntimeConfig } from './runtime.ts'
-import type { KeySpec, KeyTable } from './spec.ts'
+import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
 
 /** Words that mark a key as restricting access, encrypting or verifying. */
 const GUARDS =
@@ -26,7 +26,7 @@ const OPENS_NOTHING: readonly (readonly [RegExp, string])[] = [
   [/circonus|^limits\.request_limits\.mode$/, 'they concern metrics and load, not access'],
 ]
 
-function knownKeys(table: KeyTable, prefix = ''): { path: string; spec: KeySpec }[] {
+function knownKeys(table: ConfigKeyTable, prefix = ''): { path: string; spec: ConfigKeySpec }[] {
   return Object.entries(table).flatMap(([key, spec]) => {
     const path = `${prefix}${key}`
     const inner = spec.keys === undefined ? [] : knownKeys(spec.keys, `${path}.`)

@@ -4,20 +4,26 @@
  * Source: the public configuration reference of Consul 1.21.
  */
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
-import { DEFAULT_CONFIGURATION } from '#ca'
-import { DEFAULT_OUTPUT_BYTES } from '#checks'
+import { DEFAULT_CA_CONFIGURATION } from '#ca'
+import { DEFAULT_MAX_CHECK_OUTPUT_BYTES } from '#checks'
 import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
 import { SERVER_PORT_LIMITS } from '#net'
-import { ACL_KEYS } from './keys-acl.ts'
-import { BACKUP_KEYS } from './keys-backup.ts'
-import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
-import { IGNORED_CONSUL_KEYS } from './keys-known.ts'
-import { ADDRESS_KEYS, DNS_KEYS, GOSSIP_KEYS, HTTP_KEYS, TLS_KEYS } from './keys-network.ts'
-import { STORE_KEYS } from './keys-store.ts'
-import { WATCH_KEYS } from './keys-watches.ts'
-import { fixedValueKey, ignoredKeys, type KeyTable, section, supportedKey } from './spec.ts'
+import { ACL_CONFIG_KEYS } from './keys-acl.ts'
+import { BACKUP_CONFIG_KEYS } from './keys-backup.ts'
+import { CHECK_CONFIG_KEYS, SERVICE_CONFIG_KEYS } from './keys-definitions.ts'
+import { IGNORED_CONSUL_CONFIG_KEYS } from './keys-ignored.ts'
+import {
+  ADDRESS_CONFIG_KEYS,
+  DNS_CONFIG_KEYS,
+  GOSSIP_CONFIG_KEYS,
+  HTTP_CONFIG_KEYS,
+  TLS_CONFIG_KEYS,
+} from './keys-network.ts'
+import { STORE_CONFIG_KEYS } from './keys-store.ts'
+import { WATCH_CONFIG_KEYS } from './keys-watches.ts'
+import { type ConfigKeyTable, fixedValueKey, ignoredKeys, supportedKey, supportedSection } from './spec.ts'
 
-const IDENTITY_KEYS: KeyTable = {
+const IDENTITY_KEYS: ConfigKeyTable = {
   datacenter: supportedKey('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
   primary_datacenter: supportedKey(
     'string',
@@ -27,7 +33,7 @@ const IDENTITY_KEYS: KeyTable = {
   node_name: supportedKey('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
   node_id: supportedKey('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
   node_meta: supportedKey('string map', 'Node metadata'),
-  locality: section('Region and zone of the node. Services that do not set `locality` inherit it', {
+  locality: supportedSection('Region and zone of the node. Services that do not set `locality` inherit it', {
     region: supportedKey('string', 'Region'),
     zone: supportedKey('string', 'Zone'),
   }),
@@ -51,8 +57,8 @@ const IDENTITY_KEYS: KeyTable = {
   ),
 }
 
-const AUTOPILOT_KEYS: KeyTable = {
-  autopilot: section(
+const AUTOPILOT_KEYS: ConfigKeyTable = {
+  autopilot: supportedSection(
     'Initial settings for the leader’s cleanup of dead servers; to change them later, run `hanse operator autopilot set-config`',
     {
       cleanup_dead_servers: supportedKey('bool', 'Remove dead servers once enough other servers are alive', {
@@ -83,7 +89,7 @@ const AUTOPILOT_KEYS: KeyTable = {
   ),
 }
 
-const JOIN_KEYS: KeyTable = {
+const JOIN_KEYS: ConfigKeyTable = {
   start_join: supportedKey('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: supportedKey(
     'strings',
@@ -102,12 +108,12 @@ const JOIN_KEYS: KeyTable = {
   primary_gateways: supportedKey('strings', 'In a secondary datacenter: `host:port` of the primary’s mesh gateways', {
     reload: true,
   }),
-  federation: section('Trust between datacenters. This section is specific to Hanse', {
+  federation: supportedSection('Trust between datacenters. This section is specific to Hanse', {
     invitation_file: supportedKey(
       'string',
       'File with the invitation (the output of `hanse federation invite`) that this datacenter uses to join the federation. The invitation replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may be created after the server starts, and is not needed after the join',
     ),
-    server_ca: section(
+    server_ca: supportedSection(
       'In the primary datacenter: a CA that you supply to sign the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
       {
         cert_file: supportedKey('string', 'CA certificate (PEM), optionally followed by its chain'),
@@ -115,7 +121,7 @@ const JOIN_KEYS: KeyTable = {
       },
     ),
   }),
-  auto_encrypt: section('Automatic TLS certificates for Consul client agents', {
+  auto_encrypt: supportedSection('Automatic TLS certificates for Consul client agents', {
     allow_tls: supportedKey(
       'bool',
       'Issue certificates to agents that set `auto_encrypt.tls`. Implies `connect.enabled`',
@@ -129,7 +135,7 @@ const JOIN_KEYS: KeyTable = {
     ),
     ...ignoredKeys('dns_san:l ip_san:l'),
   }),
-  connect: section('Service mesh', {
+  connect: supportedSection('Service mesh', {
     enabled: supportedKey('bool', 'Enable the service mesh: CA, intentions and proxies', { default: true }),
     enable_mesh_gateway_wan_federation: supportedKey(
       'bool',
@@ -139,7 +145,7 @@ const JOIN_KEYS: KeyTable = {
       },
     ),
     ca_provider: supportedKey('string', 'CA provider; only the built-in `consul` provider is supported', {
-      default: DEFAULT_CONFIGURATION.Provider,
+      default: DEFAULT_CA_CONFIGURATION.Provider,
     }),
     ca_config: supportedKey(
       'any',
@@ -157,7 +163,7 @@ const JOIN_KEYS: KeyTable = {
   }),
 }
 
-const LOG_KEYS: KeyTable = {
+const LOG_KEYS: ConfigKeyTable = {
   log_level: supportedKey('string', '`trace`, `debug`, `info`, `warn`, `error`', { default: 'info', reload: true }),
   log_json: supportedKey('bool', 'Write logs in JSON format', { default: false }),
   log_file: supportedKey('string', 'Also write logs to this file'),
@@ -174,7 +180,7 @@ const LOG_KEYS: KeyTable = {
       default: 0,
     },
   ),
-  traffic: section('Metrics, access logs and tracing of traffic between services', {
+  traffic: supportedSection('Metrics, access logs and tracing of traffic between services', {
     enabled: supportedKey('bool', 'Collect traffic metrics from the proxies that are connected to this server', {
       default: true,
     }),
@@ -185,21 +191,24 @@ const LOG_KEYS: KeyTable = {
         default: false,
       },
     ),
-    tracing: section('OpenTelemetry tracing in Envoy. Does not apply to proxies that already configure a tracer', {
-      otlp_endpoint: supportedKey(
-        'string',
-        '`HOST:PORT` of an OTLP/gRPC receiver without TLS. Setting this key turns tracing on',
-      ),
-      sampling_percent: supportedKey(
-        'float',
-        'Percentage (0 to 100) of untraced requests for which Envoy starts a new trace',
-        {
-          default: 10,
-        },
-      ),
-    }),
+    tracing: supportedSection(
+      'OpenTelemetry tracing in Envoy. Does not apply to proxies that already configure a tracer',
+      {
+        otlp_endpoint: supportedKey(
+          'string',
+          '`HOST:PORT` of an OTLP/gRPC receiver without TLS. Setting this key turns tracing on',
+        ),
+        sampling_percent: supportedKey(
+          'float',
+          'Percentage (0 to 100) of untraced requests for which Envoy starts a new trace',
+          {
+            default: 10,
+          },
+        ),
+      },
+    ),
   }),
-  telemetry: section('Metrics', {
+  telemetry: supportedSection('Metrics', {
     prometheus_retention_time: supportedKey(
       'duration',
       'How long metrics are retained for Prometheus; `0s` disables the Prometheus format',
@@ -227,8 +236,8 @@ const LOG_KEYS: KeyTable = {
   }),
 }
 
-const LIMIT_KEYS: KeyTable = {
-  limits: section('Limits', {
+const LIMIT_KEYS: ConfigKeyTable = {
+  limits: supportedSection('Limits', {
     http_max_conns_per_client: supportedKey(
       'int',
       'Maximum number of connections per client address. HTTP and gRPC connections are counted separately; 0 means no limit',
@@ -250,16 +259,16 @@ const LIMIT_KEYS: KeyTable = {
     ),
     kv_max_value_size: supportedKey(
       'int',
-      `Maximum size of a KV value, in bytes; at most ${kvs.MAX_CONFIGURABLE_VALUE_BYTES}`,
+      `Maximum size of a KV value, in bytes; at most ${kvs.MAX_CONFIGURABLE_KV_VALUE_BYTES}`,
       {
-        default: kvs.DEFAULT_MAX_VALUE_BYTES,
+        default: kvs.DEFAULT_MAX_KV_VALUE_BYTES,
       },
     ),
     txn_max_req_len: supportedKey('int', 'Maximum size of a transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
     ...ignoredKeys('rpc_rate:f rpc_max_burst:i'),
     request_limits: { kind: 'object', status: 'known', keys: ignoredKeys('mode:s read_rate:f write_rate:f') },
   }),
-  performance: section('Timing', {
+  performance: supportedSection('Timing', {
     leave_drain_time: supportedKey('duration', 'How long in-flight requests may take to finish during a leave', {
       default: 5000,
     }),
@@ -299,14 +308,14 @@ const LIMIT_KEYS: KeyTable = {
   ),
 }
 
-const CHECK_SETTINGS: KeyTable = {
+const CHECK_SETTINGS: ConfigKeyTable = {
   check_update_interval: supportedKey(
     'duration',
     'Minimum interval between catalog updates for a check when only its output has changed, not its status',
     { default: 300_000 },
   ),
   check_output_max_size: supportedKey('int', 'Maximum size of the stored check output, in bytes; at most 32768', {
-    default: DEFAULT_OUTPUT_BYTES,
+    default: DEFAULT_MAX_CHECK_OUTPUT_BYTES,
   }),
   enable_local_script_checks: supportedKey('bool', 'Allow script checks defined in configuration files', {
     default: false,
@@ -327,26 +336,31 @@ const CHECK_SETTINGS: KeyTable = {
 }
 
 /** All keys grouped by topic, in the order of docs/configuration.md. */
-export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
+export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, ConfigKeyTable>> = {
   'Datacenter and node': IDENTITY_KEYS,
   'Joining and federation': JOIN_KEYS,
   'Dead servers': AUTOPILOT_KEYS,
-  'Addresses and ports': ADDRESS_KEYS,
-  Gossip: GOSSIP_KEYS,
-  TLS: TLS_KEYS,
-  DNS: DNS_KEYS,
-  'HTTP API and web interface': HTTP_KEYS,
-  Store: STORE_KEYS,
-  'Backups and audit log': BACKUP_KEYS,
-  'Access control': ACL_KEYS,
+  'Addresses and ports': ADDRESS_CONFIG_KEYS,
+  Gossip: GOSSIP_CONFIG_KEYS,
+  TLS: TLS_CONFIG_KEYS,
+  DNS: DNS_CONFIG_KEYS,
+  'HTTP API and web interface': HTTP_CONFIG_KEYS,
+  Store: STORE_CONFIG_KEYS,
+  'Backups and audit log': BACKUP_CONFIG_KEYS,
+  'Access control': ACL_CONFIG_KEYS,
   'Log and metrics': LOG_KEYS,
   'Limits and timing': LIMIT_KEYS,
   'Running health checks': CHECK_SETTINGS,
   'Watches and config entries': {
-    watches: section('Commands or URLs to invoke whenever watched data changes', WATCH_KEYS, 'objects', {
-      reload: true,
-    }),
-    config_entries: section('Initial config entries of the datacenter', {
+    watches: supportedSection(
+      'Commands or URLs to invoke whenever watched data changes',
+      WATCH_CONFIG_KEYS,
+      'objects',
+      {
+        reload: true,
+      },
+    ),
+    config_entries: supportedSection('Initial config entries of the datacenter', {
       bootstrap: supportedKey(
         'any',
         'Config entries to create if they do not exist yet. Only the leader of the primary datacenter creates them',
@@ -357,11 +371,11 @@ export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
 }
 
 /** The table of all configuration keys. For example, `CONFIG_KEYS.ports.keys.http` describes the key `ports.http`. */
-export const CONFIG_KEYS: KeyTable = {
+export const CONFIG_KEYS: ConfigKeyTable = {
   ...Object.assign({}, ...Object.values(CONFIG_KEYS_BY_TOPIC)),
-  service: section('A service', SERVICE_KEYS, 'objects', { reload: true }),
-  services: section('Services', SERVICE_KEYS, 'objects', { reload: true }),
-  check: section('A check', CHECK_KEYS, 'objects', { reload: true }),
-  checks: section('Checks', CHECK_KEYS, 'objects', { reload: true }),
-  ...IGNORED_CONSUL_KEYS,
+  service: supportedSection('A service', SERVICE_CONFIG_KEYS, 'objects', { reload: true }),
+  services: supportedSection('Services', SERVICE_CONFIG_KEYS, 'objects', { reload: true }),
+  check: supportedSection('A check', CHECK_CONFIG_KEYS, 'objects', { reload: true }),
+  checks: supportedSection('Checks', CHECK_CONFIG_KEYS, 'objects', { reload: true }),
+  ...IGNORED_CONSUL_CONFIG_KEYS,
 }

@@ -8,14 +8,14 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
-import type { Machine } from './files.ts'
+import type { HostEnvironment } from './files.ts'
 import { loadConfig } from './load.ts'
 import { readServiceFiles } from './service-file.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-config-'))
 after(() => rmSync(folder, { recursive: true }))
 
-const machine: Machine = {
+const machine: HostEnvironment = {
   hostname: () => 'host-1',
   addresses: () => [
     { name: 'lo', address: '127.0.0.1', family: 'IPv4', internal: true },
@@ -667,7 +667,9 @@ test('loadConfig() rejects a security restriction that Hanse does not support', 
   const { warnings } = load('acl { msp_disable_bootstrap = false }\nencrypt_verify_incoming = true')
   assert.ok(!warnings.some((line) => line.includes('no effect')))
   assert.ok(
-    load('encrypt_verify_incoming = false').warnings.some((line) => /always behaves as if this key were set to true/.test(line)),
+    load('encrypt_verify_incoming = false').warnings.some((line) =>
+      /always behaves as if this key were set to true/.test(line),
+    ),
   )
   assert.match(faultOf('connect { ca_provider = "vault" }').message, /"connect\.ca_provider" at .*vault/)
   assert.match(

@@ -8,18 +8,18 @@
  */
 
 import { buildConfig } from './build.ts'
-import { type DecodeContext, decodeTree } from './decode.ts'
+import { type DecodeContext, decodeConfigTree } from './decode.ts'
 import { ConfigProblems, configError } from './errors.ts'
-import { type Machine, readSources, readValueFile, thisMachine } from './files.ts'
+import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
 import { buildNestedObject, type ConfigSource, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
-import { mergeInto } from './merge.ts'
-import { TreeReader } from './read.ts'
+import { mergeConfigTreeInto } from './merge.ts'
+import { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { ParsedConfigObject } from './text.ts'
-import { type ConfigTree, setKeySource, sourceOfKey } from './tree.ts'
+import { type ConfigTree, describeConfigKeySource, setConfigKeySource } from './tree.ts'
 import { validateConfig } from './validate.ts'
-import { validateDefinitions } from './validate-definitions.ts'
+import { validateServicesAndChecks } from './validate-definitions.ts'
 
 export interface LoadConfigInput {
   /** The arguments of `hanse agent`, without the command name. */
@@ -29,7 +29,7 @@ export interface LoadConfigInput {
   /** Format of files without a known extension. `-config-format` in `args` takes precedence. */
   readonly format?: 'json' | 'hcl'
   /** Host name and addresses. Defaults to this host. */
-  readonly machine?: Machine
+  readonly machine?: HostEnvironment
 }
 
 /** A loaded and validated configuration. */
@@ -72,29 +72,30 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const flags = parseAgentFlags(input.args ?? [])
   const before: ConfigSource[] = (input.paths ?? []).map((path) => ({ type: 'file', path }))
   const format = flags.format ?? input.format
-  const fromFiles = readSources([...before, ...flags.sources], format)
-  const parsed = [...fromFiles, ...readSources(flags.fragments, format)]
+  const fromFiles = readConfigSources([...before, ...flags.sources], format)
+  const parsed = [...fromFiles, ...readConfigSources(flags.fragments, format)]
 
   const tree: ConfigTree = {}
-  if (flags.dev) mergeInto(tree, decodeTree(DEV_DEFAULTS, CONFIG_KEYS, { file: DEV_SOURCE, problems, warnings }))
+  if (flags.dev)
+    mergeConfigTreeInto(tree, decodeConfigTree(DEV_DEFAULTS, CONFIG_KEYS, { file: DEV_SOURCE, problems, warnings }))
   for (const { name, value } of parsed) {
-    mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: name, problems, warnings }))
+    mergeConfigTreeInto(tree, decodeConfigTree(value, CONFIG_KEYS, { file: name, problems, warnings }))
   }
   for (const { key, path } of flags.valueFiles) {
-    const text = readValueFile(path)
+    const text = readConfigValueFromFile(path)
     const context = { file: path, problems, warnings }
     if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
-    mergeInto(tree, decodeTree(buildNestedObject(key, text), CONFIG_KEYS, context))
+    mergeConfigTreeInto(tree, decodeConfigTree(buildNestedObject(key, text), CONFIG_KEYS, context))
   }
   for (const { flag, value } of flags.settings) {
-    mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
+    mergeConfigTreeInto(tree, decodeConfigTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
   }
   removeConflictingDevDefaults(tree, flags.dev)
 
-  const reader = new TreeReader(tree, CONFIG_KEYS)
-  const config = buildConfig({ tree, reader, machine: input.machine ?? thisMachine, dev: flags.dev, problems })
+  const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
+  const config = buildConfig({ tree, reader, machine: input.machine ?? realHostEnvironment, dev: flags.dev, problems })
   validateConfig({ config, reader, problems, warnings })
-  validateDefinitions(config, problems, warnings)
+  validateServicesAndChecks(config, problems, warnings)
   problems.throwIfAny()
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))
   const files = new Set([
@@ -140,14 +141,14 @@ const ANY_ADDRESSES: ReadonlySet<unknown> = new Set(['0.0.0.0', '::'])
 
 /** Removes the -dev defaults that conflict with explicit settings. */
 function removeConflictingDevDefaults(tree: ConfigTree, dev: boolean): void {
-  const isOwn = (key: string) => sourceOfKey(tree, key).startsWith(DEV_SOURCE)
+  const isOwn = (key: string) => describeConfigKeySource(tree, key).startsWith(DEV_SOURCE)
   // Advertise the explicitly configured bind address instead of loopback.
   if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !ANY_ADDRESSES.has(tree['bind_addr'])) {
     delete tree['advertise_addr']
   }
   if (dev && tree['server'] === false) {
     tree['bootstrap'] = false
-    setKeySource(tree, 'bootstrap', DEV_SOURCE)
+    setConfigKeySource(tree, 'bootstrap', DEV_SOURCE)
   }
 }
 

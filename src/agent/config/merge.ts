@@ -2,22 +2,22 @@
  * Merges the trees of several configuration sources as Consul does: later scalars win, lists are concatenated, and
  * objects are merged.
  */
-import { type ConfigTree, type ConfigTreeValue, setKeySource, sourceOfKey } from './tree.ts'
+import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource, setConfigKeySource } from './tree.ts'
 
 /** Merges `from` into `into`, in place. */
-export function mergeInto(into: ConfigTree, from: ConfigTree): void {
+export function mergeConfigTreeInto(into: ConfigTree, from: ConfigTree): void {
   for (const [key, value] of Object.entries(from)) {
-    into[key] = mergeValue(into[key], value)
-    setKeySource(into, key, sourceOfKey(from, key))
+    into[key] = mergeConfigValue(into[key], value)
+    setConfigKeySource(into, key, describeConfigKeySource(from, key))
   }
 }
 
 /** Merges a key's value from a later configuration source into the key's earlier value, and returns the result. */
-export function mergeValue(before: ConfigTreeValue | undefined, value: ConfigTreeValue): ConfigTreeValue {
+export function mergeConfigValue(before: ConfigTreeValue | undefined, value: ConfigTreeValue): ConfigTreeValue {
   if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value
   const merged: ConfigTree = {}
-  if (typeof before === 'object' && !Array.isArray(before)) mergeInto(merged, before)
-  mergeInto(merged, value)
+  if (typeof before === 'object' && !Array.isArray(before)) mergeConfigTreeInto(merged, before)
+  mergeConfigTreeInto(merged, value)
   return merged
 }

@@ -5,19 +5,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { planReload } from '../reload.ts'
-import { apiFieldNameOf } from './definitions.ts'
+import { configKeyToApiField } from './definitions.ts'
 import { AGENT_FLAGS, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
-import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
+import { CHECK_CONFIG_KEYS, SERVICE_CONFIG_KEYS } from './keys-definitions.ts'
 import { loadConfig } from './load.ts'
-import { type KeyTable, suggestSimilarKey } from './spec.ts'
+import { type ConfigKeyTable, suggestSimilarKey } from './spec.ts'
 
 const machine = { hostname: () => 'n', addresses: () => [] }
 const dev = (...args: string[]) => loadConfig({ args: ['-dev', ...args], machine }).config
 
 test("CONFIG_KEYS has Consul's keys, and a description for each supported key", () => {
   assert.ok(Object.keys(CONFIG_KEYS).length >= 137, String(Object.keys(CONFIG_KEYS).length))
-  const visit = (table: KeyTable, path: string): void => {
+  const visit = (table: ConfigKeyTable, path: string): void => {
     for (const [key, spec] of Object.entries(table)) {
       if (spec.status === 'used') assert.ok(spec.about, `${path}${key}`)
       if (spec.kind.startsWith('object')) assert.ok(spec.keys, `${path}${key} has keys`)
@@ -29,9 +29,9 @@ test("CONFIG_KEYS has Consul's keys, and a description for each supported key", 
 
 test('every flag in AGENT_FLAGS sets a key in the key table', () => {
   for (const [flag, { key }] of Object.entries(AGENT_FLAGS)) {
-    let table: KeyTable | undefined = CONFIG_KEYS
+    let table: ConfigKeyTable | undefined = CONFIG_KEYS
     for (const part of key) {
-      const spec: KeyTable[string] | undefined = table?.[part]
+      const spec: ConfigKeyTable[string] | undefined = table?.[part]
       assert.ok(spec, `-${flag} sets ${key.join('.')}`)
       table = spec.keys
     }
@@ -46,7 +46,7 @@ test('suggestSimilarKey() matches misspellings but not unrelated names', () => {
   assert.equal(suggestSimilarKey(CONFIG_KEYS, 'x'.repeat(100_000)), undefined)
 })
 
-test('apiFieldNameOf() converts keys to agent API field names', () => {
+test('configKeyToApiField() converts keys to agent API field names', () => {
   assert.deepEqual(
     [
       'id',
@@ -59,7 +59,7 @@ test('apiFieldNameOf() converts keys to agent API field names', () => {
       'ttl',
       'check_id',
       'namespace',
-    ].map(apiFieldNameOf),
+    ].map(configKeyToApiField),
     [
       'ID',
       'EnableTagOverride',
@@ -73,8 +73,8 @@ test('apiFieldNameOf() converts keys to agent API field names', () => {
       undefined,
     ],
   )
-  for (const key of [...Object.keys(SERVICE_KEYS), ...Object.keys(CHECK_KEYS)]) {
-    assert.ok(apiFieldNameOf(key) === undefined || /^[A-Z]/.test(apiFieldNameOf(key) ?? ''), key)
+  for (const key of [...Object.keys(SERVICE_CONFIG_KEYS), ...Object.keys(CHECK_CONFIG_KEYS)]) {
+    assert.ok(configKeyToApiField(key) === undefined || /^[A-Z]/.test(configKeyToApiField(key) ?? ''), key)
   }
 })
 

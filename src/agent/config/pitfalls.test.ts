@@ -6,9 +6,9 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { messageOf } from '#base'
-import { disabledVerifications } from '../reload.ts'
-import { separateFlags } from './flags.ts'
+import { errorMessageOf } from '#base'
+import { newlyDisabledTlsVerifySettings } from '../reload.ts'
+import { splitFlagsAndPositionals } from './flags.ts'
 import { loadConfig } from './load.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-pitfalls-'))
@@ -84,17 +84,17 @@ test('errors never reveal a malformed secret', () => {
     ['-hcl', 'acl_token = 98989'],
     ['-hcl', 'acl { tokens { default = 1s98989 } }'],
     ['-encrypt=', 's98989'],
-    separateFlags(['-encrypt=', 's98989', folder], existsSync).flags,
+    splitFlagsAndPositionals(['-encrypt=', 's98989', folder], existsSync).flags,
     ['-value-file', 's98989'],
     ['-hcl', 'store { etcd { endpoints = ["https://root:s98989/x@y@10.0.0.1:2379"] } }'],
   ]) {
     assert.throws(
       () => load(...args),
-      (error) => !messageOf(error).includes('98989'),
+      (error) => !errorMessageOf(error).includes('98989'),
       args.join(' '),
     )
   }
-  assert.deepEqual(separateFlags(['-encrypt=', folder], existsSync).rest, [folder])
+  assert.deepEqual(splitFlagsAndPositionals(['-encrypt=', folder], existsSync).rest, [folder])
 })
 
 test("the watched files include ca_path and an external etcd's TLS files", () => {
@@ -103,10 +103,10 @@ test("the watched files include ca_path and an external etcd's TLS files", () =>
   assert.deepEqual(files, ['/cas', '/a', '/b', '/c'])
 })
 
-test('disabledVerifications() lists only the verifications that a reload disables', () => {
+test('newlyDisabledTlsVerifySettings() lists only the verifications that a reload disables', () => {
   const strict = hcl('tls { internal_rpc { ca_file = "/ca" verify_incoming = true verify_outgoing = true } }').config
   const open = load().config
   const ended = ['tls.internal_rpc.verify_incoming', 'tls.internal_rpc.verify_outgoing']
-  assert.deepEqual(disabledVerifications(strict, open), ended)
-  assert.deepEqual(disabledVerifications(open, strict), [])
+  assert.deepEqual(newlyDisabledTlsVerifySettings(strict, open), ended)
+  assert.deepEqual(newlyDisabledTlsVerifySettings(open, strict), [])
 })

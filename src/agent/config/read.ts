@@ -2,16 +2,16 @@
  * Typed accessors for the merged configuration tree. Unset keys return the default from the key table.
  */
 import { parseDuration } from '#base'
-import type { KeySpec, KeyTable } from './spec.ts'
-import { type ConfigTree, type ConfigTreeValue, sourceOfKey } from './tree.ts'
+import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
+import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource } from './tree.ts'
 
 /** Reads values from the merged tree by dotted path, such as `tls.defaults.ca_file`. */
-export class TreeReader {
+export class ConfigTreeReader {
   readonly #root: ConfigTree
-  readonly #keys: KeyTable
+  readonly #keys: ConfigKeyTable
 
   /** @param keys - the key table, which supplies the defaults */
-  constructor(root: ConfigTree, keys: KeyTable) {
+  constructor(root: ConfigTree, keys: ConfigKeyTable) {
     this.#root = root
     this.#keys = keys
   }
@@ -34,7 +34,7 @@ export class TreeReader {
     const keys = path.split('.')
     const last = keys.pop() ?? ''
     const holder = keys.length === 0 ? this.#root : this.get(keys.join('.'))
-    return typeof holder === 'object' && !Array.isArray(holder) ? sourceOfKey(holder, last) : 'its default'
+    return typeof holder === 'object' && !Array.isArray(holder) ? describeConfigKeySource(holder, last) : 'its default'
   }
 
   /** Returns the explicitly set string, or undefined. Ignores defaults. */
@@ -70,7 +70,7 @@ export class TreeReader {
    */
   durationMs(path: string, otherwiseMs = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
-    return typeof value === 'string' ? durationMs(value) : otherwiseMs
+    return typeof value === 'string' ? durationStringToMs(value) : otherwiseMs
   }
 
   /** Returns a duration in milliseconds, using the default if the value is zero or negative. */
@@ -79,9 +79,9 @@ export class TreeReader {
     return given > 0 ? given : Number(this.#default(path) ?? 0)
   }
 
-  #default(path: string): KeySpec['default'] {
-    let spec: KeySpec | undefined
-    let keys: KeyTable | undefined = this.#keys
+  #default(path: string): ConfigKeySpec['default'] {
+    let spec: ConfigKeySpec | undefined
+    let keys: ConfigKeyTable | undefined = this.#keys
     for (const key of path.split('.')) {
       spec = keys?.[key]
       keys = spec?.keys
@@ -104,6 +104,6 @@ export class TreeReader {
 }
 
 /** Converts an already validated duration string to milliseconds. */
-export function durationMs(text: string): number {
+export function durationStringToMs(text: string): number {
   return (parseDuration(text) ?? 0) / 1e6
 }

@@ -4,8 +4,8 @@
  * To regenerate it, run `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node version.
  */
 import { CONFIG_KEYS, CONFIG_KEYS_BY_TOPIC } from './keys.ts'
-import { CHECK_KEYS, SERVICE_CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
-import type { KeySpec, KeyTable } from './spec.ts'
+import { CHECK_CONFIG_KEYS, SERVICE_CHECK_CONFIG_KEYS, SERVICE_CONFIG_KEYS } from './keys-definitions.ts'
+import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
 
 const INTRODUCTION = `# Configuration
 
@@ -107,8 +107,8 @@ export function renderConfigurationReference(): string {
     EXAMPLES,
     ...Object.entries(CONFIG_KEYS_BY_TOPIC).map(([theme, keys]) => `## ${theme}\n\n${table(rowsOf(keys, ''))}\n`),
     '## Services and checks\n\nDefine services with `service { … }` or `services = [ … ]`, and checks with `check { … }` or `checks = [ … ]`. Their keys can also be written in CamelCase.\n',
-    `### Keys of a service\n\n${table(rowsOf(SERVICE_KEYS, ''))}\n`,
-    `### Keys of a check\n\n${table(rowsOf(CHECK_KEYS, ''))}\n`,
+    `### Keys of a service\n\n${table(rowsOf(SERVICE_CONFIG_KEYS, ''))}\n`,
+    `### Keys of a check\n\n${table(rowsOf(CHECK_CONFIG_KEYS, ''))}\n`,
     `## Consul keys that have no effect\n\n${knownKeys(CONFIG_KEYS, '')
       .map((key) => `\`${key}\``)
       .join(', ')}\n`,
@@ -118,15 +118,15 @@ export function renderConfigurationReference(): string {
 
 interface Row {
   readonly key: string
-  readonly spec: KeySpec
+  readonly spec: ConfigKeySpec
 }
 
 /** Returns the rows for keys that have an effect. A section precedes its nested keys. */
-function rowsOf(keys: KeyTable, prefix: string): Row[] {
+function rowsOf(keys: ConfigKeyTable, prefix: string): Row[] {
   return Object.entries(keys).flatMap(([key, spec]) => {
     if (spec.status === 'known') return []
     const path = `${prefix}${key}`
-    const isCheck = spec.keys === CHECK_KEYS || spec.keys === SERVICE_CHECK_KEYS
+    const isCheck = spec.keys === CHECK_CONFIG_KEYS || spec.keys === SERVICE_CHECK_CONFIG_KEYS
     const mark = spec.kind === 'objects' ? '[]' : spec.kind === 'objects by name' ? '.<name>' : ''
     const repeated = isCheck || key === 'sidecar_service'
     return [{ key: path, spec }, ...(spec.keys && !repeated ? rowsOf(spec.keys, `${path}${mark}.`) : [])]
@@ -143,7 +143,7 @@ function table(rows: readonly Row[]): string {
 }
 
 /** Formats a default as it would be written in a file. */
-function literal({ kind, default: value }: KeySpec): string {
+function literal({ kind, default: value }: ConfigKeySpec): string {
   return `\`${JSON.stringify(kind === 'duration' ? durationText(Number(value)) : value)}\``
 }
 
@@ -164,7 +164,7 @@ function code(text: string): string {
   return /^("[^"]*"|[a-z_]+_(addr|size)|datacenter|name|node_name)$/.test(text) ? `\`${text}\`` : text
 }
 
-function knownKeys(keys: KeyTable, prefix: string): string[] {
+function knownKeys(keys: ConfigKeyTable, prefix: string): string[] {
   return Object.entries(keys).flatMap(([key, spec]) => {
     if (spec.status === 'known') return [`${prefix}${key}`]
     return DEFINITIONS.has(key) && prefix === '' ? [] : knownKeys(spec.keys ?? {}, `${prefix}${key}.`)

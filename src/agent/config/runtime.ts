@@ -182,7 +182,7 @@ export interface ManagedEtcdConfig {
  * Which script checks are allowed: none, only checks in configuration files, or all, including checks registered
  * through the HTTP API.
  */
-export type ScriptChecks = 'none' | 'configuration' | 'all'
+export type ScriptCheckPolicy = 'none' | 'configuration' | 'all'
 
 /** Initial autopilot settings of a new datacenter. `operator autopilot set-config` changes them later. */
 export interface AutopilotSettings {
@@ -323,7 +323,7 @@ export interface RuntimeConfig {
   readonly checkUpdateIntervalMs: number
   readonly checkOutputMaxBytes: number
   readonly discardCheckOutput: boolean
-  readonly scriptChecks: ScriptChecks
+  readonly scriptChecks: ScriptCheckPolicy
   readonly agentTlsForChecks: boolean
   readonly acl: AclConfig
 

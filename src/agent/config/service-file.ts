@@ -1,20 +1,20 @@
 /**
  * Reads service definitions from configuration files, for `hanse services register FILE` and `deregister FILE`.
  */
-import { decodeTree } from './decode.ts'
-import { type ServiceDefinitionBody, serviceRegistrationBodies } from './definitions.ts'
+import { decodeConfigTree } from './decode.ts'
+import { buildServiceDefinitions, type ServiceDefinitionBody } from './definitions.ts'
 import { ConfigProblems } from './errors.ts'
-import { readSources } from './files.ts'
+import { readConfigSources } from './files.ts'
 import { CONFIG_KEYS } from './keys.ts'
-import { mergeInto } from './merge.ts'
-import type { KeyTable } from './spec.ts'
-import { type ConfigTree, sourceOfKey } from './tree.ts'
+import { mergeConfigTreeInto } from './merge.ts'
+import type { ConfigKeyTable } from './spec.ts'
+import { type ConfigTree, describeConfigKeySource } from './tree.ts'
 
 /**
  * The key table for service definition files. Only `service` and `services` are validated, so that a client agent's
  * configuration file can be used unchanged.
  */
-const FILE_KEYS: KeyTable = Object.fromEntries(
+const FILE_KEYS: ConfigKeyTable = Object.fromEntries(
   Object.entries(CONFIG_KEYS).map(([key, spec]) => [
     key,
     key === 'service' || key === 'services' ? spec : { kind: 'any', status: 'used' },
@@ -26,8 +26,8 @@ const DEFINITIONS: ReadonlySet<string> = new Set(['service', 'services', 'check'
 /**
  * Whether the files contain only services and checks, and no agent settings. @throws the errors of `readServiceFiles()`
  */
-export function containsOnlyDefinitions(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
-  const sources = readSources(
+export function hasOnlyServicesAndChecks(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
+  const sources = readConfigSources(
     paths.map((path) => ({ type: 'file', path })),
     format,
   )
@@ -48,20 +48,20 @@ export function readServiceFiles(paths: readonly string[]): {
   const warnings: string[] = []
   const problems = new ConfigProblems()
   const tree: ConfigTree = {}
-  for (const { name, value } of readSources(
+  for (const { name, value } of readConfigSources(
     paths.map((path) => ({ type: 'file', path })),
     undefined,
   )) {
-    mergeInto(tree, decodeTree(value, FILE_KEYS, { file: name, problems, warnings }))
+    mergeConfigTreeInto(tree, decodeConfigTree(value, FILE_KEYS, { file: name, problems, warnings }))
   }
   for (const key of ['check', 'checks']) {
     if (tree[key] !== undefined) {
       warnings.push(
-        `Key "${key}" at ${sourceOfKey(tree, key)} is ignored: only services and their nested checks are read`,
+        `Key "${key}" at ${describeConfigKeySource(tree, key)} is ignored: only services and their nested checks are read`,
       )
     }
   }
-  const services = serviceRegistrationBodies(tree, problems)
+  const services = buildServiceDefinitions(tree, problems)
   problems.throwIfAny()
   return { services, warnings }
 }

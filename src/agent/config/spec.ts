@@ -20,7 +20,7 @@ export type ConfigValueType =
   | 'objects by name'
   | 'any'
 
-export interface KeySpec {
+export interface ConfigKeySpec {
   readonly kind: ConfigValueType
   /**
    * `used`: the key has an effect. `known`: a Consul key that Hanse ignores with a warning. An ignored key is never
@@ -35,7 +35,7 @@ export interface KeySpec {
   /** Set if a reload applies changes to this key, without a restart. */
   readonly reload?: true
   /** The nested keys of an object, of each object in a list, or of each named object. */
-  readonly keys?: KeyTable
+  readonly keys?: ConfigKeyTable
   /** Set if the key's value is a secret, which is redacted wherever values are printed. */
   readonly secret?: true
   /** For an ignored (`known`) key: the value that Hanse always uses. */
@@ -52,22 +52,22 @@ export interface FixedSetting {
   readonly refused?: string
 }
 
-export type KeyTable = Readonly<Record<string, KeySpec>>
+export type ConfigKeyTable = Readonly<Record<string, ConfigKeySpec>>
 
-type Extra = Partial<Pick<KeySpec, 'default' | 'unset' | 'reload' | 'secret'>>
+type Extra = Partial<Pick<ConfigKeySpec, 'default' | 'unset' | 'reload' | 'secret'>>
 
 /** Declares a key that has an effect. */
-export function supportedKey(kind: ConfigValueType, about: string, extra: Extra = {}): KeySpec {
+export function supportedKey(kind: ConfigValueType, about: string, extra: Extra = {}): ConfigKeySpec {
   return { kind, status: 'used', about, ...extra }
 }
 
 /** Declares a section in which at least some keys have an effect. */
-export function section(
+export function supportedSection(
   about: string,
-  keys: KeyTable,
+  keys: ConfigKeyTable,
   kind: 'object' | 'objects' | 'objects by name' = 'object',
   extra: Extra = {},
-): KeySpec {
+): ConfigKeySpec {
   return { kind, status: 'used', about, keys, ...extra }
 }
 
@@ -88,8 +88,8 @@ const SHORT_KINDS: Readonly<Record<string, ConfigValueType>> = {
  * Declares Consul keys that Hanse ignores, as `name:kind` pairs. The kinds are s(tring), b(ool), i(nt), f(loat),
  * d(uration), l(ist of strings), m(ap of strings), lm (lists by name), dm (durations by name) and any.
  */
-export function ignoredKeys(pairs: string): Record<string, KeySpec> {
-  const table: Record<string, KeySpec> = {}
+export function ignoredKeys(pairs: string): Record<string, ConfigKeySpec> {
+  const table: Record<string, ConfigKeySpec> = {}
   for (const pair of pairs.trim().split(/\s+/)) {
     const [name = '', short = ''] = pair.split(':')
     const kind = SHORT_KINDS[short]
@@ -103,13 +103,13 @@ export function ignoredKeys(pairs: string): Record<string, KeySpec> {
  * Declares a Consul key that has a fixed value in Hanse. Configuring another value causes a warning. If `refused` is
  * given, another value causes a startup error instead, so that no one relies on a restriction that is not enforced.
  */
-export function fixedValueKey(value: FixedSetting['value'], refused?: string): KeySpec {
+export function fixedValueKey(value: FixedSetting['value'], refused?: string): ConfigKeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'
   return { kind, status: 'known', always: refused === undefined ? { value } : { value, refused } }
 }
 
 /** Declares a Consul section that Hanse ignores. */
-export function ignoredSection(keys: KeyTable, kind: 'object' | 'objects' = 'object'): KeySpec {
+export function ignoredSection(keys: ConfigKeyTable, kind: 'object' | 'objects' = 'object'): ConfigKeySpec {
   return { kind, status: 'known', keys }
 }
 
@@ -117,7 +117,7 @@ export function ignoredSection(keys: KeyTable, kind: 'object' | 'objects' = 'obj
  * Finds a key's canonical name, trying an exact match and then a case-insensitive match. In service and check
  * definitions, underscores are ignored too, so `EnableTagOverride` matches `enable_tag_override`.
  */
-export function findKey(table: KeyTable, key: string, camel: boolean): string | undefined {
+export function findCanonicalConfigKey(table: ConfigKeyTable, key: string, camel: boolean): string | undefined {
   if (Object.hasOwn(table, key)) return key
   const fold = (text: string) => (camel ? text.toLowerCase().replaceAll('_', '') : text.toLowerCase())
   const folded = fold(key)
@@ -128,7 +128,7 @@ export function findKey(table: KeyTable, key: string, camel: boolean): string | 
 const MAX_NEAREST_DISTANCE = 5
 
 /** Suggests the closest known key for an unknown key, or undefined if none is close. */
-export function suggestSimilarKey(table: KeyTable, key: string): string | undefined {
+export function suggestSimilarKey(table: ConfigKeyTable, key: string): string | undefined {
   let best: string | undefined
   let bestDistance = Math.min(MAX_NEAREST_DISTANCE, Math.ceil(key.length / 2)) + 1
   for (const name of Object.keys(table)) {

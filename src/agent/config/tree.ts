@@ -20,11 +20,11 @@ const places = new WeakMap<object, Map<string, string>>()
  * Returns where a key was set, such as `server.hcl:3` or `flag -bind`. Returns the text `its default` if the key is
  * unset.
  */
-export function sourceOfKey(tree: ConfigTree, key: string): string {
+export function describeConfigKeySource(tree: ConfigTree, key: string): string {
   return places.get(tree)?.get(key) ?? 'its default'
 }
 
-export function setKeySource(tree: ConfigTree, key: string, place: string): void {
+export function setConfigKeySource(tree: ConfigTree, key: string, place: string): void {
   const known = places.get(tree) ?? new Map<string, string>()
   known.set(key, place)
   places.set(tree, known)

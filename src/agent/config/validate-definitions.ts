@@ -3,7 +3,7 @@
  * registration at agent startup and reload.
  */
 import { apiError } from '#api'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { planRegistrations } from '../services/plans.ts'
 import { LocalServices } from '../services/services.ts'
 import { type CheckDefinitionBody, definitionSourcePosition, type ServiceDefinitionBody } from './definitions.ts'
@@ -14,10 +14,10 @@ const SCRIPT_CHECKS_DISABLED_MESSAGE =
   'script checks require "enable_local_script_checks" (or "enable_script_checks", which lets anyone who can register a check run commands)'
 
 /** Validates the definitions, adding errors to `problems` and warnings to `warnings`. */
-export function validateDefinitions(config: RuntimeConfig, problems: ConfigProblems, warnings: string[]): void {
+export function validateServicesAndChecks(config: RuntimeConfig, problems: ConfigProblems, warnings: string[]): void {
   const fault = (body: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => {
     const key = config.services.includes(body) ? 'service' : 'check'
-    const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? SCRIPT_CHECKS_DISABLED_MESSAGE : messageOf(error)
+    const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? SCRIPT_CHECKS_DISABLED_MESSAGE : errorMessageOf(error)
     const named = `"${String(body.Name ?? '')}": ${problem}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: definitionSourcePosition(body), problem: named }))
   }

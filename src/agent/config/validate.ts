@@ -9,16 +9,16 @@ import { isIP } from 'node:net'
 import { isCidr, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
 import { validateBackupSettings } from './build-backup.ts'
-import { cloudProviderOf } from './build-network.ts'
+import { parseAutoJoinProvider } from './build-network.ts'
 import { validateStoreConfig } from './build-store.ts'
-import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTls } from './build-tls.ts'
+import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTlsConfig } from './build-tls.ts'
 import { validateProxyTelemetry } from './build-traffic.ts'
 import { type ConfigProblems, configError } from './errors.ts'
-import type { TreeReader } from './read.ts'
+import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
 /** Valid gossip key lengths, in bytes. */
-export const GOSSIP_KEY_BYTES: readonly number[] = [16, 24, 32]
+export const VALID_GOSSIP_KEY_LENGTHS: readonly number[] = [16, 24, 32]
 /** Limits of node metadata. */
 export const MAX_META_PAIRS = 64
 export const MAX_META_KEY_CHARACTERS = 128
@@ -26,7 +26,7 @@ export const MAX_META_VALUE_CHARACTERS = 512
 
 interface ValidationContext {
   readonly config: RuntimeConfig
-  readonly reader: TreeReader
+  readonly reader: ConfigTreeReader
   readonly problems: ConfigProblems
   readonly warnings: string[]
 }
@@ -43,7 +43,7 @@ export function validateConfig(rules: ValidationContext): void {
   validateProxyTelemetry(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateFederation(rules)
   validateAccess(rules)
-  validateTls(rules.config, rules.reader, {
+  validateTlsConfig(rules.config, rules.reader, {
     invalid: (key, problem) => invalid(rules, key, problem),
     conflict: (keys, problem) => conflict(rules, keys, problem),
     warn: (line) => rules.warnings.push(line),
@@ -141,7 +141,7 @@ function validateGossip(rules: ValidationContext): void {
     const isBase64 = /^[A-Za-z0-9+/]+={0,2}$/.test(config.encrypt) && config.encrypt.length % 4 === 0
     const length = Buffer.from(config.encrypt, 'base64').length
     if (!isBase64) invalid(rules, 'encrypt', 'the gossip key is not valid base64; generate one with `hanse keygen`')
-    else if (!GOSSIP_KEY_BYTES.includes(length)) {
+    else if (!VALID_GOSSIP_KEY_LENGTHS.includes(length)) {
       invalid(
         rules,
         'encrypt',
@@ -262,7 +262,7 @@ function validateAddressLists(rules: ValidationContext): void {
   const joins = { start_join: config.startJoin, retry_join: config.retryJoin }
   for (const [key, list] of Object.entries({ ...joins, primary_gateways: config.primaryGateways })) {
     // Do not print the cloud auto-join entry, which may contain credentials.
-    for (const provider of reader.strings(key).flatMap((entry) => cloudProviderOf(entry) ?? [])) {
+    for (const provider of reader.strings(key).flatMap((entry) => parseAutoJoinProvider(entry) ?? [])) {
       warnings.push(
         `"${key}" at ${reader.place(key)}: cloud auto-join with provider "${provider}" is not supported and is ignored; use IP addresses or DNS names`,
       )
@@ -386,9 +386,9 @@ function validateValues(rules: ValidationContext): void {
     if (reader.durationMs(key) > 0) continue
     warnings.push(`"${key}" at ${reader.place(key)} is not greater than 0: using the default`)
   }
-  if (config.limits.kvMaxValueBytes > kvs.MAX_CONFIGURABLE_VALUE_BYTES) {
+  if (config.limits.kvMaxValueBytes > kvs.MAX_CONFIGURABLE_KV_VALUE_BYTES) {
     const place = reader.place('limits.kv_max_value_size')
-    const most = kvs.MAX_CONFIGURABLE_VALUE_BYTES
+    const most = kvs.MAX_CONFIGURABLE_KV_VALUE_BYTES
     warnings.push(
       `"limits.kv_max_value_size" at ${place} is capped at ${most} bytes, the largest value that the store supports`,
     )

@@ -7,7 +7,7 @@
  */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Clock, codeOf, type Timer } from '#base'
+import { type Clock, errorCodeOf, type Timer } from '#base'
 import { configError } from './errors.ts'
 
 const POLL_INTERVAL_MS = 2_000
@@ -24,7 +24,7 @@ const DEBOUNCE_MS = 500
 const WATCHED_FILE_PATTERN = /\.(json|hcl|pem|crt)$/
 
 /** Receives file change notifications. */
-export interface FileListener {
+export interface FileChangeListener {
   /** Called when files have changed and two consecutive polls have found the same file states. */
   changed(): void
   /**
@@ -60,13 +60,13 @@ interface FileState {
  *
  * @param paths - files and directories; directories are not watched recursively
  */
-export function watchFiles(paths: readonly string[], clock: Clock, listener: FileListener): WatchedFiles {
+export function watchFiles(paths: readonly string[], clock: Clock, listener: FileChangeListener): WatchedFiles {
   return new FilePoller(paths, clock, listener)
 }
 
 class FilePoller implements WatchedFiles {
   readonly #clock: Clock
-  readonly #listener: FileListener
+  readonly #listener: FileChangeListener
   #paths: readonly string[]
   #timer: Timer
   /** The file states at the last `read()`. The sizes show which files had content at that time. */
@@ -77,7 +77,7 @@ class FilePoller implements WatchedFiles {
   /** The file states for which `changed()` was last called. The next `read()` clears this field. */
   #due: FileStates | undefined
 
-  constructor(paths: readonly string[], clock: Clock, listener: FileListener) {
+  constructor(paths: readonly string[], clock: Clock, listener: FileChangeListener) {
     this.#clock = clock
     this.#listener = listener
     this.#paths = paths
@@ -151,6 +151,6 @@ function statPath(path: string, enter: boolean): [string, FileState][] {
     const read = names.filter((name) => WATCHED_FILE_PATTERN.test(name))
     return [[path, { fingerprint: names.join('/') }], ...read.flatMap((name) => statPath(join(path, name), false))]
   } catch (error) {
-    return [[path, { fingerprint: `${codeOf(error)}` }]]
+    return [[path, { fingerprint: `${errorCodeOf(error)}` }]]
   }
 }

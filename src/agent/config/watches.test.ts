@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
 import { planReload } from '../reload.ts'
-import { localApiAccess } from '../watches.ts'
+import { buildLocalApiConnection } from '../watches.ts'
 import { loadConfig } from './load.ts'
 import { MAX_WATCHES } from './watches.ts'
 
@@ -107,7 +107,7 @@ test('an invalid watch is rejected with its key and line, without revealing secr
   }
 })
 
-test('localApiAccess() uses an address that is reachable on this host', () => {
+test('buildLocalApiConnection() uses an address that is reachable on this host', () => {
   const identity = { caPem: '', certPem: 'cert', keyPem: 'key' }
   const cases = [
     ['127.0.0.1:8500', 'http://127.0.0.1:8500'],
@@ -116,10 +116,10 @@ test('localApiAccess() uses an address that is reachable on this host', () => {
     ['10.0.0.1:80', 'http://10.0.0.1:80'],
   ] as const
   for (const [open, address] of cases)
-    assert.deepEqual(localApiAccess({ http: [open], https: [] }, undefined), { address })
-  assert.deepEqual(localApiAccess({ http: [], https: ['0.0.0.0:8501'] }, identity), {
+    assert.deepEqual(buildLocalApiConnection({ http: [open], https: [] }, undefined), { address })
+  assert.deepEqual(buildLocalApiConnection({ http: [], https: ['0.0.0.0:8501'] }, identity), {
     address: 'https://127.0.0.1:8501',
     tls: { certPem: 'cert', keyPem: 'key', verify: false },
   })
-  assert.equal(localApiAccess({ http: [], https: [] }, identity), undefined)
+  assert.equal(buildLocalApiConnection({ http: [], https: [] }, identity), undefined)
 })

@@ -1,12 +1,17 @@
 /**
  * Builds the query and handler of each entry in `watches`. A watch that could never run is a configuration error.
  */
-import { messageOf } from '#base'
-import { type HttpHandler, type ScriptHandler, type WatchParameters, watchQueryOf } from '#watch'
+import { errorMessageOf } from '#base'
+import {
+  buildWatchQuery,
+  type HttpWatchHandlerConfig,
+  type ScriptWatchHandlerConfig,
+  type WatchParameters,
+} from '#watch'
 import { type ConfigProblems, configError } from './errors.ts'
-import { WATCH_KEYS } from './keys-watches.ts'
-import { TreeReader } from './read.ts'
-import { type ConfigTree, sourceOfKey } from './tree.ts'
+import { WATCH_CONFIG_KEYS } from './keys-watches.ts'
+import { ConfigTreeReader } from './read.ts'
+import { type ConfigTree, describeConfigKeySource } from './tree.ts'
 
 /** Maximum number of configured watches. Each watch holds a connection to this agent. */
 export const MAX_WATCHES = 64
@@ -18,8 +23,8 @@ export interface WatchConfig {
   readonly datacenter: string
   /** The ACL token for the watch's query (a secret). Empty means the agent's default token. */
   readonly token: string
-  readonly script?: ScriptHandler
-  readonly http?: HttpHandler
+  readonly script?: ScriptWatchHandlerConfig
+  readonly http?: HttpWatchHandlerConfig
 }
 
 type Fault = (key: string, problem: string) => void
@@ -30,19 +35,21 @@ export function buildWatches(tree: ConfigTree, problems: ConfigProblems): WatchC
   const trees = Array.isArray(watches) ? watches.filter((each): each is ConfigTree => typeof each === 'object') : []
   if (trees.length > MAX_WATCHES) {
     const problem = `there are ${trees.length} watches, but the limit is ${MAX_WATCHES}`
-    problems.add(configError('CONFIG_INVALID_VALUE', { key: 'watches', place: sourceOfKey(tree, 'watches'), problem }))
+    problems.add(
+      configError('CONFIG_INVALID_VALUE', { key: 'watches', place: describeConfigKeySource(tree, 'watches'), problem }),
+    )
     return []
   }
   return trees.map((watch) => {
-    const place = sourceOfKey(watch, Object.keys(watch)[0] ?? '')
-    return buildWatch(new TreeReader(watch, WATCH_KEYS), (key, problem) => {
-      const at = Object.hasOwn(watch, key) ? sourceOfKey(watch, key) : place
+    const place = describeConfigKeySource(watch, Object.keys(watch)[0] ?? '')
+    return buildWatch(new ConfigTreeReader(watch, WATCH_CONFIG_KEYS), (key, problem) => {
+      const at = Object.hasOwn(watch, key) ? describeConfigKeySource(watch, key) : place
       problems.add(configError('CONFIG_INVALID_VALUE', { key: `watches.${key}`, place: at, problem }))
     })
   })
 }
 
-function buildWatch(reader: TreeReader, fault: Fault): WatchConfig {
+function buildWatch(reader: ConfigTreeReader, fault: Fault): WatchConfig {
   const parameters: WatchParameters = {
     type: reader.string('type'),
     key: reader.string('key'),
@@ -56,9 +63,9 @@ function buildWatch(reader: TreeReader, fault: Fault): WatchConfig {
     filter: reader.string('filter'),
   }
   try {
-    watchQueryOf(parameters)
+    buildWatchQuery(parameters)
   } catch (error) {
-    fault('type', messageOf(error))
+    fault('type', errorMessageOf(error))
   }
   const asked = { parameters, datacenter: reader.text('datacenter'), token: reader.text('token') }
   const kind = reader.text('handler_type')
@@ -68,7 +75,7 @@ function buildWatch(reader: TreeReader, fault: Fault): WatchConfig {
   return asked
 }
 
-function scriptOf(reader: TreeReader, fault: Fault): ScriptHandler {
+function scriptOf(reader: ConfigTreeReader, fault: Fault): ScriptWatchHandlerConfig {
   const words = reader.strings('args')
   const line = reader.text('handler')
   if (reader.has('http_handler_config')) fault('http_handler_config', 'requires "handler_type" to be "http"')
@@ -78,7 +85,7 @@ function scriptOf(reader: TreeReader, fault: Fault): ScriptHandler {
   return line === '' ? { words, shell: false } : { words: [line], shell: true }
 }
 
-function httpOf(reader: TreeReader, fault: Fault): HttpHandler {
+function httpOf(reader: ConfigTreeReader, fault: Fault): HttpWatchHandlerConfig {
   for (const key of ['args', 'handler']) if (reader.has(key)) fault(key, 'requires "handler_type" to be "script"')
   const url = reader.text('http_handler_config.path')
   const parsed = URL.canParse(url) ? new URL(url) : undefined
@@ -96,7 +103,7 @@ function httpOf(reader: TreeReader, fault: Fault): HttpHandler {
   return { url, method, headers, timeoutMs, skipVerify: reader.bool('http_handler_config.tls_skip_verify') }
 }
 
-function headersOf(reader: TreeReader, fault: Fault): HttpHandler['headers'] {
+function headersOf(reader: ConfigTreeReader, fault: Fault): HttpWatchHandlerConfig['headers'] {
   const given = reader.get('http_handler_config.header')
   if (typeof given !== 'object' || Array.isArray(given)) return {}
   const headers: Record<string, readonly string[]> = {}

@@ -2,22 +2,22 @@
  * A server's ACL wiring: the settings that the RPC endpoints need, and the leader task that seeds ACLs and reaps
  * expired tokens.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import {
-  type AclPort,
-  type DownPolicy,
+  type AclDownPolicy,
+  type AclSettingsAndTokens,
   MEMBER_CREDENTIAL_SECRET_NAME,
-  reapExpiredTokens,
+  readStoredReplicationSecret,
   seedAcls,
-  storedReplicationSecret,
+  startExpiredTokenReaper,
 } from '#endpoints'
 import type { Federation } from '#federation'
 import type { State } from '#state'
 import { type AgentTokens, consumeAclBootstrapResetFile } from '../agent-tokens.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
-/** Dependencies of `createAclPort()`, which supplies the ACL settings to the RPC endpoints. */
-export interface AclPortDependencies {
+/** Dependencies of `createAclSettingsAndTokens()`, which supplies the ACL settings to the RPC endpoints. */
+export interface AclSettingsDependencies {
   readonly tokens: AgentTokens
   /** The recovery token from the data directory, or '' if there is none. */
   readonly recoveryToken: string
@@ -25,10 +25,10 @@ export interface AclPortDependencies {
   readonly state: State
 }
 
-export function createAclPort(
-  { config, dataDir }: CoreOptions,
-  { tokens, recoveryToken, federation, state }: AclPortDependencies,
-): AclPort {
+export function createAclSettingsAndTokens(
+  { config, dataDir }: ServerCoreOptions,
+  { tokens, recoveryToken, federation, state }: AclSettingsDependencies,
+): AclSettingsAndTokens {
   const { acl, datacenter } = config
   const hasLocalManagement = acl.tokens['local_management'] !== undefined
   const hasCredential = () => state.read((tx) => tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)).value !== undefined
@@ -45,7 +45,7 @@ export function createAclPort(
       )
     },
     hasLocalManagement,
-    replicationToken: () => replicationSecret(state, tokens),
+    replicationToken: () => replicationTokenSecret(state, tokens),
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]
       const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]
@@ -60,19 +60,19 @@ export function createAclPort(
  * Returns the replication token that this datacenter sends in RPCs to the primary. A token in the state store takes
  * precedence over the agent's replication token.
  */
-export function replicationSecret(state: State, tokens: AgentTokens): string {
-  return state.read(storedReplicationSecret).value ?? tokens.get('replication')
+export function replicationTokenSecret(state: State, tokens: AgentTokens): string {
+  return state.read(readStoredReplicationSecret).value ?? tokens.get('replication')
 }
 
-const DOWN_POLICIES: readonly DownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache']
+const DOWN_POLICIES: readonly AclDownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache']
 
 /**
  * Leader task that writes the built-in policies and tokens, then reaps expired tokens. @returns a function that stops
  * the task
  */
 export async function startAclLeaderTask(
-  { config }: CoreOptions,
-  dependencies: CoreDependencies,
+  { config }: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   state: State,
 ): Promise<() => void> {
   const { clock, logSink } = dependencies
@@ -91,9 +91,9 @@ export async function startAclLeaderTask(
   // Write the built-in policies and tokens again after a snapshot restore, because the snapshot may have been taken
   // before ACLs were enabled in this datacenter.
   const forget = state.onRestored(() => {
-    seed().catch((error: unknown) => log.error('failed to initialize ACLs', { error: messageOf(error) }))
+    seed().catch((error: unknown) => log.error('failed to initialize ACLs', { error: errorMessageOf(error) }))
   })
-  const stopReaping = reapExpiredTokens(state, { clock, log }, { primary })
+  const stopReaping = startExpiredTokenReaper(state, { clock, log }, { primary })
   return () => {
     forget()
     stopReaping()

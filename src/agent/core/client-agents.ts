@@ -5,26 +5,26 @@
  * The mesh CA also signs service certificates, in every datacenter, so a valid signature is not enough. Only the SPIFFE
  * ID identifies a certificate as belonging to a client agent of this datacenter.
  */
-import { IdentityMemo } from '#base'
-import { activeMember, caError, parseSpiffeId, subjectOf, trustDomainOf } from '#ca'
+import { ObjectIdentityMemo } from '#base'
+import { caError, certificateSubject, findActiveFederationMember, parseSpiffeId, trustDomainForClusterId } from '#ca'
 import { asTrustAnchor, certificatesFromPem } from '#codec'
-import type { AutoEncryptPort } from '#endpoints'
+import type { AutoEncryptTlsSettings } from '#endpoints'
 import type { AutoEncryptClientOptions } from '#net'
 import type { ReadTx, State } from '#state'
-import type { CoreOptions } from './options.ts'
+import type { ServerCoreOptions } from './options.ts'
 
 /**
  * Returns the settings with which the RPC port verifies client agents' certificates, or undefined if auto-encrypt is
  * disabled.
  */
-export function createClientAgentVerification(
-  { config }: CoreOptions,
+export function clientAgentTlsVerification(
+  { config }: ServerCoreOptions,
   state: () => State | undefined,
   serve: AutoEncryptClientOptions['serve'],
 ): AutoEncryptClientOptions | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   const stored = () => state()?.read((tx) => tx.caRoots()).value
-  const caPems = new IdentityMemo<string>()
+  const caPems = new ObjectIdentityMemo<string>()
   return {
     serve,
     caPem() {
@@ -32,7 +32,7 @@ export function createClientAgentVerification(
       return roots ? caPems.get([roots], () => roots.map(({ RootCert }) => withTrustSettings(RootCert)).join('')) : ''
     },
     admits: ([uri = ''], issuer) =>
-      isClientAgent(uri, trustDomainOf(stored()?.ClusterID ?? ''), config.datacenter) &&
+      isClientAgent(uri, trustDomainForClusterId(stored()?.ClusterID ?? ''), config.datacenter) &&
       state()?.read((tx) => isAcceptedIssuer(tx, config.datacenter, issuer)).value === true,
   }
 }
@@ -54,10 +54,10 @@ function withTrustSettings(rootPem: string): string {
  */
 function isAcceptedIssuer(tx: ReadTx, datacenter: string, issuer: string): boolean {
   const trust = tx.federationTrust()
-  const member = activeMember(trust, datacenter)
+  const member = findActiveFederationMember(trust, datacenter)
   if (trust?.IssuerBinding !== 'enforced' || !member || issuer === '') return true
   if (member.Issuers?.some(({ Subject }) => Subject === issuer)) return true
-  return (tx.caRoots()?.Roots ?? []).some(({ RootCert }) => subjectOf(RootCert) === issuer)
+  return (tx.caRoots()?.Roots ?? []).some(({ RootCert }) => certificateSubject(RootCert) === issuer)
 }
 
 function isClientAgent(uri: string, trustDomain: string, datacenter: string): boolean {
@@ -71,7 +71,11 @@ function isClientAgent(uri: string, trustDomain: string, datacenter: string): bo
 }
 
 /** Returns the TLS settings sent to client agents, or undefined if auto-encrypt is disabled. */
-export function createAutoEncryptPort({ config, identity, tls }: CoreOptions): AutoEncryptPort | undefined {
+export function createAutoEncryptTlsSettings({
+  config,
+  identity,
+  tls,
+}: ServerCoreOptions): AutoEncryptTlsSettings | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   return {
     manualRoots: () => certificatesFromPem(identity()?.caPem ?? '', 'ca_file').map((each) => each.toString()),

@@ -5,19 +5,19 @@
  * must share the same stored state, so a server checks with the other servers before it initializes an empty store.
  */
 import { sleep, uuid } from '#base'
-import { DataSet } from '#codec'
+import { StoreIdentity } from '#codec'
 import type { GossipPool } from '#gossip'
 import { State } from '#state'
 import { agentError } from '../agent-errors.ts'
 import type { ComponentStack } from '../component-stack.ts'
-import { etcdRecordState } from '../etcd/record.ts'
+import { readEtcdMemberState } from '../etcd/record.ts'
 import { dataDirCreatedMs } from '../node-id.ts'
-import { StoreIdGuard } from '../store/data-set-guard.ts'
-import { checkExternalStore, findAbandonedDataPath } from '../store/location.ts'
+import { StoreMismatchGuard } from '../store/data-set-guard.ts'
+import { findAbandonedDataPath, rejectUnmigratedConsulData } from '../store/location.ts'
 import { openManagedStore, openStore, usesManagedEtcd } from '../store/open-store.ts'
-import type { OpenStore } from '../store/options.ts'
-import type { CoreNetwork } from './network.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { StoreHandle } from '../store/options.ts'
+import type { ServerNetwork } from './network.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 /** How long startup waits for every join address to have been tried once. */
 const FIRST_JOIN_TIMEOUT_MS = 5_000
@@ -28,7 +28,7 @@ const CONFLICT_POLL_MS = 3_000
 
 /** The store and state of a running server. */
 export interface StoreAndState {
-  readonly store: OpenStore
+  readonly store: StoreHandle
   readonly state: State
   /**
    * Aborted, with the reason, if this server must shut down because another server of the datacenter uses a different
@@ -45,10 +45,10 @@ export interface StoreAndState {
  * @throws DATA_OF_CONSUL, STORE_ codes
  */
 export async function openStandaloneStore(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   started: ComponentStack,
-): Promise<OpenStore | undefined> {
+): Promise<StoreHandle | undefined> {
   if (dependencies.openStore) {
     const engine = started.add(await dependencies.openStore(), (opened) => opened.close())
     return { engine, renew: () => () => {}, close: () => engine.close() }
@@ -57,7 +57,7 @@ export async function openStandaloneStore(
   const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
   // Check whether the data directory belongs to a Consul server before gossip starts. Gossip would otherwise join with
   // the Consul server's identity and overwrite that server's files.
-  if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
+  if (options.config.store.kind === 'named-etcd') await rejectUnmigratedConsulData(store.engine, options.dataDir)
   return store
 }
 
@@ -66,16 +66,16 @@ export async function openStandaloneStore(
  * OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
  */
 export async function openDatacenterState(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
-  { ownStore, gossip, calls, joined }: CoreNetwork & { readonly ownStore: OpenStore | undefined },
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
+  { ownStore, gossip, calls, joined }: ServerNetwork & { readonly ownStore: StoreHandle | undefined },
   started: ComponentStack,
 ): Promise<StoreAndState> {
   const { config, nodeId } = options
   const { clock, logSink, metrics } = dependencies
   const { datacenter } = config
   const log = logSink.logger('agent.server')
-  const storeIdGuard = new StoreIdGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
+  const storeIdGuard = new StoreMismatchGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
   await Promise.race([joined, sleep(clock, FIRST_JOIN_TIMEOUT_MS)])
   const store =
     ownStore ??
@@ -93,12 +93,12 @@ export async function openDatacenterState(
  * @throws OTHER_DATA if another server uses a separate store; the errors of `openManagedStore()`
  */
 async function openSharedStore(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   lan: GossipPool,
-  storeIdGuard: StoreIdGuard,
-): Promise<OpenStore> {
-  const isNew = etcdRecordState(options.dataDir) === 'none'
+  storeIdGuard: StoreMismatchGuard,
+): Promise<StoreHandle> {
+  const isNew = readEtcdMemberState(options.dataDir) === 'none'
   // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if the
   // other server's data is already in etcd.
   const joins = options.moveFrom === undefined
@@ -121,15 +121,15 @@ async function openSharedStore(
 }
 
 /**
- * Returns the `DataSet` record that identifies the store. Creates the record if it is missing, unless another server of
+ * Returns the `StoreIdentity` record that identifies the store. Creates the record if it is missing, unless another server of
  * the datacenter already has data. @throws OTHER_DATA
  */
 async function getOrCreateDataSet(
   state: State,
-  storeIdGuard: StoreIdGuard,
-  { config, dataDir }: CoreOptions,
-  { clock, random }: CoreDependencies,
-): Promise<DataSet> {
+  storeIdGuard: StoreMismatchGuard,
+  { config, dataDir }: ServerCoreOptions,
+  { clock, random }: ServerCoreDependencies,
+): Promise<StoreIdentity> {
   const known = state.read((tx) => tx.dataSet()).value
   if (known) return known
   // A store written by an earlier Hanse version has data but no identity record.
@@ -138,7 +138,7 @@ async function getOrCreateDataSet(
     const kept = findAbandonedDataPath(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
     const conflict = await storeIdGuard.findConflict({ joins: false })
-    // Another server that shares the store may have just created the `DataSet` record.
+    // Another server that shares the store may have just created the `StoreIdentity` record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value
     if (shared) return shared
@@ -148,7 +148,7 @@ async function getOrCreateDataSet(
   // conflict, the older store wins. An empty store with an old creation time would therefore shut down the servers that
   // have the datacenter's real data.
   const SinceMs = (isEmpty ? undefined : dataDirCreatedMs(dataDir)) ?? clock.wallMs()
-  const begun = DataSet.of({ ID: uuid(random), SinceMs })
+  const begun = StoreIdentity.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {
     const first = tx.dataSet()
     if (first === undefined) tx.putDataSet(begun)

@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { silentLogger } from '#base'
-import { FederationTrust, Promotion } from '#codec'
-import { choosePrimary } from '#federation'
+import { FederationTrust, PromotionProof } from '#codec'
+import { storePrimaryLocation } from '#federation'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { EffectivePrimary } from './effective-primary.ts'
+import { EffectivePrimaryDatacenter } from './effective-primary.ts'
 
 test('the latest of an invitation, a promotion and an edit of the configuration decides', async (context) => {
   const all = await federation(['own'])
@@ -19,7 +19,7 @@ test('the latest of an invitation, a promotion and an edit of the configuration 
   context.after(() => all.close())
   context.after(() => rmSync(directory, { recursive: true }))
   const { state } = all.of('own')
-  let running: EffectivePrimary | undefined
+  let running: EffectivePrimaryDatacenter | undefined
   const restart = async (setting: string) => {
     running?.stop()
     const config = {
@@ -27,17 +27,17 @@ test('the latest of an invitation, a promotion and an edit of the configuration 
       namesPrimary: setting !== '',
       primaryGateways: ['configured'],
     }
-    running = new EffectivePrimary(directory, () => config, silentLogger)
+    running = new EffectivePrimaryDatacenter(directory, () => config, silentLogger)
     await running.watchStore(state)
   }
   const promote = (Primary: string, Epoch: number) =>
-    state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary, Epoch, Promotion: Promotion.of() })))
+    state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary, Epoch, Promotion: PromotionProof.of() })))
   const is = (...expected: string[]) =>
     assert.deepEqual([running?.primaryDatacenter, ...(running?.gateways ?? [])], expected)
 
   await restart('dc0')
   is('dc0', 'configured')
-  await state.write((tx) => choosePrimary(tx, { Datacenter: 'dc1', Gateways: ['invited'] }))
+  await state.write((tx) => storePrimaryLocation(tx, { Datacenter: 'dc1', Gateways: ['invited'] }))
   is('dc1', 'invited')
   await promote('dc2', 1)
   is('dc2')

@@ -9,8 +9,8 @@
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Logger, messageOf } from '#base'
-import { choosePrimary, type PrimaryLocation, storedPrimary } from '#federation'
+import { errorMessageOf, type Logger } from '#base'
+import { type PrimaryLocation, readStoredPrimaryLocation, storePrimaryLocation } from '#federation'
 import type { State } from '#state'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
@@ -22,7 +22,7 @@ interface PrimaryFileContents {
   readonly Configured: string
 }
 
-export class EffectivePrimary {
+export class EffectivePrimaryDatacenter {
   readonly #path: string
   readonly #configuredName: string
   /** The value of `primary_datacenter`; empty if it is not set. */
@@ -78,7 +78,7 @@ export class EffectivePrimary {
   async watchStore(state: State): Promise<void> {
     if (this.#isEdited) await this.#applyEdit(state)
     const read = () => {
-      const { value, watch } = state.read(storedPrimary)
+      const { value, watch } = state.read(readStoredPrimaryLocation)
       this.#cancelWatch = watch.onFire(read)
       this.#use(value)
     }
@@ -96,9 +96,9 @@ export class EffectivePrimary {
   async #applyEdit(state: State): Promise<void> {
     const Datacenter = this.#configuredName
     const { value: overruled } = await state.write((tx) => {
-      const stored = storedPrimary(tx)?.Datacenter
+      const stored = readStoredPrimaryLocation(tx)?.Datacenter
       if (stored === undefined || stored === Datacenter) return undefined
-      choosePrimary(tx, { Datacenter, Gateways: [] })
+      storePrimaryLocation(tx, { Datacenter, Gateways: [] })
       return stored
     })
     if (overruled === undefined) return
@@ -126,7 +126,7 @@ export class EffectivePrimary {
       renameSync(`${this.#path}.new`, this.#path)
       this.#cached = cached
     } catch (error) {
-      this.#log.warn('failed to record the primary datacenter', { path: this.#path, error: messageOf(error) })
+      this.#log.warn('failed to record the primary datacenter', { path: this.#path, error: errorMessageOf(error) })
     }
   }
 }

@@ -3,22 +3,22 @@
  */
 
 import type { CADriver } from '#ca'
-import { Endpoints, type Freshness, kvs, TrafficQueryState } from '#endpoints'
+import { kvs, RpcEndpoints, type StalenessReporter, TrafficQueryState } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
-import { TRAFFIC_REPORTS_CONFIG } from '#mesh'
+import { TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
-import { EVENT_PREFIX } from '../user-events.ts'
-import { createAclPort } from './acls.ts'
-import { createAutoEncryptPort } from './client-agents.ts'
+import { USER_EVENT_PREFIX } from '../user-events.ts'
+import { createAclSettingsAndTokens } from './acls.ts'
+import { createAutoEncryptTlsSettings } from './client-agents.ts'
 import type { Leadership } from './leadership.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import type { ProxyInventory } from './proxy-inventory.ts'
 
-export interface EndpointsComponents {
+export interface RpcEndpointComponents {
   readonly tokens: AgentTokens
   readonly recoveryToken: string
   readonly gossip: Gossip
@@ -26,7 +26,7 @@ export interface EndpointsComponents {
   readonly federation: Federation
   readonly leadership: Leadership
   readonly servers: DatacenterServers
-  readonly freshness: Freshness
+  readonly freshness: StalenessReporter
   readonly proxies: ProxyInventory
   readonly traffic: TrafficStore | undefined
   /** Undefined if the service mesh (`connect`) is disabled. */
@@ -34,29 +34,29 @@ export interface EndpointsComponents {
 }
 
 /** Creates the endpoints, which implement every operation of this server for all transports. */
-export function makeEndpoints(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
-  parts: EndpointsComponents,
-): Endpoints {
+export function createServerRpcEndpoints(
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
+  parts: RpcEndpointComponents,
+): RpcEndpoints {
   const { config, dataDir } = options
   const { logSink, ...shared } = dependencies
   const { gossip, state, federation, leadership, servers, freshness, proxies, ca } = parts
-  return new Endpoints({
+  return new RpcEndpoints({
     ...shared,
     datacenter: config.datacenter,
     get primaryDatacenter() {
       return config.primaryDatacenter
     },
     isFederated: config.connect.enableMeshGatewayWanFederation,
-    ...(config.collectsTraffic ? {} : { bootstrapDefaults: { [TRAFFIC_REPORTS_CONFIG]: false } }),
+    ...(config.collectsTraffic ? {} : { bootstrapDefaults: { [TRAFFIC_REPORTS_CONFIG_KEY]: false } }),
     state,
     router: federation.router,
     ports: {
       keyring: { lan: gossip.lan.keys, ...(gossip.wan ? { wan: gossip.wan.keys } : {}) },
       ...(ca ? { ca } : {}),
-      autoEncrypt: createAutoEncryptPort(options),
-      events: { fire: (name, payload) => gossip.lan.userEvent(`${EVENT_PREFIX}${name}`, payload, false) },
+      autoEncrypt: createAutoEncryptTlsSettings(options),
+      events: { fire: (name, payload) => gossip.lan.userEvent(`${USER_EVENT_PREFIX}${name}`, payload, false) },
       untilCopied: (method) => federation.untilReplicated(method),
       spoolDirectory: dataDir,
       servers,
@@ -83,12 +83,12 @@ export function makeEndpoints(
     log: logSink.logger('agent.server.endpoints'),
     operations: federation.operations,
     minSessionTtlMs: config.sessionTtlMinMs,
-    maxValueBytes: Math.min(config.limits.kvMaxValueBytes, kvs.MAX_CONFIGURABLE_VALUE_BYTES),
+    maxValueBytes: Math.min(config.limits.kvMaxValueBytes, kvs.MAX_CONFIGURABLE_KV_VALUE_BYTES),
     waits: {
       defaultMs: config.defaultQueryTimeMs,
       maxMs: config.maxQueryTimeMs,
       callMs: config.limits.rpcClientTimeoutMs,
     },
-    acl: createAclPort(options, parts),
+    acl: createAclSettingsAndTokens(options, parts),
   })
 }

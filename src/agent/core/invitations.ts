@@ -2,18 +2,18 @@
  * Wires a server's WAN identity, invitations and server certificates to the federation.
  */
 import { type Federation, InvitationService } from '#federation'
-import { parseGateway } from '../gateway-addresses.ts'
-import type { CoreNetwork } from './network.ts'
-import type { CoreOptions } from './options.ts'
+import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
+import type { ServerNetwork } from './network.ts'
+import type { ServerCoreOptions } from './options.ts'
 
 /**
  * Creates the service that handles federation invitations. The service registers RPC operations, so it must be created
  * before the RPC endpoints.
  */
 export function createInvitationService(
-  { config, identity, primary }: CoreOptions,
+  { config, identity, primary }: ServerCoreOptions,
   federation: Federation,
-  { wanIdentity }: CoreNetwork,
+  { wanIdentity }: ServerNetwork,
 ): InvitationService {
   return new InvitationService(federation.trust, {
     invitationFile: config.federation.invitationFile,
@@ -23,6 +23,6 @@ export function createInvitationService(
     acls: config.acl.enabled,
     local: identity,
     wanIdentity,
-    retryPrimary: () => federation.usePrimaryGateways(primary.gateways.map(parseGateway)),
+    retryPrimary: () => federation.usePrimaryGateways(primary.gateways.map(parseMeshGatewayAddress)),
   })
 }

@@ -2,17 +2,17 @@
  * The leader tasks: background work that only the datacenter's leader runs, listed in start order.
  */
 import type { CADriver } from '#ca'
-import { expireSessions, reconcileVirtualIps } from '#endpoints'
+import { startExpiredSessionReaper, startVirtualIpReconciler } from '#endpoints'
 import type { Federation } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
-import type { StoreMembers } from '#store'
+import type { StoreMembership } from '#store'
 import { startSchemaUpgrade } from '../members/common-schema.ts'
 import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { startDeadServerCleanup } from '../members/dead-servers.ts'
 import { startAclLeaderTask } from './acls.ts'
 import type { Leadership } from './leadership.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 export interface LeaderTaskDependencies {
   readonly state: State
@@ -21,14 +21,14 @@ export interface LeaderTaskDependencies {
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
   readonly servers: DatacenterServers
-  readonly members: StoreMembers
+  readonly members: StoreMembership
 }
 
 /** Registers the leader tasks. They start when this server becomes the leader. */
 export async function registerLeaderTasks(
   leadership: Leadership,
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   { state, gossip, federation, ca, servers, members }: LeaderTaskDependencies,
 ): Promise<void> {
   const { config } = options
@@ -36,13 +36,15 @@ export async function registerLeaderTasks(
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
   if (config.acl.enabled)
     await leadership.addTask('access control', () => startAclLeaderTask(options, dependencies, state))
-  await leadership.addTask('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
+  await leadership.addTask('sessions', () =>
+    startExpiredSessionReaper(state, { clock, log: logSink.logger('agent.sessions') }),
+  )
   await leadership.addTask('federation identity', () =>
     config.datacenter === config.primaryDatacenter ? federation.identity.recordNoPrimary() : () => {},
   )
   await leadership.addTask('federation', (signal) => federation.lead(signal))
   const named = { clock, metrics, log: logSink.logger('agent.virtual-addresses') }
-  await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))
+  await leadership.addTask('virtual IPs', () => startVirtualIpReconciler(state, named))
   if (ca) await leadership.addTask('certificate authority', () => ca.lead())
   await leadership.addTask('dead servers', () => startDeadServerCleanup(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { LogSink, Metrics, systemClock } from '#base'
-import type { Engine, Lease } from '#store'
+import type { Lease, StoreEngine } from '#store'
 import { openMemoryStore } from '#store'
 import { until } from '../services/testing/fixture.ts'
 import { formatLeaseHolder, type LeaderServer, Leadership, parseLeaseHolder } from './leadership.ts'
@@ -15,7 +15,7 @@ const server = (name: string): LeaderServer => ({
   address: '127.0.0.1:8300',
 })
 
-function contender(context: TestContext, engine: Pick<Engine, 'lease'>, name: string) {
+function contender(context: TestContext, engine: Pick<StoreEngine, 'lease'>, name: string) {
   const told: string[] = []
   const log: string[] = []
   const metrics = new Metrics()
@@ -38,7 +38,7 @@ function contender(context: TestContext, engine: Pick<Engine, 'lease'>, name: st
   return { leadership, told, log, events, duty, isLeader }
 }
 
-async function store(context: TestContext): Promise<Engine> {
+async function store(context: TestContext): Promise<StoreEngine> {
   const engine = await openMemoryStore()
   context.after(() => engine.close())
   return engine

@@ -9,19 +9,19 @@
  *
  * The lease's holder string identifies the leader, so that any server can report the leader's name and address.
  */
-import { type Clock, type Logger, type Metrics, messageOf, sleep, waitForAbort } from '#base'
-import type { Engine, Lease } from '#store'
+import { type Clock, errorMessageOf, type Logger, type Metrics, sleep, waitForAbort } from '#base'
+import type { Lease, StoreEngine } from '#store'
 
 const LEASE = 'leader'
 /**
  * TTL of the leader lease. A dead leader is replaced after this time, plus the time that the store needs to detect the
  * expiry.
  */
-export const LEASE_TTL_MS = 2_000
+export const LEADER_LEASE_TTL_MS = 2_000
 /** How often a follower polls for the current leader. */
 const LEADER_POLL_MS = 500
 /** The leader is considered unknown if lookups have failed for this long. */
-const LEADER_STALE_MS = 2 * LEASE_TTL_MS
+const LEADER_STALE_MS = 2 * LEADER_LEASE_TTL_MS
 const RETRY_MS = 500
 /** Delay between attempts to start a leader task. */
 const TASK_RETRY_MS = 1_000
@@ -60,7 +60,7 @@ export function parseLeaseHolder(text: string): LeaderServer | undefined {
 }
 
 export interface LeadershipDependencies {
-  readonly engine: Pick<Engine, 'lease'>
+  readonly engine: Pick<StoreEngine, 'lease'>
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -104,7 +104,7 @@ export class Leadership {
   constructor(self: LeaderServer, dependencies: LeadershipDependencies) {
     this.#self = self
     this.#dependencies = dependencies
-    this.#lease = dependencies.engine.lease(LEASE, { ttlMs: LEASE_TTL_MS, holder: formatLeaseHolder(self) })
+    this.#lease = dependencies.engine.lease(LEASE, { ttlMs: LEADER_LEASE_TTL_MS, holder: formatLeaseHolder(self) })
   }
 
   get leading(): boolean {
@@ -174,7 +174,7 @@ export class Leadership {
       if (other?.name !== before) this.#notify()
       return other
     } catch (error) {
-      log.debug('failed to look up the leader', { error: messageOf(error) })
+      log.debug('failed to look up the leader', { error: errorMessageOf(error) })
       return this.leader
     }
   }
@@ -193,7 +193,7 @@ export class Leadership {
       this.#stop.abort(new DOMException('the server is stopping', 'AbortError'))
       await this.#endTerm()
       await this.#lease.release().catch((error: unknown) => {
-        this.#dependencies.log.warn('failed to release leadership', { error: messageOf(error) })
+        this.#dependencies.log.warn('failed to release leadership', { error: errorMessageOf(error) })
       })
       await this.#loops
     })()
@@ -213,7 +213,7 @@ export class Leadership {
         await this.#lead(await this.#lease.acquire(signal), signal)
       } catch (error) {
         if (signal.aborted) continue
-        log.warn('failed to acquire leadership, retrying', { error: messageOf(error) })
+        log.warn('failed to acquire leadership, retrying', { error: errorMessageOf(error) })
         await sleep(clock, RETRY_MS, stop).catch(() => undefined)
       }
     }
@@ -290,9 +290,9 @@ export class Leadership {
         } catch (error) {
           tried.resolve()
           if (stopped.signal.aborted)
-            return log.debug('leader task failed to stop cleanly', { duty: name, error: messageOf(error) })
+            return log.debug('leader task failed to stop cleanly', { duty: name, error: errorMessageOf(error) })
           if (signal.aborted) return
-          if (failures === 0) log.error('leader task failed, retrying', { duty: name, error: messageOf(error) })
+          if (failures === 0) log.error('leader task failed, retrying', { duty: name, error: errorMessageOf(error) })
           await sleep(clock, TASK_RETRY_MS, ended).catch(() => undefined)
         }
       }

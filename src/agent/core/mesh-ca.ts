@@ -3,11 +3,11 @@
  * secondary.
  */
 import { CADriver } from '#ca'
-import { connectMeshCa, createMemberTrustView, type Federation, type FederationProblem } from '#federation'
+import { createMemberTrustView, type Federation, type FederationProblem, setUpMeshCaTrust } from '#federation'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
-import { replicationSecret } from './acls.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import { replicationTokenSecret } from './acls.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 /** Dependencies of the CA. A secondary datacenter's CA calls the primary through `federation`. */
 export interface MeshCaDependencies {
@@ -18,13 +18,13 @@ export interface MeshCaDependencies {
 
 /** Creates this datacenter's CA. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
 export function createMeshCa(
-  { config }: CoreOptions,
-  dependencies: CoreDependencies,
+  { config }: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   parts: MeshCaDependencies,
 ): CADriver {
   const { datacenter, domain } = config
   const { state, tokens, federation } = parts
-  const replicationToken = () => replicationSecret(state, tokens)
+  const replicationToken = () => replicationTokenSecret(state, tokens)
   const primary = federation.authority(replicationToken)
   const isFederated = config.connect.enableMeshGatewayWanFederation
   const ca = new CADriver(
@@ -44,7 +44,7 @@ export function createMeshCa(
       },
     },
   )
-  connectMeshCa(federation.trust, ca)
+  setUpMeshCaTrust(federation.trust, ca)
   return ca
 }
 

@@ -4,53 +4,63 @@
  * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
 import { formatHostPort } from '#base'
-import { type Endpoints, withPrimaryDatacenterGetter } from '#endpoints'
-import { createWanLink, type InvitationService, LocalServers, WanIdentity, type WanLink } from '#federation'
+import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
+import {
+  createWanLink,
+  type InvitationService,
+  LocalServerRpcClient,
+  type WanLink,
+  WanTlsIdentityProvider,
+} from '#federation'
 import type { Gossip } from '#gossip'
-import { GrpcPorts, type ServerPort } from '#net'
+import { GrpcListeners, type ServerPort } from '#net'
 import type { State } from '#state'
 import type { ComponentStack } from '../component-stack.ts'
-import { RpcDrain } from '../drain.ts'
-import { parseGateway } from '../gateway-addresses.ts'
+import { InFlightRpcTracker } from '../drain.ts'
+import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
 import { type GrpcAddresses, openGrpcPorts } from '../listeners.ts'
 import { joinLan } from '../members/lan-join.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
-import { startPools } from './pools.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
+import { startGossipPools } from './pools.ts'
 import { listenOnServerPort, ServerPortHandlers } from './port.ts'
 
-export interface CoreNetwork {
+export interface ServerNetwork {
   readonly serverPort: ServerPort
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
   /** The gRPC ports, which are bound but not serving yet. */
-  readonly grpc: { readonly ports: GrpcPorts; readonly addresses: GrpcAddresses }
+  readonly grpc: { readonly ports: GrpcListeners; readonly addresses: GrpcAddresses }
   readonly gossip: Gossip
   /** The transport to other datacenters. */
   readonly link: WanLink
-  readonly wanIdentity: WanIdentity
+  readonly wanIdentity: WanTlsIdentityProvider
   /** RPC client for the datacenter's other servers. */
-  readonly calls: LocalServers
+  readonly calls: LocalServerRpcClient
   /** Resolves when every LAN join address has been tried once. */
   readonly joined: Promise<void>
   /** Starts serving RPCs. Until this is called, RPCs are rejected without being processed, and clients retry. */
-  open(parts: { readonly endpoints: Endpoints; readonly state: State; readonly invitations: InvitationService }): void
+  open(parts: {
+    readonly endpoints: RpcEndpoints
+    readonly state: State
+    readonly invitations: InvitationService
+  }): void
   /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>
 }
 
 /** Binds the server port, starts gossip and joins the LAN pool. @throws LISTEN_FAILED, GOSSIP_ codes */
-export async function startNetwork(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+export async function startServerNetwork(
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   started: ComponentStack,
-): Promise<CoreNetwork> {
+): Promise<ServerNetwork> {
   const { config, identity, tls } = options
   const { logSink, metrics, clock, random } = dependencies
   const { datacenter, domain } = config
-  const primaryGateways = config.primaryGateways.map(parseGateway)
+  const primaryGateways = config.primaryGateways.map(parseMeshGatewayAddress)
   const log = logSink.logger('agent.server.wan')
   const expectsInvitation = config.federation.invitationFile !== ''
-  const wanIdentity = new WanIdentity({ datacenter, domain, expectsInvitation, local: identity, clock, log })
+  const wanIdentity = new WanTlsIdentityProvider({ datacenter, domain, expectsInvitation, local: identity, clock, log })
   const link = createWanLink(withPrimaryDatacenterGetter(config, { datacenter, domain, primaryGateways }), {
     identity: () => wanIdentity.current(),
     admit: (socket, own, dialed) => wanIdentity.admit(socket, own, dialed),
@@ -61,7 +71,7 @@ export async function startNetwork(
   })
   const answering = new ServerPortHandlers(link.gate)
   answering.connect({ wanIdentity })
-  const drain = new RpcDrain()
+  const drain = new InFlightRpcTracker()
   const serverPort = started.add(await listenOnServerPort(options, dependencies, answering, drain), (port) =>
     port.close(),
   )
@@ -69,7 +79,7 @@ export async function startNetwork(
 
   const grpcLog = logSink.logger('agent.grpc')
   const grpcPorts = started.add(
-    new GrpcPorts({
+    new GrpcListeners({
       connectionsPerClient: config.limits.httpMaxConnsPerClient,
       handshakeTimeoutMs: config.limits.httpsHandshakeTimeoutMs,
       clock,
@@ -82,7 +92,7 @@ export async function startNetwork(
 
   const carrier = config.connect.enableMeshGatewayWanFederation ? link : undefined
   const gossip = started.add(
-    await startPools(options, dependencies, { rpc: port, ...grpc.addresses }, carrier),
+    await startGossipPools(options, dependencies, { rpc: port, ...grpc.addresses }, carrier),
     (pools) => pools.shutdown(),
   )
   answering.connect({ gossip })
@@ -90,7 +100,7 @@ export async function startNetwork(
   const join = started.add(joinLan(gossip.lan, config, joinDependencies), (joining) => joining.stop())
 
   const verifyName = () => tls().internalRpc.verifyServerHostname
-  const calls = new LocalServers({ datacenter, domain, verifyName }, { identity, clock, metrics })
+  const calls = new LocalServerRpcClient({ datacenter, domain, verifyName }, { identity, clock, metrics })
   started.add(calls, (connections) => connections.close())
   return {
     serverPort,

@@ -4,17 +4,17 @@
 import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { AuditLog } from '#endpoints'
 import type { TlsIdentity } from '#net'
-import type { Engine } from '#store'
+import type { StoreEngine } from '#store'
 import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
-import type { EffectivePrimary } from './effective-primary.ts'
+import type { EffectivePrimaryDatacenter } from './effective-primary.ts'
 
-export interface CoreOptions {
+export interface ServerCoreOptions {
   /**
    * The configuration at startup, except for `primaryDatacenter`: that field always returns the current primary, which
    * can change at run time.
    */
   readonly config: RuntimeConfig
-  readonly primary: EffectivePrimary
+  readonly primary: EffectivePrimaryDatacenter
   readonly nodeId: string
   readonly dataDir: string
   /** The directory of an embedded store to migrate into the new etcd. See StoreLocation. */
@@ -29,7 +29,7 @@ export interface CoreOptions {
   readonly tls: () => TlsConfig
 }
 
-export interface CoreDependencies {
+export interface ServerCoreDependencies {
   readonly logSink: LogSink
   readonly metrics: Metrics
   readonly clock: Clock
@@ -37,7 +37,7 @@ export interface CoreDependencies {
   /**
    * Opens a store to use instead of the configured store. Used by servers that run in one process and share a store.
    */
-  readonly openStore?: (() => Promise<Engine>) | undefined
+  readonly openStore?: (() => Promise<StoreEngine>) | undefined
   /** Unset if the audit log is off. */
   readonly audit?: AuditLog | undefined
   /** Aborted if the server is stopped during startup. */

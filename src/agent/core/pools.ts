@@ -1,20 +1,20 @@
 /**
  * Starts a server's gossip pools, with the member tags that identify the node as a server.
  */
-import { serverTags, type WanLink } from '#federation'
+import { buildServerGossipTags, type WanLink } from '#federation'
 import { type Gossip, startGossip } from '#gossip'
 import { STATE_SCHEMA_VERSION } from '#state'
 import { firstTcpPort, type GrpcAddresses } from '../listeners.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 /**
  * Starts the LAN gossip pool and, if enabled, the WAN pool.
  *
  * @param open - the bound ports to advertise
  */
-export function startPools(
-  { config, nodeId, dataDir, identity }: CoreOptions,
-  { logSink, metrics }: CoreDependencies,
+export function startGossipPools(
+  { config, nodeId, dataDir, identity }: ServerCoreOptions,
+  { logSink, metrics }: ServerCoreDependencies,
   open: GrpcAddresses & { readonly rpc: number },
   link: WanLink | undefined,
 ): Promise<Gossip> {
@@ -38,7 +38,7 @@ export function startPools(
       bindAddress: config.listen.serfLan,
       bindPort: config.ports.serfLan,
       advertiseAddress: config.advertiseAddress,
-      tags: serverTags(
+      tags: buildServerGossipTags(
         { ...tagOptions, caPem: identity()?.caPem, schema: STATE_SCHEMA_VERSION },
         wanPort > 0 ? wanPort : undefined,
       ),
@@ -52,7 +52,7 @@ export function startPools(
             bindAddress: config.listen.serfWan,
             bindPort: wanPort,
             advertiseAddress: config.advertiseAddressWan,
-            tags: serverTags(tagOptions),
+            tags: buildServerGossipTags(tagOptions),
             allowedNetworks: config.serfWanAllowedCidrs,
             timing: { ...config.gossipWan, reconnectTimeoutMs: config.reconnectTimeoutWanMs },
             ...(link ? { carrier: link.carrier } : {}),

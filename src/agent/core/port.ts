@@ -2,23 +2,23 @@
  * The server RPC port, and the handler for each protocol that is multiplexed on it.
  */
 import type { Duplex } from 'node:stream'
-import { TickBudget } from '#base'
+import { PerTickTaskLimiter } from '#base'
 import {
   autoEncrypt,
-  type Endpoints,
+  GRPC_TRUST_BUNDLES_PATH,
+  type RpcEndpoints,
   serveSnapshot,
   serveSubscription,
-  TRUST_BUNDLES_PATH,
-  TrustBundles,
+  TrustBundleHandler,
 } from '#endpoints'
 import {
   datacenterOfCertificate,
   type InvitationService,
   isServerCertificate,
-  MAX_REDEEM_BYTES,
-  REDEEM_METHOD,
-  type WanIdentity,
+  MAX_REDEEM_REQUEST_BYTES,
+  REDEEM_INVITATION_RPC_METHOD,
   type WanLink,
+  type WanTlsIdentityProvider,
 } from '#federation'
 import type { Gossip } from '#gossip'
 import {
@@ -34,9 +34,9 @@ import {
   type WanTls,
 } from '#net'
 import type { State } from '#state'
-import type { RpcDrain } from '../drain.ts'
-import { createClientAgentVerification } from './client-agents.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { InFlightRpcTracker } from '../drain.ts'
+import { clientAgentTlsVerification } from './client-agents.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 /** Maximum RPCs started per event-loop tick, across all clients. */
 const MAX_CALLS_PER_TICK = 16
@@ -51,7 +51,11 @@ interface CallLimits {
 /** The only RPC that a client agent may call before it has a certificate. */
 const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
 /** The only RPC that a joining datacenter may call before it has a certificate. */
-const JOINING_CALL_LIMITS: CallLimits = { method: REDEEM_METHOD, maxBodyBytes: MAX_REDEEM_BYTES, maxCalls: 1 }
+const JOINING_CALL_LIMITS: CallLimits = {
+  method: REDEEM_INVITATION_RPC_METHOD,
+  maxBodyBytes: MAX_REDEEM_REQUEST_BYTES,
+  maxCalls: 1,
+}
 
 /**
  * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
@@ -59,9 +63,9 @@ const JOINING_CALL_LIMITS: CallLimits = { method: REDEEM_METHOD, maxBodyBytes: M
  */
 export class ServerPortHandlers {
   gossip: Gossip | undefined
-  endpoints: Endpoints | undefined
+  endpoints: RpcEndpoints | undefined
   state: State | undefined
-  wanIdentity: WanIdentity | undefined
+  wanIdentity: WanTlsIdentityProvider | undefined
   invitations: InvitationService | undefined
   readonly gate: WanLink['gate']
 
@@ -79,7 +83,7 @@ export class ServerPortHandlers {
  * Whether a certificate can prove that a connection comes from a server. This is the case only if TLS is enabled and
  * servers verify each other's host names.
  */
-function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): boolean {
+function certificatesIdentifyServers({ config, identity, tls }: ServerCoreOptions): boolean {
   if ((identity()?.caPem ?? '').trim() === '') return false
   return config.connect.enableMeshGatewayWanFederation || tls().internalRpc.verifyServerHostname
 }
@@ -89,16 +93,16 @@ function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): bo
  * connections are closed.
  */
 export async function listenOnServerPort(
-  options: CoreOptions,
-  { logSink, metrics, clock }: CoreDependencies,
+  options: ServerCoreOptions,
+  { logSink, metrics, clock }: ServerCoreDependencies,
   parts: ServerPortHandlers,
-  drain: RpcDrain,
+  drain: InFlightRpcTracker,
 ): Promise<ServerPort> {
   const { config, identity, tls } = options
   const log = logSink.logger('agent.server.rpc')
   const limitedLog = new RateLimitedLog(log, clock)
   const memory = new RequestMemoryBudget({ metrics })
-  const turns = new TickBudget(MAX_CALLS_PER_TICK)
+  const turns = new PerTickTaskLimiter(MAX_CALLS_PER_TICK)
   const serveCalls = (stream: Duplex, info: ConnectionInfo, only?: CallLimits): void => {
     const { endpoints } = parts
     if (!endpoints) {
@@ -160,7 +164,7 @@ export async function listenOnServerPort(
     log,
     metrics,
     accepting: () => parts.endpoints !== undefined && !drain.over,
-    clientAgents: createClientAgentVerification(
+    clientAgents: clientAgentTlsVerification(
       options,
       () => parts.state,
       (stream, info) => serveCalls(stream, info, UNCERTIFIED_AGENT_CALL_LIMITS),
@@ -173,9 +177,9 @@ export async function listenOnServerPort(
           stream.destroy()
           return
         }
-        const bundles = new TrustBundles(clock)
+        const bundles = new TrustBundleHandler(clock)
         const serve = (call: GrpcCall) =>
-          call.path === TRUST_BUNDLES_PATH ? bundles.serve(call) : serveSubscription(endpoints, call)
+          call.path === GRPC_TRUST_BUNDLES_PATH ? bundles.serve(call) : serveSubscription(endpoints, call)
         serveGrpc(stream, serve, { remote, clock, log, metrics })
       },
       snapshot: (stream, { peerNames, remote }) => {

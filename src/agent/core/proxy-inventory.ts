@@ -9,7 +9,7 @@ import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
 import type { ConnectedProxies } from '#xds'
 
 /** The components that track connected proxies. */
-export interface ProxySources {
+export interface ProxyInventorySources {
   /** This server's node name, used for proxies that do not specify a node. */
   readonly nodeName: string
   readonly proxyConfigs: Pick<ProxyConfigWatcher, 'subscribers'>
@@ -21,9 +21,9 @@ export interface ProxySources {
  * until `connect()` is called.
  */
 export class ProxyInventory {
-  #sources: ProxySources | undefined
+  #sources: ProxyInventorySources | undefined
 
-  connect(sources: ProxySources): void {
+  connect(sources: ProxyInventorySources): void {
     this.#sources = sources
   }
 

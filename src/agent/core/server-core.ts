@@ -2,52 +2,52 @@
  * A server's core: the components that other servers interact with. agent.ts builds the user-facing layer (HTTP, DNS,
  * local services) on top of the core.
  */
-import { type Logger, messageOf } from '#base'
-import { type Endpoints, withPrimaryDatacenterGetter } from '#endpoints'
+import { errorMessageOf, type Logger } from '#base'
+import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
 import {
   Federation,
   type FederationProblem,
+  findTokenProblems,
   overrideStoredReplicationToken,
   setUpTokenRotation,
-  tokenProblems,
 } from '#federation'
 import type { Gossip } from '#gossip'
 import type { ServerPort } from '#net'
 import type { State } from '#state'
-import { type Engine, NO_MEMBERS } from '#store'
+import { NOOP_STORE_MEMBERSHIP, type StoreEngine } from '#store'
 import type { TrafficStore } from '#traffic'
 import { AgentTokens } from '../agent-tokens.ts'
 import { CertificateMonitor } from '../certificates.ts'
 import type { ComponentStack } from '../component-stack.ts'
-import { parseGateway } from '../gateway-addresses.ts'
+import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
-import type { OpenStore } from '../store/options.ts'
+import type { StoreHandle } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
 import { createBackupSchedule } from './backups.ts'
 import { openDatacenterState, openStandaloneStore } from './data.ts'
-import { makeEndpoints } from './endpoints.ts'
+import { createServerRpcEndpoints } from './endpoints.ts'
 import { createInvitationService } from './invitations.ts'
 import { registerLeaderTasks } from './leader-tasks.ts'
 import { Leadership } from './leadership.ts'
 import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
-import { type CoreNetwork, startNetwork } from './network.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import { type ServerNetwork, startServerNetwork } from './network.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import { ProxyInventory } from './proxy-inventory.ts'
 import { startTrafficStore } from './traffic.ts'
 
 export interface ServerCore {
-  readonly engine: Engine
-  readonly store: OpenStore
+  readonly engine: StoreEngine
+  readonly store: StoreHandle
   /** Aborted, with the reason, if this server must shut down. */
   readonly mustStop: AbortSignal
   readonly state: State
   readonly gossip: Gossip
   readonly serverPort: ServerPort
-  readonly grpc: CoreNetwork['grpc']
+  readonly grpc: ServerNetwork['grpc']
   readonly federation: Federation
-  readonly primary: CoreOptions['primary']
-  readonly endpoints: Endpoints
+  readonly primary: ServerCoreOptions['primary']
+  readonly endpoints: RpcEndpoints
   readonly tokens: AgentTokens
   readonly leadership: Leadership
   readonly servers: DatacenterServers
@@ -72,8 +72,8 @@ export interface ServerCore {
  * @throws HanseError from the component that failed to start
  */
 export async function startServerCore(
-  options: CoreOptions,
-  dependencies: CoreDependencies,
+  options: ServerCoreOptions,
+  dependencies: ServerCoreDependencies,
   started: ComponentStack,
 ): Promise<ServerCore> {
   const { config, nodeId, primary } = options
@@ -88,13 +88,13 @@ export async function startServerCore(
     { dataDir: options.dataDir, persist: acl.enableTokenPersistence, configured: acl.tokens },
     log.named('acl'),
   )
-  const network = await startNetwork(options, dependencies, started)
+  const network = await startServerNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
   const { store, state, mustStop } = await openDatacenterState(options, dependencies, { ...network, ownStore }, started)
   // Write the recovery token only after the store is open. A second server on the same data directory fails to open the
   // store, and so cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
-  const { engine, members = NO_MEMBERS } = store
+  const { engine, members = NOOP_STORE_MEMBERSHIP } = store
   await started.add(primary, (following) => following.stop()).watchStore(state)
 
   // Construct and wire all components before starting any of them.
@@ -111,7 +111,7 @@ export async function startServerCore(
       serverProblems: (): readonly FederationProblem[] => [
         ...(backups?.problems() ?? []),
         ...meshCaProblems(ca),
-        ...tokenProblems(federation.trust),
+        ...findTokenProblems(federation.trust),
         ...invitations.problems(),
       ],
       log: logSink.logger('agent.federation'),
@@ -140,7 +140,7 @@ export async function startServerCore(
   const proxies = new ProxyInventory()
   const traffic = startTrafficStore(options, dependencies, started)
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
-  const endpoints = makeEndpoints(options, dependencies, { ...parts, traffic })
+  const endpoints = createServerRpcEndpoints(options, dependencies, { ...parts, traffic })
   federation.connect(endpoints)
   const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership })
 
@@ -152,13 +152,13 @@ export async function startServerCore(
     void overrideStoredReplicationToken(federation.trust, tokens.get(kind))
   })
   started.add(federation, (running) => running.stop()).start()
-  federation.usePrimaryGateways(primary.gateways.map(parseGateway))
+  federation.usePrimaryGateways(primary.gateways.map(parseMeshGatewayAddress))
   primary.onChange((hasNewName) => {
     if (hasNewName) {
       leadership.restartTasks()
       federation.followNewPrimary()
     }
-    federation.usePrimaryGateways(primary.gateways.map(parseGateway))
+    federation.usePrimaryGateways(primary.gateways.map(parseMeshGatewayAddress))
   })
   if (ca) await started.add(ca, (running) => running.stop()).start()
   started.add(certificates, (running) => running.stop()).start()
@@ -188,6 +188,6 @@ export async function startServerCore(
 /** Announces the new leader to the LAN pool with a user event, as Consul does. */
 function announceLeader(gossip: Gossip, nodeName: string, log: Logger): void {
   void gossip.lan.userEvent('consul:new-leader', Buffer.from(nodeName), false).catch((error: unknown) => {
-    log.debug('failed to announce the new leader to the LAN pool', { error: messageOf(error) })
+    log.debug('failed to announce the new leader to the LAN pool', { error: errorMessageOf(error) })
   })
 }

@@ -4,7 +4,7 @@
 import type { Timer } from '#base'
 import { TrafficStore } from '#traffic'
 import type { ComponentStack } from '../component-stack.ts'
-import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
 /**
  * How often expired traffic data is freed, even without reports or queries. The timer stops while the store is empty.
@@ -13,8 +13,8 @@ const EXPIRY_INTERVAL_MS = 10_000
 
 /** Creates the traffic store and its expiry timer. Returns undefined if `traffic.enabled` is false. */
 export function startTrafficStore(
-  { config }: CoreOptions,
-  { clock, metrics }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, metrics }: ServerCoreDependencies,
   started: ComponentStack,
 ): TrafficStore | undefined {
   if (!config.collectsTraffic) return undefined

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffled } from '#base'
-import { type BootstrapDecision, EtcdBootstrap } from './bootstrap.ts'
-import type { EtcdCandidate, EtcdPhase } from './candidates.ts'
+import { EtcdBootstrap, type EtcdBootstrapDecision } from './bootstrap.ts'
+import type { EtcdServerAdvertisement, EtcdStartupPhase } from './candidates.ts'
 
 /** Number of simulation seeds. */
 const RUNS = 700
@@ -18,8 +18,8 @@ const clientUrl = (name: string) => `https://${name}:2379`
 class Server {
   readonly name: string
   readonly bootstrap: EtcdBootstrap
-  said: EtcdCandidate
-  decision: BootstrapDecision | undefined
+  said: EtcdServerAdvertisement
+  decision: EtcdBootstrapDecision | undefined
 
   constructor(name: string, expect: number, life = '') {
     this.name = name
@@ -28,12 +28,12 @@ class Server {
     this.said = this.#candidate('waiting')
   }
 
-  #candidate(phase: EtcdPhase, proposal = ''): EtcdCandidate {
+  #candidate(phase: EtcdStartupPhase, proposal = ''): EtcdServerAdvertisement {
     const { name } = this
     return { name, phase, clientUrl: clientUrl(name), peerUrl: peerUrl(name), nonce: this.bootstrap.nonce, proposal }
   }
 
-  look(others: readonly EtcdCandidate[]): BootstrapDecision {
+  look(others: readonly EtcdServerAdvertisement[]): EtcdBootstrapDecision {
     if (this.decision !== undefined && this.decision.kind !== 'wait') return this.decision
     const decision = this.bootstrap.decide(others)
     this.decision = decision
@@ -139,7 +139,7 @@ test('servers with different bootstrap_expect values do not bootstrap', () => {
 })
 
 test('a server that has data but is not ready yet prevents the others from bootstrapping', () => {
-  const waiting: EtcdCandidate = {
+  const waiting: EtcdServerAdvertisement = {
     name: 's9',
     phase: 'waiting',
     clientUrl: clientUrl('s9'),
@@ -174,7 +174,7 @@ test('a server makes no proposal while most members of its earlier proposal are 
 function simulate(random: Random, expect: number, count: number, blindness: number) {
   const names = Array.from({ length: count }, (_, at) => `s${at}`)
   const servers = new Map(names.map((name) => [name, new Server(name, expect)]))
-  const histories = new Map<string, EtcdCandidate[]>(names.map((name) => [name, []]))
+  const histories = new Map<string, EtcdServerAdvertisement[]>(names.map((name) => [name, []]))
   const sight = new Map<string, number>()
   const blind = new Set<string>()
   const note = ({ name, said }: Server) => {

@@ -22,7 +22,7 @@
  * that has the same member names.
  */
 import { createHash } from 'node:crypto'
-import type { EtcdCandidate } from './candidates.ts'
+import type { EtcdServerAdvertisement } from './candidates.ts'
 
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
@@ -34,33 +34,33 @@ const NONCE_PREFIX = '+'
 const TOKEN_SUFFIX_CHARACTERS = 8
 
 /** An initial member of the etcd cluster. */
-export interface InitialMember {
+export interface InitialEtcdMember {
   readonly name: string
   readonly peerUrl: string
 }
 
 /** A server's next step: wait, bootstrap etcd with other servers, or join a running cluster. */
-export type BootstrapDecision =
+export type EtcdBootstrapDecision =
   /**
    * Wait: the caller gossips `proposal` (empty if there is none) and decides again later. `gone` lists the members of
    * an earlier proposal that have disappeared and may have bootstrapped etcd.
    */
   | { readonly kind: 'wait'; readonly proposal: string; readonly present: number; readonly gone: readonly string[] }
-  | { readonly kind: 'bootstrap'; readonly token: string; readonly members: readonly InitialMember[] }
+  | { readonly kind: 'bootstrap'; readonly token: string; readonly members: readonly InitialEtcdMember[] }
   | { readonly kind: 'join'; readonly clientUrls: readonly string[] }
 
 /** A proposal that this server has made. */
 interface Proposal {
   readonly view: string
   readonly names: ReadonlySet<string>
-  readonly members: readonly InitialMember[]
+  readonly members: readonly InitialEtcdMember[]
   /** The digest of the proposal's member list, which is the prefix of the etcd cluster token. */
   readonly digest: string
 }
 
 /** Uses the servers' gossip tags to decide which servers bootstrap etcd. */
 export class EtcdBootstrap {
-  readonly #self: InitialMember
+  readonly #self: InitialEtcdMember
   readonly #expect: number
   readonly #newNonce: () => string
   readonly #proposals: Proposal[] = []
@@ -72,7 +72,7 @@ export class EtcdBootstrap {
    *   cluster
    * @param newNonce - must return a unique value each time
    */
-  constructor(self: InitialMember, expect: number, newNonce: () => string) {
+  constructor(self: InitialEtcdMember, expect: number, newNonce: () => string) {
     this.#self = self
     this.#expect = expect
     this.#newNonce = newNonce
@@ -87,7 +87,7 @@ export class EtcdBootstrap {
   }
 
   /** Chooses this server's next step. @param others - all other live servers that advertise their etcd phase */
-  decide(others: readonly EtcdCandidate[]): BootstrapDecision {
+  decide(others: readonly EtcdServerAdvertisement[]): EtcdBootstrapDecision {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
     const seen = [...others, this.#self].sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -115,15 +115,15 @@ export class EtcdBootstrap {
     }
   }
 
-  #waitWithoutProposal(names: ReadonlySet<string>, gone: readonly string[] = []): BootstrapDecision {
+  #waitWithoutProposal(names: ReadonlySet<string>, gone: readonly string[] = []): EtcdBootstrapDecision {
     return { kind: 'wait', proposal: '', present: names.size, gone }
   }
 
-  #digestLine(each: InitialMember | EtcdCandidate): string {
+  #digestLine(each: InitialEtcdMember | EtcdServerAdvertisement): string {
     return `${each.name} ${each.peerUrl} ${'nonce' in each ? each.nonce : this.#nonce}`
   }
 
-  #isIn(members: readonly InitialMember[]): boolean {
+  #isIn(members: readonly InitialEtcdMember[]): boolean {
     return members.some(({ name, peerUrl }) => name === this.#self.name && peerUrl === this.#self.peerUrl)
   }
 
@@ -133,7 +133,10 @@ export class EtcdBootstrap {
    * - This server has made the same proposal, or would make it now (after a restart).
    * - This server has made no later proposal that could reach quorum without the servers that are bootstrapping.
    */
-  #joinBootstrapInProgress(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
+  #joinBootstrapInProgress(
+    bootstrapping: readonly EtcdServerAdvertisement[],
+    own: Proposal,
+  ): EtcdBootstrapDecision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))
     if (different.length > 0) return undefined
     const at = this.#proposals.findIndex((made) => token.startsWith(made.digest))
@@ -162,7 +165,7 @@ export class EtcdBootstrap {
   }
 }
 
-function listOf(servers: readonly InitialMember[]): string {
+function listOf(servers: readonly InitialEtcdMember[]): string {
   return servers.map(({ name, peerUrl }) => `${name} ${peerUrl}`).join('\n')
 }
 

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serverTags } from '#federation'
+import { buildServerGossipTags } from '#federation'
 import type { Member } from '#gossip'
-import { type EtcdPhase, encodeEtcdTag, isMembershipReconciler } from './candidates.ts'
+import { type EtcdStartupPhase, encodeEtcdTag, shouldReconcileEtcdMembers } from './candidates.ts'
 
 const SERVER = {
   datacenter: 'dc1',
@@ -21,7 +21,7 @@ const VERSIONS = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 
 const url = (server: number) => `https://10.0.0.${server}:2379`
 
 /** @param schema - undefined for a server of an earlier release, which does not advertise a schema */
-function server(number: number, schema: number | undefined, phase: EtcdPhase = 'member'): Member {
+function server(number: number, schema: number | undefined, phase: EtcdStartupPhase = 'member'): Member {
   const etcd = encodeEtcdTag({
     phase,
     clientUrl: url(number),
@@ -29,18 +29,18 @@ function server(number: number, schema: number | undefined, phase: EtcdPhase = '
     nonce: '',
     proposal: '',
   })
-  const tags = { ...serverTags({ ...SERVER, ...(schema === undefined ? {} : { schema }) }), etcd }
+  const tags = { ...buildServerGossipTags({ ...SERVER, ...(schema === undefined ? {} : { schema }) }), etcd }
   return { name: `s${number}`, address: `10.0.0.${number}`, port: 8301, status: 'alive', tags, ...VERSIONS }
 }
 
-test('isMembershipReconciler() picks the live server with the lowest address', () => {
-  assert.equal(isMembershipReconciler(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
-  assert.equal(isMembershipReconciler(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
-  assert.equal(isMembershipReconciler(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
-  assert.equal(isMembershipReconciler(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
+test('shouldReconcileEtcdMembers() picks the live server with the lowest address', () => {
+  assert.equal(shouldReconcileEtcdMembers(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
+  assert.equal(shouldReconcileEtcdMembers(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
 })
 
-test('isMembershipReconciler() ignores servers of an earlier release, which do not repair a full etcd', () => {
-  assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
-  assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
+test('shouldReconcileEtcdMembers() ignores servers of an earlier release, which do not repair a full etcd', () => {
+  assert.equal(shouldReconcileEtcdMembers(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
+  assert.equal(shouldReconcileEtcdMembers(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
 })

@@ -1,11 +1,11 @@
 /**
  * Encodes and parses the LAN gossip tag in which each server advertises the phase of its etcd member. No I/O.
  */
-import { asServer } from '#federation'
+import { parseServerMember } from '#federation'
 import type { Member } from '#gossip'
 
 /** Name of the LAN gossip tag. */
-export const ETCD_TAG = 'etcd'
+export const ETCD_GOSSIP_TAG = 'etcd'
 
 /**
  * Minimum schema version that a server must advertise to reconcile etcd membership. Older releases lack that feature.
@@ -14,12 +14,12 @@ const MIN_RECONCILER_SCHEMA = 2
 
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const
 /** The startup phase of a server's etcd member. */
-export type EtcdPhase = (typeof PHASES)[number]
+export type EtcdStartupPhase = (typeof PHASES)[number]
 
 /** A server that advertises an etcd phase in the LAN pool, with the fields of its etcd gossip tag. */
-export interface EtcdCandidate {
+export interface EtcdServerAdvertisement {
   readonly name: string
-  readonly phase: EtcdPhase
+  readonly phase: EtcdStartupPhase
   readonly clientUrl: string
   readonly peerUrl: string
   /** A random value that changes whenever the candidate sees a different set of servers. */
@@ -35,15 +35,24 @@ export interface EtcdCandidate {
  * Encodes the etcd gossip tag. The encoding is compact, because all of a node's tags must fit in 512 bytes. Only the
  * port of the peer URL is encoded, since the peer URL has the same host as the client URL.
  */
-export function encodeEtcdTag({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
+export function encodeEtcdTag({
+  phase,
+  clientUrl,
+  peerUrl,
+  nonce,
+  proposal,
+}: Omit<EtcdServerAdvertisement, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
 }
 
 /** Returns this datacenter's live servers that advertise an etcd phase. */
-export function findEtcdCandidates(members: readonly Member[], datacenter: string): readonly EtcdCandidate[] {
+export function findEtcdAdvertisements(
+  members: readonly Member[],
+  datacenter: string,
+): readonly EtcdServerAdvertisement[] {
   return members.flatMap(({ name, tags, status }) => {
     if (status !== 'alive' || tags['role'] !== 'consul' || tags['dc'] !== datacenter) return []
-    const candidate = parseEtcdTag(name, tags[ETCD_TAG] ?? '')
+    const candidate = parseEtcdTag(name, tags[ETCD_GOSSIP_TAG] ?? '')
     return candidate ? [candidate] : []
   })
 }
@@ -54,13 +63,15 @@ export function findEtcdCandidates(members: readonly Member[], datacenter: strin
  *
  * @param others - all members of the LAN pool except this server
  */
-export function isMembershipReconciler(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
-  const able = others.filter((member) => (asServer(member)?.schema ?? 0) >= MIN_RECONCILER_SCHEMA)
-  return findEtcdCandidates(able, datacenter).every((other) => other.phase !== 'member' || clientUrl < other.clientUrl)
+export function shouldReconcileEtcdMembers(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
+  const able = others.filter((member) => (parseServerMember(member)?.schema ?? 0) >= MIN_RECONCILER_SCHEMA)
+  return findEtcdAdvertisements(able, datacenter).every(
+    (other) => other.phase !== 'member' || clientUrl < other.clientUrl,
+  )
 }
 
 /** Parses a server's etcd gossip tag. Returns undefined if it is missing or malformed. */
-export function parseEtcdTag(name: string, tag: string): EtcdCandidate | undefined {
+export function parseEtcdTag(name: string, tag: string): EtcdServerAdvertisement | undefined {
   const [said, clientUrl = '', peerPort = '', nonce = '', proposal = ''] = tag.split(' ')
   const phase = PHASES.find((each) => each === said)
   if (phase === undefined || !/^https?:\/\/[^/,]+:\d{1,5}$/.test(clientUrl) || !/^\d{1,5}$/.test(peerPort)) return

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { HanseError, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { loadConfig } from '../config/load.ts'
-import { createEtcdIdentityGetter, serverNameOf, validatedEtcdTlsFiles } from './certificates.ts'
+import { createEtcdIdentityGetter, datacenterServerDnsName, validatedEtcdTlsFiles } from './certificates.ts'
 
 const dependencies = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
@@ -32,7 +32,7 @@ const name = 'server.dc1.consul'
 
 test("validatedEtcdTlsFiles() accepts a certificate with the server name and this server's address or DNS name", () => {
   const paths = { ca: '/ca', cert: '/c', key: '/k', allowedName: name }
-  assert.equal(serverNameOf(config), name)
+  assert.equal(datacenterServerDnsName(config), name)
   assert.deepEqual(validatedEtcdTlsFiles(config, '10.0.0.1', identity([name], ['10.0.0.1'])), paths)
   assert.deepEqual(validatedEtcdTlsFiles(config, 'fd00::1', identity([name], ['fd00::1'])), paths)
   assert.deepEqual(validatedEtcdTlsFiles(config, 's1.hanse.svc', identity([name, 's1.hanse.svc'], [])), paths)

@@ -8,7 +8,7 @@ import { isIP } from 'node:net'
 import { isLoopback } from '#base'
 import { privateKeyFromPem } from '#codec'
 import type { TlsIdentity } from '#net'
-import type { EtcdIdentity, EtcdTlsFiles } from '#store'
+import type { EtcdTlsCredentials, EtcdTlsFiles } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { readTlsFile } from '../tls-files.ts'
@@ -17,7 +17,7 @@ import { readTlsFile } from '../tls-files.ts'
  * Returns `server.<datacenter>.<domain>`, the DNS SAN that appears only in the certificates of this datacenter's
  * servers.
  */
-export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
+export function datacenterServerDnsName({ datacenter, domain }: RuntimeConfig): string {
   return `server.${datacenter}.${domain}`
 }
 
@@ -45,7 +45,7 @@ export function validatedEtcdTlsFiles(
       reason: `the certificate "${certFile}" is not valid for that address`,
     })
   }
-  const serverName = serverNameOf(config)
+  const serverName = datacenterServerDnsName(config)
   if (certificate.checkHost(serverName) === undefined) {
     const reason = `the certificate "${certFile}" is not valid for "${serverName}"`
     throw agentError('ETCD_CERTIFICATE', { host, reason })
@@ -57,8 +57,8 @@ export function validatedEtcdTlsFiles(
 export function createEtcdIdentityGetter(
   identity: () => TlsIdentity | undefined,
   serverName: string,
-): () => EtcdIdentity | undefined {
-  let known: { readonly from: TlsIdentity; readonly shown: EtcdIdentity } | undefined
+): () => EtcdTlsCredentials | undefined {
+  let known: { readonly from: TlsIdentity; readonly shown: EtcdTlsCredentials } | undefined
   return () => {
     const from = identity()
     if (from === undefined) return undefined
@@ -74,7 +74,7 @@ export function createEtcdIdentityGetter(
 /** Reads the client identity for an external etcd. @throws TLS_FILE_UNREADABLE, X509_ codes of #codec */
 export function readExternalEtcdIdentity(
   store: Extract<StoreConfig, { kind: 'named-etcd' }>,
-): EtcdIdentity | undefined {
+): EtcdTlsCredentials | undefined {
   const { caFile, certFile, keyFile, serverName } = store
   const pem = (setting: string, path: string) => Buffer.from(readTlsFile(setting, path))
   // Parse the key first: for a passphrase-protected key, Node would report only that an operation was cancelled.

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { type EtcdMember, EtcdMemberAdded, EtcdMemberId, EtcdMembers, EtcdStatus } from '#codec'
+import { type EtcdMember, EtcdMemberAddReply, EtcdMemberIdRequest, EtcdMembersReply, EtcdStatus } from '#codec'
 import { EtcdMembership } from '#store'
 import { startMember } from '../../../test/support/etcd-member.ts'
-import { joinEtcdCluster, rejectClonedMember } from './joining.ts'
+import { assertEtcdMemberNotCloned, joinEtcdCluster } from './joining.ts'
 
 const SELF = { name: 's1', peerUrl: 'http://10.0.0.9:2380' }
 
@@ -18,20 +18,20 @@ async function withNamesake(
 ): Promise<void> {
   const removed: bigint[] = []
   let members: EtcdMember[] = []
-  const listed = () => EtcdMembers.encode({ header: null, members })
+  const listed = () => EtcdMembersReply.encode({ header: null, members })
   const status = { version: '3.6.0', dbBytes: 0, leader: 1n, raftIndex: 0, raftTerm: 1, raftAppliedIndex: 0 }
   const header = { cluster: 1n, member: answering, revision: 1, term: 1 }
   const member = await startMember({
     'Cluster/MemberList': (_call, answer) => answer(null, listed()),
     'Cluster/MemberRemove': ({ request }, answer) => {
-      const { id } = EtcdMemberId.decode(request)
+      const { id } = EtcdMemberIdRequest.decode(request)
       removed.push(id)
       members = members.filter((each) => each.id !== id)
       answer(null, listed())
     },
     'Cluster/MemberAdd': (_call, answer) => {
       members.push({ id: 3n, name: '', peerUrls: [SELF.peerUrl], clientUrls: null, learner: true })
-      answer(null, EtcdMemberAdded.encode({ header: null, member: null, members: null }))
+      answer(null, EtcdMemberAddReply.encode({ header: null, member: null, members: null }))
     },
     'Maintenance/Status': (_call, answer) =>
       answer(null, EtcdStatus.encode({ ...status, header, errors: null, dbBytesInUse: 0, learner: false })),
@@ -56,13 +56,13 @@ test('a server neither replaces a live member with its name nor starts with a cl
       code: 'ETCD_NAME_TAKEN',
       message: /"s1".*10\.0\.0\.1:2380" has the same name$/,
     })
-    await assert.rejects(rejectClonedMember(SELF, dependencies), { code: 'ETCD_NAME_TAKEN' })
+    await assert.rejects(assertEtcdMemberNotCloned(SELF, dependencies), { code: 'ETCD_NAME_TAKEN' })
     assert.deepEqual(removed, [])
   }))
 
 test('a server replaces a dead member with its name, even if another member now has that address', () =>
   withNamesake(2n, async (dependencies, removed) => {
-    await rejectClonedMember(SELF, dependencies)
+    await assertEtcdMemberNotCloned(SELF, dependencies)
     assert.deepEqual(await joinEtcdCluster(SELF, dependencies), [SELF])
     assert.deepEqual(removed, [1n])
   }))

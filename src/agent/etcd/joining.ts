@@ -6,7 +6,7 @@
  * its server is permanently gone.
  */
 
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import {
   type EtcdMemberInfo,
   type EtcdMemberProcess,
@@ -15,8 +15,8 @@ import {
   storeError,
 } from '#store'
 import { agentError } from '../agent-errors.ts'
-import type { InitialMember } from './bootstrap.ts'
-import type { EtcdPeers } from './peers.ts'
+import type { InitialEtcdMember } from './bootstrap.ts'
+import type { EtcdPeerDiscovery } from './peers.ts'
 
 /** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
@@ -35,7 +35,7 @@ const READY_TIMEOUT_MS = 2_000
 const CALL_TIMEOUT_MS = 5_000
 
 export interface EtcdJoinDependencies {
-  readonly peers: Pick<EtcdPeers, 'memberUrls' | 'others' | 'isAlive' | 'changed'>
+  readonly peers: Pick<EtcdPeerDiscovery, 'memberUrls' | 'others' | 'isAlive' | 'changed'>
   readonly membership: EtcdMembership
   readonly clock: Clock
   readonly log: Logger
@@ -50,9 +50,9 @@ export interface EtcdJoinDependencies {
  * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the signal's reason
  */
 export async function joinEtcdCluster(
-  self: InitialMember,
+  self: InitialEtcdMember,
   dependencies: EtcdJoinDependencies,
-): Promise<readonly InitialMember[]> {
+): Promise<readonly InitialEtcdMember[]> {
   const { peers, membership, clock, log, signal } = dependencies
   const startedMs = clock.nowMs()
   let lastLoggedMs = startedMs
@@ -69,7 +69,7 @@ export async function joinEtcdCluster(
       if (!isTransient(error)) throw error
       if (clock.nowMs() - lastLoggedMs >= LOG_INTERVAL_MS) {
         lastLoggedMs = clock.nowMs()
-        log.warn('etcd has not accepted this server as a member yet', { error: messageOf(error) })
+        log.warn('etcd has not accepted this server as a member yet', { error: errorMessageOf(error) })
       }
     }
     await peers.changed(RETRY_MS, signal)
@@ -80,7 +80,11 @@ export async function joinEtcdCluster(
  * Makes one attempt to add this server as a learner.
  * @returns the members, or undefined if the learner was just added and the list must be read again
  */
-async function attempt(self: InitialMember, { peers, membership, log, signal }: EtcdJoinDependencies, late: boolean) {
+async function attempt(
+  self: InitialEtcdMember,
+  { peers, membership, log, signal }: EtcdJoinDependencies,
+  late: boolean,
+) {
   const call = { signal, timeoutMs: CALL_TIMEOUT_MS }
   const members = await membership.list(call)
   for (const member of members) {
@@ -109,7 +113,7 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
  * @throws ETCD_NAME_TAKEN
  */
 async function rejectDuplicateName(
-  self: InitialMember,
+  self: InitialEtcdMember,
   member: EtcdMemberInfo,
   membership: EtcdMembership,
   call: MembershipCallOptions,
@@ -126,8 +130,8 @@ async function rejectDuplicateName(
  *
  * @throws ETCD_NAME_TAKEN; the signal's reason
  */
-export async function rejectClonedMember(
-  self: InitialMember,
+export async function assertEtcdMemberNotCloned(
+  self: InitialEtcdMember,
   { peers, membership, log, signal }: EtcdJoinDependencies,
 ): Promise<void> {
   const endpoints = peers.memberUrls()
@@ -138,7 +142,7 @@ export async function rejectClonedMember(
     for (const member of await membership.list(call)) await rejectDuplicateName(self, member, membership, call)
   } catch (error) {
     if (!isTransient(error)) throw error
-    log.debug('failed to list etcd members', { error: messageOf(error) })
+    log.debug('failed to list etcd members', { error: errorMessageOf(error) })
   }
 }
 
@@ -150,7 +154,10 @@ function isTransient(error: unknown): boolean {
  * Builds the initial cluster list. etcd matches members by URL but requires a name for each, so unnamed members get a
  * placeholder.
  */
-function clusterOf(members: readonly EtcdMemberInfo[], { name, peerUrl }: InitialMember): readonly InitialMember[] {
+function clusterOf(
+  members: readonly EtcdMemberInfo[],
+  { name, peerUrl }: InitialEtcdMember,
+): readonly InitialEtcdMember[] {
   return members.map((member, position) => ({
     name: member.peerUrl === peerUrl ? name : member.name || `member-${position}`,
     peerUrl: member.peerUrl,
@@ -158,7 +165,7 @@ function clusterOf(members: readonly EtcdMemberInfo[], { name, peerUrl }: Initia
 }
 
 /** An etcd member whose process has been started. */
-export interface StartedMember extends InitialMember {
+export interface StartedEtcdMember extends InitialEtcdMember {
   readonly clientUrl: string
   readonly process: EtcdMemberProcess
   /** Whether the other members have removed this member. */
@@ -169,7 +176,7 @@ export interface StartedMember extends InitialMember {
  * Resolves with true once the member responds and is a voter, or with false if it was removed. @throws ETCD_ENDS,
  * ETCD_NAME_TAKEN
  */
-export async function becomeVoter(self: StartedMember, dependencies: EtcdJoinDependencies): Promise<boolean> {
+export async function becomeEtcdVoter(self: StartedEtcdMember, dependencies: EtcdJoinDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
   let lastLoggedMs = clock.nowMs()
   while (!self.isRemoved()) {
@@ -187,7 +194,7 @@ export async function becomeVoter(self: StartedMember, dependencies: EtcdJoinDep
       if (clock.nowMs() - lastLoggedMs >= LOG_INTERVAL_MS) {
         lastLoggedMs = clock.nowMs()
         log.warn('the local etcd member has no leader yet', {
-          error: messageOf(error),
+          error: errorMessageOf(error),
           last: self.process.lastOutput,
         })
       }
@@ -202,7 +209,7 @@ export async function becomeVoter(self: StartedMember, dependencies: EtcdJoinDep
  * learner, and is still a learner if the server was killed while catching up.
  */
 async function promoteAndUpdate(
-  { name, peerUrl, clientUrl }: StartedMember,
+  { name, peerUrl, clientUrl }: StartedEtcdMember,
   { peers, membership, log, signal }: EtcdJoinDependencies,
 ): Promise<void> {
   const call = { signal, timeoutMs: READY_TIMEOUT_MS }

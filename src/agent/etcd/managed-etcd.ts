@@ -6,26 +6,26 @@
  * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
  * record.ts persists the member's identity.
  */
-import { type Clock, formatHostPort, type Logger, messageOf, type Random } from '#base'
+import { type Clock, errorMessageOf, formatHostPort, type Logger, type Random } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
 import {
   type EtcdBinary,
-  type EtcdIdentity,
   EtcdMaintenance,
   EtcdMemberProcess,
   EtcdMembership,
+  type EtcdTlsCredentials,
   type EtcdTlsFiles,
   inspectEtcdBinary,
 } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
-import { awaitBootstrapDecision } from './agreement.ts'
-import type { BootstrapDecision, InitialMember } from './bootstrap.ts'
-import { createEtcdIdentityGetter, serverNameOf, validatedEtcdTlsFiles } from './certificates.ts'
-import { becomeVoter, joinEtcdCluster, rejectClonedMember } from './joining.ts'
+import type { EtcdBootstrapDecision, InitialEtcdMember } from './bootstrap.ts'
+import { createEtcdIdentityGetter, datacenterServerDnsName, validatedEtcdTlsFiles } from './certificates.ts'
+import { assertEtcdMemberNotCloned, becomeEtcdVoter, joinEtcdCluster } from './joining.ts'
 import { EtcdMembers } from './members.ts'
-import { EtcdPeers } from './peers.ts'
+import { awaitBootstrapDecision } from './peer-discovery.ts'
+import { EtcdPeerDiscovery } from './peers.ts'
 import { EtcdDirectory, type EtcdMemberRecord } from './record.ts'
 
 export interface ManagedEtcdOptions {
@@ -38,7 +38,7 @@ export interface ManagedEtcdOptions {
    * Migrates this server's existing data into the new etcd, before any other server may use that etcd. If `fill` is
    * set, this server bootstraps etcd alone and the other servers join afterwards.
    */
-  readonly fill?: ((clientUrl: string, identity: () => EtcdIdentity | undefined) => Promise<void>) | undefined
+  readonly fill?: ((clientUrl: string, identity: () => EtcdTlsCredentials | undefined) => Promise<void>) | undefined
 }
 
 export interface ManagedEtcdDependencies {
@@ -66,15 +66,15 @@ interface LaunchSettings {
 }
 
 export class ManagedEtcd {
-  readonly identity: () => EtcdIdentity | undefined
+  readonly identity: () => EtcdTlsCredentials | undefined
   readonly members: EtcdMembers
   readonly #options: ManagedEtcdOptions
   readonly #dependencies: ManagedEtcdDependencies
   readonly #host: string
   readonly #clientUrl: string
-  readonly #self: InitialMember
+  readonly #self: InitialEtcdMember
   readonly #directory: EtcdDirectory
-  readonly #peers: EtcdPeers
+  readonly #peers: EtcdPeerDiscovery
   readonly #membership: EtcdMembership
   readonly #upkeep: EtcdMaintenance
   #process: EtcdMemberProcess | undefined
@@ -92,8 +92,8 @@ export class ManagedEtcd {
     this.#self = { name: config.nodeName, peerUrl }
     this.#directory = new EtcdDirectory(dataDir)
     const own = { clientUrl: this.#clientUrl, peerUrl }
-    this.#peers = new EtcdPeers({ own, datacenter: config.datacenter }, dependencies)
-    this.identity = createEtcdIdentityGetter(identity, serverNameOf(config))
+    this.#peers = new EtcdPeerDiscovery({ own, datacenter: config.datacenter }, dependencies)
+    this.identity = createEtcdIdentityGetter(identity, datacenterServerDnsName(config))
     this.#membership = new EtcdMembership({ endpoints: [this.#clientUrl], identity: this.identity, clock, random })
     this.members = new EtcdMembers(this.#clientUrl, { membership: this.#membership, clock, log })
     this.#upkeep = new EtcdMaintenance({
@@ -160,7 +160,7 @@ export class ManagedEtcd {
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')
     const hasMoved = record.peerUrl !== undefined && record.peerUrl !== this.#self.peerUrl
-    const check = async () => (hasMoved ? rejectClonedMember(this.#self, this.#joining) : undefined)
+    const check = async () => (hasMoved ? assertEtcdMemberNotCloned(this.#self, this.#joining) : undefined)
     await this.#launch({ ...run, check }, bootstrap?.members ?? [this.#self], bootstrap?.token)
     if (await this.#ready()) {
       await this.#finishStart(record)
@@ -174,7 +174,7 @@ export class ManagedEtcd {
 
   async #launch(
     { tls, binary, check }: LaunchSettings,
-    cluster: readonly InitialMember[],
+    cluster: readonly InitialEtcdMember[],
     token?: string,
   ): Promise<void> {
     const { config, store } = this.#options
@@ -237,7 +237,7 @@ export class ManagedEtcd {
    * Bootstraps etcd with only this member, because this server has the datacenter's data. The other servers join
    * afterwards.
    */
-  #bootstrapAlone(): BootstrapDecision & { kind: 'bootstrap' } {
+  #bootstrapAlone(): EtcdBootstrapDecision & { kind: 'bootstrap' } {
     const token = this.#dependencies.random.bytes(TOKEN_BYTES).toString('hex')
     return { kind: 'bootstrap', token, members: [this.#self] }
   }
@@ -248,7 +248,7 @@ export class ManagedEtcd {
     if (process === undefined) return false
     const clientUrl = this.#clientUrl
     const isOver = () => this.#state === 'removed'
-    return becomeVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, this.#joining)
+    return becomeEtcdVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, this.#joining)
   }
 
   /**
@@ -267,7 +267,7 @@ export class ManagedEtcd {
       await this.#membership.remove(own.id)
     } catch (error) {
       this.#state = 'running'
-      log.warn('failed to remove this server from etcd, so it remains a member', { error: messageOf(error) })
+      log.warn('failed to remove this server from etcd, so it remains a member', { error: errorMessageOf(error) })
       return
     }
     await this.#process?.stop({ destroy: true })

@@ -1,7 +1,7 @@
 /**
  * Lists, tracks and removes the members of the managed etcd cluster.
  */
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import type { EtcdMemberInfo, EtcdMembership } from '#store'
 
 /** How often the member list is refreshed. */
@@ -71,7 +71,7 @@ export class EtcdMembers {
       const others = voters.filter((url) => url !== '' && url !== this.#own)
       this.#use([this.#own, ...others.sort()])
     } catch (error) {
-      log.debug('failed to list etcd members', { error: messageOf(error) })
+      log.debug('failed to list etcd members', { error: errorMessageOf(error) })
     }
   }
 

@@ -4,12 +4,12 @@
 import type { Clock } from '#base'
 import type { GossipPool } from '#gossip'
 import {
-  ETCD_TAG,
-  type EtcdCandidate,
-  type EtcdPhase,
+  ETCD_GOSSIP_TAG,
+  type EtcdServerAdvertisement,
+  type EtcdStartupPhase,
   encodeEtcdTag,
-  findEtcdCandidates,
-  isMembershipReconciler,
+  findEtcdAdvertisements,
+  shouldReconcileEtcdMembers,
 } from './candidates.ts'
 
 export interface EtcdUrls {
@@ -18,7 +18,7 @@ export interface EtcdUrls {
 }
 
 /** Advertises this server's etcd phase in the LAN pool, and reads the other servers' phases. */
-export class EtcdPeers {
+export class EtcdPeerDiscovery {
   readonly #own: EtcdUrls
   readonly #datacenter: string
   readonly #lan: GossipPool
@@ -35,17 +35,19 @@ export class EtcdPeers {
     this.#clock = clock
   }
 
-  async announce(phase: EtcdPhase, nonce = '', proposal = ''): Promise<void> {
+  async announce(phase: EtcdStartupPhase, nonce = '', proposal = ''): Promise<void> {
     const tag = encodeEtcdTag({ ...this.#own, phase, nonce, proposal })
     if (tag === this.#advertisedTag) return
     const own = this.#lan.members().find(({ name }) => name === this.#lan.localName)
-    await this.#lan.setTags({ ...own?.tags, [ETCD_TAG]: tag })
+    await this.#lan.setTags({ ...own?.tags, [ETCD_GOSSIP_TAG]: tag })
     this.#advertisedTag = tag
   }
 
   /** Returns the other live servers that advertise an etcd phase. */
-  others(): readonly EtcdCandidate[] {
-    return findEtcdCandidates(this.#lan.members(), this.#datacenter).filter(({ name }) => name !== this.#lan.localName)
+  others(): readonly EtcdServerAdvertisement[] {
+    return findEtcdAdvertisements(this.#lan.members(), this.#datacenter).filter(
+      ({ name }) => name !== this.#lan.localName,
+    )
   }
 
   /** Returns the client URLs of the other servers that are etcd members. */
@@ -56,7 +58,7 @@ export class EtcdPeers {
   /** Whether this server is responsible for reconciling etcd membership. */
   isReconciler(): boolean {
     const others = this.#lan.members().filter(({ name }) => name !== this.#lan.localName)
-    return isMembershipReconciler(this.#own.clientUrl, others, this.#datacenter)
+    return shouldReconcileEtcdMembers(this.#own.clientUrl, others, this.#datacenter)
   }
 
   isAlive(name: string): boolean {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { encodeEtcdTag, findEtcdCandidates, parseEtcdTag } from './candidates.ts'
+import { encodeEtcdTag, findEtcdAdvertisements, parseEtcdTag } from './candidates.ts'
 import { EtcdDirectory, type EtcdMemberRecord, parseEtcdMemberRecord } from './record.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-record-'))
@@ -133,12 +133,12 @@ test('parseEtcdTag() reads the output of encodeEtcdTag() and rejects invalid tag
   }
 })
 
-test('findEtcdCandidates() excludes dead members, clients, other datacenters and servers without an etcd tag', () => {
+test('findEtcdAdvertisements() excludes dead members, clients, other datacenters and servers without an etcd tag', () => {
   const tags = { role: 'consul', dc: 'dc1', etcd: 'member https://a:1 2 n' }
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const member = { name: 's1', address: '10.0.0.1', port: 8301, status: 'alive', tags, ...versions } as const
   assert.deepEqual(
-    findEtcdCandidates([member], 'dc1').map(({ name }) => name),
+    findEtcdAdvertisements([member], 'dc1').map(({ name }) => name),
     ['s1'],
   )
   const none = [
@@ -148,7 +148,7 @@ test('findEtcdCandidates() excludes dead members, clients, other datacenters and
     { ...member, tags: { ...tags, dc: 'dc2' } },
     { ...member, tags: { role: 'consul', dc: 'dc1' } },
   ] as const
-  assert.deepEqual(findEtcdCandidates(none, 'dc1'), [])
+  assert.deepEqual(findEtcdAdvertisements(none, 'dc1'), [])
 })
 
 function foreign(says: RegExp) {

@@ -5,24 +5,24 @@
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { agentError } from '../agent-errors.ts'
-import type { InitialMember } from './bootstrap.ts'
+import type { InitialEtcdMember } from './bootstrap.ts'
 
 /** The server that an etcd member belongs to. */
-export interface EtcdOwner {
+export interface EtcdMemberOwner {
   readonly datacenter: string
   readonly nodeId: string
   readonly name: string
 }
 
 /** The persisted record of a server's etcd member. */
-export interface EtcdMemberRecord extends EtcdOwner {
+export interface EtcdMemberRecord extends EtcdMemberOwner {
   /**
    * The initial members and cluster token, if this member helped to bootstrap the etcd cluster. Undefined if the member
    * joined an existing cluster.
    */
-  readonly bootstrap: { readonly members: readonly InitialMember[]; readonly token: string } | undefined
+  readonly bootstrap: { readonly members: readonly InitialEtcdMember[]; readonly token: string } | undefined
   /**
    * Whether the member has become a voter. From then on, other members rely on this member's votes and log entries, so
    * this member's data must not be lost.
@@ -36,7 +36,7 @@ export interface EtcdMemberRecord extends EtcdOwner {
  * Returns the state of a data directory's etcd member. An unreadable record counts as `begun` (the member has been a
  * voter), so that the member's data is preserved.
  */
-export function etcdRecordState(dataDir: string): 'none' | 'bootstrapping' | 'begun' {
+export function readEtcdMemberState(dataDir: string): 'none' | 'bootstrapping' | 'begun' {
   const path = join(dataDir, RECORD_FILE)
   if (!existsSync(path)) return 'none'
   return parseEtcdMemberRecord(readFileSync(path, 'utf8'))?.begun === false ? 'bootstrapping' : 'begun'
@@ -70,7 +70,7 @@ export class EtcdDirectory {
    * Reads the record, or returns undefined if there has never been a member. @throws ETCD_FOREIGN without changing
    * anything
    */
-  read(owner: EtcdOwner): EtcdMemberRecord | undefined {
+  read(owner: EtcdMemberOwner): EtcdMemberRecord | undefined {
     if (!existsSync(this.#file)) {
       if (!existsSync(join(this.dataDir, 'member'))) return undefined
       throw agentError('ETCD_FOREIGN', { path: this.dataDir, reason: 'there is no record of which server owns it' })
@@ -91,7 +91,7 @@ export class EtcdDirectory {
     try {
       return readFileSync(this.#file, 'utf8')
     } catch (error) {
-      const reason = `the member record cannot be read: ${messageOf(error)}`
+      const reason = `the member record cannot be read: ${errorMessageOf(error)}`
       throw agentError('ETCD_FOREIGN', { path: this.#file, reason }, error)
     }
   }
@@ -136,7 +136,7 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== ''
 }
 
-function isInitialMember(value: unknown): value is InitialMember {
+function isInitialMember(value: unknown): value is InitialEtcdMember {
   const { name, peerUrl } = Object(value)
   return isText(name) && isText(peerUrl)
 }

@@ -6,19 +6,19 @@ import { CONSUL_VERSION } from '#base'
 import { seedConfigEntries } from '#endpoints'
 import type { ComponentStack } from '../component-stack.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { CoreDependencies, CoreOptions } from '../core/options.ts'
+import type { ServerCoreDependencies, ServerCoreOptions } from '../core/options.ts'
 import type { ServerCore } from '../core/server-core.ts'
-import type { Settings } from '../settings.ts'
+import type { ConfigWithTlsIdentities } from '../settings.ts'
 import { MemberReconciler } from './member-reconcile.ts'
 import type { LocalNodeFields } from './member-registration.ts'
-import { publishCoordinate } from './own-coordinate.ts'
+import { startCoordinatePublisher } from './own-coordinate.ts'
 
 /** Starts reconciling the catalog with the LAN pool and the configuration. Only the leader reconciles other nodes. */
 export async function startCatalogReconcilers(
-  { config }: CoreOptions,
-  { clock, logSink }: CoreDependencies,
+  { config }: ServerCoreOptions,
+  { clock, logSink }: ServerCoreDependencies,
   core: ServerCore,
-  settings: Settings,
+  settings: ConfigWithTlsIdentities,
   started: ComponentStack,
 ): Promise<void> {
   const log = logSink.logger('agent')
@@ -33,7 +33,7 @@ export async function startCatalogReconcilers(
     return () => {}
   })
   if (!config.disableCoordinates) {
-    started.add(publishCoordinate(config.nodeName, { ...dependencies, log }), (stop) => stop())
+    started.add(startCoordinatePublisher(config.nodeName, { ...dependencies, log }), (stop) => stop())
   }
 }
 
@@ -44,7 +44,7 @@ export async function startCatalogReconcilers(
 export async function seedBootstrapConfigEntries(
   config: RuntimeConfig,
   { state, primary }: Pick<ServerCore, 'state' | 'primary'>,
-  logSink: CoreDependencies['logSink'],
+  logSink: ServerCoreDependencies['logSink'],
 ): Promise<void> {
   const { configEntries: entries, datacenter } = config
   if (datacenter !== primary.primaryDatacenter) return

@@ -5,8 +5,8 @@
  * rolling upgrade. After the upgrade, an older server refuses to open the store and reports which Hanse version is
  * required, instead of failing on an unknown record.
  */
-import { type Clock, type Logger, messageOf } from '#base'
-import { asServer } from '#federation'
+import { type Clock, errorMessageOf, type Logger } from '#base'
+import { parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { STATE_SCHEMA_VERSION, type State } from '#state'
 
@@ -20,9 +20,13 @@ const INTERVAL_MS = 30_000
  * Whether all servers support a schema version, including failed servers that may return. @param expected - the
  * expected number of servers
  */
-export function allSupportSchema(members: readonly Member[], expected: number, schema = STATE_SCHEMA_VERSION): boolean {
+export function allServersSupportSchema(
+  members: readonly Member[],
+  expected: number,
+  schema = STATE_SCHEMA_VERSION,
+): boolean {
   const servers = members.flatMap((member) =>
-    member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
+    member.status === 'left' || member.status === 'none' ? [] : (parseServerMember(member) ?? []),
   )
   return servers.length >= expected && servers.every((server) => server.schema >= schema)
 }
@@ -43,7 +47,7 @@ export function startSchemaUpgrade(
   expected: number,
 ): () => void {
   const look = async () => {
-    if (!state.hasEarlierSchema || !allSupportSchema(lan.members(), expected)) return
+    if (!state.hasEarlierSchema || !allServersSupportSchema(lan.members(), expected)) return
     try {
       await state.raiseSchema()
       log.info(
@@ -51,7 +55,7 @@ export function startSchemaUpgrade(
         { schema: STATE_SCHEMA_VERSION },
       )
     } catch (error) {
-      log.warn('failed to upgrade the store schema, retrying', { error: messageOf(error) })
+      log.warn('failed to upgrade the store schema, retrying', { error: errorMessageOf(error) })
     }
   }
   const timer = clock.every(INTERVAL_MS, () => void look())

@@ -1,19 +1,19 @@
 /**
- * Implements `ServersPort`, the operator's view of the local datacenter's servers. Membership comes from the LAN pool,
+ * Implements `ServerCluster`, the operator's view of the local datacenter's servers. Membership comes from the LAN pool,
  * the leader from the lease, voters from the store, and health from an RPC to each server.
  */
 
-import { type Clock, formatDuration, formatHostPort, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, sleep } from '#base'
 import { AutopilotConfig, decode, EmptyReadRequest, encode, RaftStats } from '#codec'
-import { type DatacenterServer, endpointError, type Freshness, type ServersPort, status } from '#endpoints'
-import { asServer, isServerMemberEvent, type LocalServers } from '#federation'
+import { type DatacenterServer, endpointError, type ServerCluster, type StalenessReporter, status } from '#endpoints'
+import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { netError } from '#net'
 import type { State } from '#state'
-import type { StoreMember, StoreMembers } from '#store'
+import type { StoreMember, StoreMembership } from '#store'
 import type { AutopilotSettings } from '../config/runtime.ts'
 import type { Leadership } from '../core/leadership.ts'
-import { SERVER_SERVICE } from './member-registration.ts'
+import { CONSUL_SERVICE_NAME } from './member-registration.ts'
 
 /** A server that does not return its stats in this time counts as unresponsive. */
 const STATS_TIMEOUT_MS = 1_000
@@ -29,15 +29,15 @@ export interface DatacenterServersDependencies {
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
   readonly leadership: Leadership
-  readonly members: StoreMembers
-  readonly calls: LocalServers
+  readonly members: StoreMembership
+  readonly calls: LocalServerRpcClient
   readonly state: State
-  readonly freshness: Freshness
+  readonly freshness: StalenessReporter
   readonly clock: Clock
   readonly log: Logger
 }
 
-export class DatacenterServers implements ServersPort {
+export class DatacenterServers implements ServerCluster {
   /** The autopilot configuration that applies until an operator sets one through the API. */
   readonly autopilotDefaults: AutopilotConfig
   readonly #nodeId: string
@@ -101,7 +101,7 @@ export class DatacenterServers implements ServersPort {
     return state.read((tx) =>
       missing.map(({ name, voter }) => {
         const node = tx.nodes.get(name)
-        const port = tx.services.get(name, SERVER_SERVICE)?.Port
+        const port = tx.services.get(name, CONSUL_SERVICE_NAME)?.Port
         return {
           id: node?.ID || name,
           name,
@@ -126,7 +126,7 @@ export class DatacenterServers implements ServersPort {
     try {
       return await members.list()
     } catch (error) {
-      log.debug('failed to list store members', { error: messageOf(error) })
+      log.debug('failed to list store members', { error: errorMessageOf(error) })
       return undefined
     }
   }
@@ -139,7 +139,7 @@ export class DatacenterServers implements ServersPort {
   now(leaderId = this.#dependencies.leadership.leader?.nodeId): readonly DatacenterServer[] {
     const { lan } = this.#dependencies
     return lan.members().flatMap((member) => {
-      const server = member.status === 'left' || member.status === 'none' ? undefined : asServer(member)
+      const server = member.status === 'left' || member.status === 'none' ? undefined : parseServerMember(member)
       if (!server) return []
       return {
         id: server.nodeId,
@@ -172,7 +172,7 @@ export class DatacenterServers implements ServersPort {
         await calls.call({ address, node, method: status.raftStats.name, body, timeoutMs: STATS_TIMEOUT_MS }),
       )
     } catch (error) {
-      log.debug('failed to get stats from a server', { node: server.name, error: messageOf(error) })
+      log.debug('failed to get stats from a server', { node: server.name, error: errorMessageOf(error) })
       return undefined
     }
   }
@@ -242,7 +242,7 @@ export class DatacenterServers implements ServersPort {
     const now = this.#dependencies.clock.wallMs()
     const ids = new Set<string>()
     for (const member of this.#dependencies.lan.members()) {
-      const id = asServer(member)?.nodeId
+      const id = parseServerMember(member)?.nodeId
       if (id === undefined) continue
       ids.add(id)
       if (this.#seen.get(id)?.status !== member.status) this.#seen.set(id, { status: member.status, sinceWallMs: now })

@@ -12,11 +12,11 @@
  *
  * Source: Consul's documentation of autopilot, "dead server cleanup".
  */
-import { type Clock, type Logger, type Metrics, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics } from '#base'
 import type { AutopilotConfig } from '#codec'
-import { type DatacenterServer, operator, type ServersPort } from '#endpoints'
+import { type DatacenterServer, operator, type ServerCluster } from '#endpoints'
 import type { State } from '#state'
-import type { StoreMembers } from '#store'
+import type { StoreMembership } from '#store'
 
 /** Interval between cleanup runs. Each run queries every server and the store. */
 const INTERVAL_MS = 10_000
@@ -70,8 +70,8 @@ export class MissingServerTracker {
 }
 
 export interface DeadServersDependencies {
-  readonly servers: ServersPort
-  readonly members: StoreMembers
+  readonly servers: ServerCluster
+  readonly members: StoreMembership
   readonly state: State
   readonly clock: Clock
   readonly log: Logger
@@ -96,7 +96,7 @@ export function startDeadServerCleanup(
       const { healthy, failureTolerance, servers: found } = await operator.collectServerHealth(servers)
       metrics.gauge('consul.autopilot.healthy', healthy ? 1 : 0)
       metrics.gauge('consul.autopilot.failure_tolerance', failureTolerance)
-      const config = operator.autopilotConfigOf({ state, ports: { servers } })
+      const config = operator.readAutopilotConfig({ state, ports: { servers } })
       const all = found.flatMap(({ server }) => (server.status === 'none' ? [] : server))
       for (const server of findRemovableDeadServers(all, config, expected, clock.wallMs())) {
         log.info('removing a dead server, now that enough other servers are alive', {
@@ -113,7 +113,7 @@ export function startDeadServerCleanup(
         await members.remove(node)
       }
     } catch (error) {
-      log.warn('dead server cleanup failed', { error: messageOf(error) })
+      log.warn('dead server cleanup failed', { error: errorMessageOf(error) })
     } finally {
       busy = false
     }

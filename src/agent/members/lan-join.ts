@@ -1,12 +1,12 @@
 /**
  * Joins the LAN gossip pool using the `start_join` and `retry_join` addresses.
  */
-import { Backoff, type Clock, type Logger, messageOf, type Random, sleep } from '#base'
+import { Backoff, type Clock, errorMessageOf, type Logger, type Random, sleep } from '#base'
 import type { GossipPool } from '#gossip'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 /** A handle for the running LAN join attempts. */
-export interface LanJoin {
+export interface LanJoinHandle {
   /** Resolves when every address has been tried once. */
   readonly tried: Promise<void>
   stop(): void
@@ -38,7 +38,11 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
  * A server that becomes isolated later does not retry. By then the join addresses may belong to servers that use a
  * different store, and when servers with different stores meet, one of them shuts down.
  */
-export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
+export function joinLan(
+  lan: JoinedPool,
+  config: JoinSettings,
+  { clock, random, log }: JoinDependencies,
+): LanJoinHandle {
   const stop = new AbortController()
   const { retryJoinIntervalMs: intervalMs, retryJoinMaxAttempts } = config
   /**
@@ -70,7 +74,7 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
     new Promise<void>((resolve) => {
       join(addresses, maxAttempts, resolve)
         .catch((error: unknown) => {
-          if (!stop.signal.aborted) log.warn('LAN join failed', { error: messageOf(error) })
+          if (!stop.signal.aborted) log.warn('LAN join failed', { error: errorMessageOf(error) })
         })
         .finally(resolve)
     })

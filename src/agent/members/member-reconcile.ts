@@ -9,20 +9,20 @@
  * have re-formed yet. Such a node is marked unreachable after a grace period. Like a failed member, it is deregistered
  * after the reconnect timeout, even if the servers restart in between.
  */
-import { type Clock, foldCase, type Logger, messageOf, sleep, type Timer } from '#base'
+import { type Clock, errorMessageOf, foldCase, type Logger, sleep, type Timer } from '#base'
 import { DeregisterRequest, type Node } from '#codec'
-import { catalog, type Endpoints } from '#endpoints'
+import { catalog, type RpcEndpoints } from '#endpoints'
 import type { GossipPool, Member } from '#gossip'
 import type { State } from '#state'
 import {
+  buildFailedNodeRegistration,
   buildFollowerSelfRegistration,
   buildMemberRegistration,
-  isRegistered,
+  catalogMatchesRegistration,
   type LocalNodeFields,
-  missingSinceMs,
   nodeIdFromTags,
-  SERF_HEALTH,
-  unreachableRegistration,
+  nodeUnreachableSinceMs,
+  SERF_HEALTH_CHECK_ID,
 } from './member-registration.ts'
 
 const RESYNC_INTERVAL_MS = 60_000
@@ -47,7 +47,7 @@ export interface MemberReconcilerOptions {
 export interface MemberReconcilerDependencies {
   readonly lan: Pick<GossipPool, 'member' | 'members' | 'on'>
   readonly state: State
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly clock: Clock
   readonly log: Logger
 }
@@ -214,7 +214,7 @@ export class MemberReconciler {
     }
     const [node] = refused
     if (node === undefined) return true
-    const fields = { node, nodes: refused.length, error: messageOf(reason) }
+    const fields = { node, nodes: refused.length, error: errorMessageOf(reason) }
     log.warn('failed to reconcile the catalog with the LAN pool, retrying', fields)
     return false
   }
@@ -243,7 +243,7 @@ export class MemberReconciler {
       const wanted = ours
         ? buildFollowerSelfRegistration(member, this.#own)
         : buildMemberRegistration(member, this.#own, registered)
-      return isRegistered(tx, wanted) ? undefined : wanted
+      return catalogMatchesRegistration(tx, wanted) ? undefined : wanted
     }).value
     if (request) await endpoints.call(catalog.register, request, { internal: true })
   }
@@ -284,11 +284,14 @@ export class MemberReconciler {
     // Keep the node if a live member has the same name apart from letter case.
     const namesake = seen === undefined || seen === name ? undefined : lan.member(seen)
     if (namesake && isPresent(namesake)) return
-    const read = state.read((tx) => ({ node: tx.nodes.get(name), health: tx.checks.get(name, SERF_HEALTH) })).value
+    const read = state.read((tx) => ({
+      node: tx.nodes.get(name),
+      health: tx.checks.get(name, SERF_HEALTH_CHECK_ID),
+    })).value
     if (read.node === undefined || read.health === undefined) return
     const wallMs = this.#dependencies.clock.wallMs()
     const missingMs = member || seen !== undefined ? Number.POSITIVE_INFINITY : this.#missingMs(key)
-    const notedMs = missingSinceMs(read.health)
+    const notedMs = nodeUnreachableSinceMs(read.health)
     const patienceMs = Math.min(REMOVAL_GRACE_MS, this.#reconnectTimeoutMs)
     const goneMs = Math.max(missingMs, wallMs - (notedMs ?? wallMs))
     if (goneMs >= this.#reconnectTimeoutMs && missingMs >= patienceMs) {
@@ -296,7 +299,9 @@ export class MemberReconciler {
       await endpoints.call(catalog.deregister, DeregisterRequest.of({ Node: name }), { internal: true })
     } else if (missingMs >= MISSING_GRACE_MS && notedMs === undefined) {
       log.warn('catalog node not found in the LAN pool', { node: name })
-      await endpoints.call(catalog.register, unreachableRegistration(read.node, wallMs - missingMs), { internal: true })
+      await endpoints.call(catalog.register, buildFailedNodeRegistration(read.node, wallMs - missingMs), {
+        internal: true,
+      })
     }
   }
 

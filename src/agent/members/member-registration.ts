@@ -7,13 +7,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { CONSUL_VERSION } from '#base'
 import { DEFAULT_WEIGHTS, HealthCheck, type Node, NodeService, RegisterRequest } from '#codec'
-import { asServer } from '#federation'
+import { parseServerMember } from '#federation'
 import type { Member } from '#gossip'
 import type { ReadTx } from '#state'
 
-export const SERF_HEALTH = 'serfHealth'
+export const SERF_HEALTH_CHECK_ID = 'serfHealth'
 /** The service under which every server is registered. */
-export const SERVER_SERVICE = 'consul'
+export const CONSUL_SERVICE_NAME = 'consul'
 const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
 
 /**
@@ -29,11 +29,11 @@ export interface LocalNodeFields {
 }
 
 function consulService(member: Member): NodeService | null {
-  const server = asServer(member)
+  const server = parseServerMember(member)
   if (!server) return null
   return NodeService.of({
-    ID: SERVER_SERVICE,
-    Service: SERVER_SERVICE,
+    ID: CONSUL_SERVICE_NAME,
+    Service: CONSUL_SERVICE_NAME,
     Tags: [],
     Port: server.rpcPort,
     Weights: DEFAULT_WEIGHTS,
@@ -92,7 +92,7 @@ export function buildMemberRegistration(
 function healthOf(Node: string, alive: boolean): HealthCheck {
   return HealthCheck.of({
     Node,
-    CheckID: SERF_HEALTH,
+    CheckID: SERF_HEALTH_CHECK_ID,
     Name: 'Serf Health Status',
     Status: alive ? 'passing' : 'critical',
     Output: alive ? 'Agent alive and reachable' : 'Agent not live or unreachable',
@@ -105,13 +105,13 @@ const MISSING_SINCE_PREFIX = 'not found in the LAN pool since '
  * Returns a registration that only marks a node as unreachable. The `serfHealth` check's notes record when the node
  * went missing, so that later leaders know how long it has been gone.
  */
-export function unreachableRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
+export function buildFailedNodeRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
   const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE_PREFIX}${new Date(sinceWallMs).toISOString()}` }
   return RegisterRequest.of({ Node, ID, Address, SkipNodeUpdate: true, Check })
 }
 
 /** Returns the wall-clock time since which a node has been marked unreachable, or undefined. */
-export function missingSinceMs({ Notes }: HealthCheck): number | undefined {
+export function nodeUnreachableSinceMs({ Notes }: HealthCheck): number | undefined {
   const sinceMs = Notes.startsWith(MISSING_SINCE_PREFIX)
     ? Date.parse(Notes.slice(MISSING_SINCE_PREFIX.length))
     : Number.NaN
@@ -119,10 +119,10 @@ export function missingSinceMs({ Notes }: HealthCheck): number | undefined {
 }
 
 /** Whether the catalog already matches a registration. */
-export function isRegistered(tx: ReadTx, request: RegisterRequest): boolean {
+export function catalogMatchesRegistration(tx: ReadTx, request: RegisterRequest): boolean {
   const { Node, Service, Check } = request
   const node = tx.nodes.get(Node)
-  const check = tx.checks.get(Node, SERF_HEALTH)
+  const check = tx.checks.get(Node, SERF_HEALTH_CHECK_ID)
   if (!node || (Check && (check?.Status !== Check.Status || check.Output !== Check.Output))) return false
   if (!request.SkipNodeUpdate) {
     const same = (key: 'ID' | 'Address' | 'TaggedAddresses' | 'Locality') => isDeepStrictEqual(node[key], request[key])

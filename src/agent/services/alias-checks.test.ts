@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HealthCheck } from '#codec'
-import { type AliasTarget, evaluateAliasCheck } from './alias-checks.ts'
+import { type AliasCheckTarget, evaluateAliasCheck } from './alias-checks.ts'
 
 type World = Readonly<Record<string, readonly (readonly [id: string, status: string, alias?: string])[]>>
 
@@ -15,7 +15,7 @@ function stateIn(world: World, id: string, service: string) {
     id,
     { node: '', service },
     {
-      checks: (target: AliasTarget) =>
+      checks: (target: AliasCheckTarget) =>
         world[target.service]?.map(([CheckID, Status]) =>
           HealthCheck.of({ CheckID, Name: CheckID, Status, Output: `${CheckID} out` }),
         ),

@@ -21,20 +21,20 @@ const RANK = { passing: 0, warning: 1, critical: 2 } as const
 const MAX_DEPTH = 64
 
 /** The target of an alias. An empty `node` means this agent's node, and an empty `service` means the node itself. */
-export interface AliasTarget {
+export interface AliasCheckTarget {
   readonly node: string
   readonly service: string
 }
 
 export interface AliasCheckLookup {
   /** Returns the checks of the target and its node, or undefined if the service does not exist. */
-  checks(target: AliasTarget): readonly HealthCheck[] | undefined
+  checks(target: AliasCheckTarget): readonly HealthCheck[] | undefined
   /** If `check` is an alias check on this agent, returns the service or node that it mirrors. */
-  aliasOf(check: HealthCheck, target: AliasTarget): AliasTarget | undefined
+  aliasOf(check: HealthCheck, target: AliasCheckTarget): AliasCheckTarget | undefined
 }
 
 /** Computes the status of the alias check `id`. */
-export function evaluateAliasCheck(id: string, target: AliasTarget, view: AliasCheckLookup): ProbeResult {
+export function evaluateAliasCheck(id: string, target: AliasCheckTarget, view: AliasCheckLookup): ProbeResult {
   return evaluate(target, view, new Set([id]), 0)
 }
 
@@ -42,7 +42,7 @@ export function evaluateAliasCheck(id: string, target: AliasTarget, view: AliasC
  * Returns the worst status among the target's checks, resolving nested aliases.
  * @param seen - the aliases already evaluated; evaluating an alias a second time cannot change the worst status
  */
-function evaluate(target: AliasTarget, view: AliasCheckLookup, seen: Set<string>, depth: number): ProbeResult {
+function evaluate(target: AliasCheckTarget, view: AliasCheckLookup, seen: Set<string>, depth: number): ProbeResult {
   const checks = view.checks(target)
   if (checks === undefined) {
     const place = target.node === '' ? '' : ` on node ${target.node}`

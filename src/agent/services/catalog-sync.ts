@@ -7,12 +7,12 @@
  * the `serfHealth` check. A failed write is retried with backoff and does not block other services.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
+import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random, type Timer } from '#base'
 import { DeregisterRequest, type HealthCheck, type NodeService, RegisterRequest } from '#codec'
-import { catalog, type Endpoints, withoutVirtualIpTags } from '#endpoints'
+import { catalog, type RpcEndpoints, withoutVirtualIpTags } from '#endpoints'
 import type { ReadTx, State } from '#state'
-import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
-import { servicesError } from './errors.ts'
+import { CONSUL_SERVICE_NAME, SERF_HEALTH_CHECK_ID } from '../members/member-registration.ts'
+import { localServiceError } from './errors.ts'
 
 const FULL_SYNC_INTERVAL_MS = 60_000
 /**
@@ -29,7 +29,7 @@ const MAX_CONCURRENT_WRITES = 32
 const CHECKS_PER_SYNC_REQUEST = 16
 
 /** The agent's local state, which is the source of truth for the catalog. */
-export interface LocalRecords {
+export interface LocalAgentState {
   services(): readonly NodeService[]
   service(id: string): NodeService | undefined
   checksOf(serviceId: string): readonly HealthCheck[]
@@ -41,13 +41,13 @@ export interface LocalRecords {
   isOutputDeferred(checkId: string): boolean
 }
 
-export interface SyncDependencies {
-  readonly endpoints: Endpoints
+export interface CatalogSyncDependencies {
+  readonly endpoints: RpcEndpoints
   readonly state: State
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  readonly records: LocalRecords
+  readonly records: LocalAgentState
   /** Receives the catalog's tags for a service with `EnableTagOverride`. */
   readonly onTags: (serviceId: string, tags: readonly string[]) => void
 }
@@ -57,7 +57,7 @@ type Reason = 'service' | 'checks'
 
 export class CatalogSync {
   readonly #node: string
-  readonly #dependencies: SyncDependencies
+  readonly #dependencies: CatalogSyncDependencies
   /** Service IDs to sync. "" stands for the node-level checks. */
   #dirty = new Map<string, Reason>()
   #full = true
@@ -75,7 +75,7 @@ export class CatalogSync {
    */
   readonly #equal = new WeakMap<object, object>()
 
-  constructor(node: string, dependencies: SyncDependencies) {
+  constructor(node: string, dependencies: CatalogSyncDependencies) {
     this.#node = node
     this.#dependencies = dependencies
     this.#backoff = new Backoff(RETRY, dependencies)
@@ -146,7 +146,7 @@ export class CatalogSync {
     const [[id = '', error] = []] = failed
     this.#dependencies.log.warn('failed to sync local services to the catalog, retrying', {
       ...(id === '' ? {} : { service: id }),
-      error: messageOf(error),
+      error: errorMessageOf(error),
     })
     this.#retryTimer?.cancel()
     if (!this.#stopped)
@@ -156,7 +156,7 @@ export class CatalogSync {
   /** Computes the writes needed, by service. @throws NODE_NOT_IN_CATALOG */
   #tasks(full: boolean, dirty: ReadonlyMap<string, Reason>): readonly Task[] {
     return this.#dependencies.state.read((tx) => {
-      if (!tx.nodes.get(this.#node)) throw servicesError('NODE_NOT_IN_CATALOG', { node: this.#node })
+      if (!tx.nodes.get(this.#node)) throw localServiceError('NODE_NOT_IN_CATALOG', { node: this.#node })
       const ids = full ? new Set([...dirty.keys(), ...this.#allIds(tx)]) : dirty.keys()
       return [...ids].flatMap((id) => this.#tasksOf(tx, id, dirty.get(id)))
     }).value
@@ -176,10 +176,12 @@ export class CatalogSync {
     const service = id === '' ? undefined : records.service(id)
     const held = id === '' ? undefined : tx.services.get(this.#node, id)
     const task = (run: Task['run']): Task => ({ id, run })
-    if (held && !service && id !== SERVER_SERVICE) return [task(() => this.#deregister({ ServiceID: id }))]
+    if (held && !service && id !== CONSUL_SERVICE_NAME) return [task(() => this.#deregister({ ServiceID: id }))]
     const gone = tx.checks
       .forInstance(this.#node, id)
-      .filter((check) => check.ServiceID === id && check.CheckID !== SERF_HEALTH && !records.check(check.CheckID))
+      .filter(
+        (check) => check.ServiceID === id && check.CheckID !== SERF_HEALTH_CHECK_ID && !records.check(check.CheckID),
+      )
     const tasks = gone.map((check) => task(() => this.#deregister({ CheckID: check.CheckID })))
     const wanted = service && held && change !== 'service' ? this.#withCatalogTags(service, held) : service
     const checks = records

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import net, { type AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { type Logger, LogSink, ManualClock, seededRandom, silentLogger } from '#base'
-import { type CheckKind, MAX_TIMER_MS, type ProbeResult } from '#checks'
+import { type CheckKind, MAX_TIMER_DELAY_MS, type ProbeResult } from '#checks'
 import { AgentCheckType } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { CheckRunner, MAX_CONCURRENT_PROBES } from './check-runner.ts'
@@ -66,7 +66,7 @@ test('a TTL check expires after its TTL, and touch() restarts the full TTL', (co
 
 test('a TTL beyond the maximum timer delay expires on time', (context) => {
   const { clock, checks, results } = runner(context)
-  const ttlMs = MAX_TIMER_MS * 2 + 5
+  const ttlMs = MAX_TIMER_DELAY_MS * 2 + 5
   checks.start(spec('a', 'ttl', { TTL: ttlMs * MS }))
   clock.advance(ttlMs - 1)
   assert.deepEqual(results, [])

@@ -6,15 +6,15 @@
  * the interval, because a service is often registered while it is still starting. Alias checks are not run here (see
  * alias-checks.ts).
  */
-import { type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Random, type Timer } from '#base'
 import {
-  DEFAULT_OUTPUT_BYTES,
+  DEFAULT_MAX_CHECK_OUTPUT_BYTES,
   isProbedCheckKind,
-  MAX_TIMER_MS,
+  MAX_TIMER_DELAY_MS,
   NS_PER_MS,
-  PROBES,
+  PROBES_BY_CHECK_KIND,
   type ProbeDependencies,
-  type ProbedKind,
+  type ProbedCheckKind,
   type ProbeResult,
 } from '#checks'
 import { RateLimitedLog } from '#net'
@@ -45,7 +45,7 @@ export interface ProbeEnvironment {
   readonly identity?: () => ProbeDependencies['identity']
 }
 
-export interface RunnerDependencies extends ProbeEnvironment {
+export interface CheckRunnerDependencies extends ProbeEnvironment {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -70,12 +70,12 @@ interface Running {
 }
 
 export class CheckRunner {
-  readonly #dependencies: RunnerDependencies
+  readonly #dependencies: CheckRunnerDependencies
   readonly #running = new Map<string, Running>()
   readonly #slots = new ProbeLimiter<Running>(MAX_CONCURRENT_PROBES)
   readonly #log: RateLimitedLog
 
-  constructor(dependencies: RunnerDependencies) {
+  constructor(dependencies: CheckRunnerDependencies) {
     this.#dependencies = dependencies
     this.#log = new RateLimitedLog(dependencies.log, dependencies.clock)
   }
@@ -134,7 +134,7 @@ export class CheckRunner {
 
   #armTtl(running: Running, remainingMs: number): void {
     running.timer?.cancel()
-    const delayMs = Math.min(remainingMs, MAX_TIMER_MS)
+    const delayMs = Math.min(remainingMs, MAX_TIMER_DELAY_MS)
     running.timer = this.#dependencies.clock.after(delayMs, () => {
       if (remainingMs > delayMs) this.#armTtl(running, remainingMs - delayMs)
       else this.#dependencies.onResult(running.spec.id, { status: 'critical', output: 'TTL expired' })
@@ -142,7 +142,7 @@ export class CheckRunner {
   }
 
   #probeAfter(running: Running, delayMs: number): void {
-    running.timer = this.#dependencies.clock.after(Math.min(delayMs, MAX_TIMER_MS), () => {
+    running.timer = this.#dependencies.clock.after(Math.min(delayMs, MAX_TIMER_DELAY_MS), () => {
       this.#slots.wait(running.spec.serviceId, running)
       this.#warnOfWait(running)
       this.#fillSlots()
@@ -169,23 +169,23 @@ export class CheckRunner {
     }
   }
 
-  async #probe(running: Running, kind: ProbedKind): Promise<void> {
+  async #probe(running: Running, kind: ProbedCheckKind): Promise<void> {
     const { spec, detour, stop } = running
     let result: ProbeResult
     try {
-      const { clock, env, identity, maxOutputBytes = DEFAULT_OUTPUT_BYTES } = this.#dependencies
+      const { clock, env, identity, maxOutputBytes = DEFAULT_MAX_CHECK_OUTPUT_BYTES } = this.#dependencies
       const warn: ProbeDependencies['warn'] = (message, fields) =>
         this.#log.warn(spec.id, message, { check: spec.id, ...fields })
       const dependencies = { clock, env, identity: identity?.(), signal: stop.signal, maxOutputBytes, warn }
-      result = await PROBES[kind]((detour ?? spec).type, dependencies)
+      result = await PROBES_BY_CHECK_KIND[kind]((detour ?? spec).type, dependencies)
       // Fall back to probing the application directly. A sidecar does not proxy checks while the sidecar is starting,
       // or if it runs an earlier Hanse version.
       if (detour && result.status === 'critical') {
-        const direct = await PROBES[kind](spec.type, dependencies)
+        const direct = await PROBES_BY_CHECK_KIND[kind](spec.type, dependencies)
         if (direct.status !== 'critical') result = direct
       }
     } catch (error) {
-      result = { status: 'critical', output: messageOf(error) }
+      result = { status: 'critical', output: errorMessageOf(error) }
     }
     this.#slots.release(spec.serviceId)
     if (!stop.signal.aborted) {
@@ -213,7 +213,9 @@ export class CheckRunner {
     )
     if (result.status === 'critical' && earlyMs < intervalMs) return earlyMs
     running.isSpread = true
-    return MIN_INTERVAL_MS + this.#dependencies.random.int(Math.min(MAX_TIMER_MS, intervalMs - MIN_INTERVAL_MS + 1))
+    return (
+      MIN_INTERVAL_MS + this.#dependencies.random.int(Math.min(MAX_TIMER_DELAY_MS, intervalMs - MIN_INTERVAL_MS + 1))
+    )
   }
 
   /** Applies the thresholds: a status is reported only after the configured number of consecutive results. */

@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
-import { catalog, type Endpoints } from '#endpoints'
+import { catalog, type RpcEndpoints } from '#endpoints'
 import { checkOf, fixture, held, keep, serviceOf, until } from './testing/fixture.ts'
 
 async function target(context: TestContext, answer: () => number): Promise<Server & { url: string }> {
@@ -92,7 +92,7 @@ test('an alias check tracks a service on another node as it is registered and ch
   assert.equal(agent.check('follows'), undefined)
 })
 
-function remoteService(endpoints: Endpoints, Status: string): Promise<unknown> {
+function remoteService(endpoints: RpcEndpoints, Status: string): Promise<unknown> {
   const Service = NodeService.of({ ID: 'db', Service: 'db' })
   const Check = HealthCheck.of({ CheckID: 'c', Name: 'c', ServiceID: 'db', Status })
   return endpoints.call(catalog.register, RegisterRequest.of({ Node: 'other', Address: '192.0.2.1', Service, Check }))

@@ -10,20 +10,20 @@ import type { Clock, Logger, Random, Timer } from '#base'
 import { isCheckStatus, type ProbeResult } from '#checks'
 import type { HealthCheck, NodeService } from '#codec'
 import type { State } from '#state'
-import { type AliasTarget, evaluateAliasCheck } from './alias-checks.ts'
+import { type AliasCheckTarget, evaluateAliasCheck } from './alias-checks.ts'
 import { CheckRunner, type ProbeEnvironment } from './check-runner.ts'
 import { type CheckSpec, initialCheckRecord } from './definitions.ts'
-import { type ExposedAddress, exposedCheckFields, routeCheckViaSidecar } from './exposed-checks.ts'
+import { type ExposedCheckAddress, exposedCheckFields, routeCheckViaSidecar } from './exposed-checks.ts'
 
 /** Where a registration came from: the HTTP API or the configuration. */
 export type RegistrationOrigin = 'http' | 'configuration'
 
 /** A local check with its current state. */
-export interface CheckEntry {
+export interface LocalCheckEntry {
   /** Undefined for a maintenance check. */
   readonly spec: CheckSpec | undefined
   /** If the check is exposed through a sidecar, the sidecar address that the check probes. */
-  readonly detour?: ExposedAddress | undefined
+  readonly detour?: ExposedCheckAddress | undefined
   readonly origin: RegistrationOrigin
   record: HealthCheck
   /** Monotonic time at which the check became critical. */
@@ -52,7 +52,7 @@ export interface LocalChecksDependencies {
   readonly random: Random
   readonly log: Logger
   readonly service: (id: string) => NodeService | undefined
-  readonly detourOf: (spec: CheckSpec) => ExposedAddress | undefined
+  readonly detourOf: (spec: CheckSpec) => ExposedCheckAddress | undefined
   /**
    * Called when a service's checks have changed ("" for node-level checks). If the second argument is true, the catalog
    * must be synced now.
@@ -63,8 +63,8 @@ export interface LocalChecksDependencies {
 export class LocalChecks {
   readonly #options: LocalChecksOptions
   readonly #dependencies: LocalChecksDependencies
-  readonly #entries = new Map<string, CheckEntry>()
-  readonly #byService = new Map<string, Map<string, CheckEntry>>()
+  readonly #entries = new Map<string, LocalCheckEntry>()
+  readonly #byService = new Map<string, Map<string, LocalCheckEntry>>()
   /**
    * The IDs of alias checks, keyed by the ID of the local service that they mirror. The key is "" for aliases of the
    * node.
@@ -90,15 +90,15 @@ export class LocalChecks {
     for (const entry of this.#entries.values()) entry.outputTimer?.cancel()
   }
 
-  entries(): readonly CheckEntry[] {
+  entries(): readonly LocalCheckEntry[] {
     return [...this.#entries.values()]
   }
 
-  get(id: string): CheckEntry | undefined {
+  get(id: string): LocalCheckEntry | undefined {
     return this.#entries.get(id)
   }
 
-  ofService(serviceId: string): readonly CheckEntry[] {
+  ofService(serviceId: string): readonly LocalCheckEntry[] {
     return [...(this.#byService.get(serviceId)?.values() ?? [])]
   }
 
@@ -233,10 +233,10 @@ export class LocalChecks {
     return services
   }
 
-  #add(entry: CheckEntry): void {
+  #add(entry: LocalCheckEntry): void {
     const { CheckID, ServiceID } = entry.record
     this.#entries.set(CheckID, entry)
-    const siblings = this.#byService.get(ServiceID) ?? new Map<string, CheckEntry>()
+    const siblings = this.#byService.get(ServiceID) ?? new Map<string, LocalCheckEntry>()
     this.#byService.set(ServiceID, siblings.set(CheckID, entry))
     const target = this.#localTarget(entry)
     if (target !== undefined) this.#aliases.set(target, (this.#aliases.get(target) ?? new Set()).add(CheckID))
@@ -248,7 +248,7 @@ export class LocalChecks {
    * @param next - the record that replaces the check. If `next` belongs to the same service, it takes the old check's
    *   position in that service's list of checks.
    */
-  #unindex(entry: CheckEntry, next?: HealthCheck): void {
+  #unindex(entry: LocalCheckEntry, next?: HealthCheck): void {
     const { CheckID, ServiceID } = entry.record
     if (!next) this.#entries.delete(CheckID)
     if (next?.ServiceID !== ServiceID) {
@@ -264,7 +264,7 @@ export class LocalChecks {
   }
 
   /** Sets a check's status and output. @returns whether either value changed */
-  #set(entry: CheckEntry, result: ProbeResult): boolean {
+  #set(entry: LocalCheckEntry, result: ProbeResult): boolean {
     const { record } = entry
     const { status } = result
     const output = this.#options.discardsOutput?.() ? '' : result.output
@@ -280,7 +280,7 @@ export class LocalChecks {
     return true
   }
 
-  #debounceOutput(entry: CheckEntry): void {
+  #debounceOutput(entry: LocalCheckEntry): void {
     entry.outputTimer ??= this.#dependencies.clock.after(this.#options.checkUpdateIntervalMs, () => {
       const current = this.#entries.get(entry.record.CheckID)
       if (!current) return
@@ -302,19 +302,19 @@ export class LocalChecks {
     }
   }
 
-  #updateAlias(id: string, entry: CheckEntry): void {
+  #updateAlias(id: string, entry: LocalCheckEntry): void {
     const target = targetOf(entry)
     if (target) this.report(id, evaluateAliasCheck(id, target, this.#view))
   }
 
   readonly #view = {
-    checks: ({ node, service }: AliasTarget): readonly HealthCheck[] | undefined => {
+    checks: ({ node, service }: AliasCheckTarget): readonly HealthCheck[] | undefined => {
       if (this.#isRemoteNode(node)) return this.#remoteChecks(node, service)
       if (service !== '' && !this.#dependencies.service(service)) return undefined
       const own = service === '' ? [] : this.ofService(service)
       return [...own, ...this.ofService('')].map(({ record }) => record)
     },
-    aliasOf: ({ CheckID }: HealthCheck, { node }: AliasTarget): AliasTarget | undefined => {
+    aliasOf: ({ CheckID }: HealthCheck, { node }: AliasCheckTarget): AliasCheckTarget | undefined => {
       const entry = this.#isRemoteNode(node) ? undefined : this.#entries.get(CheckID)
       return entry && targetOf(entry)
     },
@@ -331,7 +331,7 @@ export class LocalChecks {
     return node !== '' && node !== this.#options.nodeName
   }
 
-  #localTarget(entry: CheckEntry): string | undefined {
+  #localTarget(entry: LocalCheckEntry): string | undefined {
     const target = targetOf(entry)
     return target && !this.#isRemoteNode(target.node) ? target.service : undefined
   }
@@ -362,7 +362,7 @@ export class LocalChecks {
   }
 }
 
-function targetOf({ spec }: CheckEntry): AliasTarget | undefined {
+function targetOf({ spec }: LocalCheckEntry): AliasCheckTarget | undefined {
   if (spec?.kind !== 'alias') return undefined
   return { node: spec.type.AliasNode, service: spec.type.AliasService }
 }

@@ -4,7 +4,7 @@
  */
 import { serviceCheckDefinitions } from '#api'
 import { formatDuration, formatHostPort } from '#base'
-import { type CheckKind, checkKindOf, isProbedCheckKind } from '#checks'
+import { type CheckKind, inferCheckKind, isProbedCheckKind } from '#checks'
 import {
   type AgentCheckDefinition,
   AgentCheckType,
@@ -16,11 +16,11 @@ import {
   normalizeDefinitionKeys,
   type ServiceAddress,
 } from '#codec'
-import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
-import { servicesError } from './errors.ts'
+import { CONSUL_SERVICE_NAME, SERF_HEALTH_CHECK_ID } from '../members/member-registration.ts'
+import { localServiceError } from './errors.ts'
 
 /** The port range for sidecars whose definition does not specify a port. */
-export const SIDECAR_PORTS = { first: 21_000, last: 21_255 } as const
+export const SIDECAR_PORT_RANGE = { first: 21_000, last: 21_255 } as const
 const SIDECAR_CHECK_NS = 10e9
 const MAX_ID_CHARACTERS = 1_024
 /**
@@ -110,7 +110,7 @@ export function expandSidecarDefinition(
     unknownKeys: 'refuse',
   })
   const id = definition.ID || definition.Name
-  if (given.Connect?.SidecarService) throw servicesError('NESTED_SIDECAR', { service: id })
+  if (given.Connect?.SidecarService) throw localServiceError('NESTED_SIDECAR', { service: id })
   const proxy = given.Proxy ?? ConnectProxyConfig.of()
   const port = given.Port || freePort(id, takenPorts, portBefore)
   const address = given.Address || definition.Address
@@ -160,7 +160,7 @@ export function withoutSidecar(definition: AgentServiceDefinition): AgentService
 }
 
 /** Copies the sidecar definition from another service definition. */
-export function withSidecarOf(
+export function withSidecarCopiedFrom(
   definition: AgentServiceDefinition,
   { Connect }: AgentServiceDefinition,
 ): AgentServiceDefinition {
@@ -180,9 +180,9 @@ export function withSidecarPort(definition: AgentServiceDefinition, port: number
 
 function freePort(service: string, taken: ReadonlySet<number>, before: number | undefined): number {
   if (before !== undefined && before > 0 && !taken.has(before)) return before
-  const { first, last } = SIDECAR_PORTS
+  const { first, last } = SIDECAR_PORT_RANGE
   for (let port: number = first; port <= last; port++) if (!taken.has(port)) return port
-  throw servicesError('SIDECAR_PORTS_USED_UP', { service, first, last })
+  throw localServiceError('SIDECAR_PORTS_USED_UP', { service, first, last })
 }
 
 function defaultSidecarChecks(id: string, host: string, port: number): readonly AgentCheckType[] {
@@ -195,22 +195,22 @@ function defaultSidecarChecks(id: string, host: string, port: number): readonly 
 }
 
 /** The service ID and check ID that are reserved for Hanse servers: "consul" and `serfHealth`. */
-const RESERVED_IDS = { service: SERVER_SERVICE, check: SERF_HEALTH } as const
+const RESERVED_IDS = { service: CONSUL_SERVICE_NAME, check: SERF_HEALTH_CHECK_ID } as const
 
 /** Validates an ID, which becomes part of a catalog key. @throws ID_INVALID, ID_RESERVED */
 function checkId(kind: keyof typeof RESERVED_IDS, id: string): void {
-  if (id === RESERVED_IDS[kind]) throw servicesError('ID_RESERVED', { kind, id })
-  if (id.length > MAX_ID_CHARACTERS || id.includes('\0')) throw servicesError('ID_INVALID', { kind, id })
+  if (id === RESERVED_IDS[kind]) throw localServiceError('ID_RESERVED', { kind, id })
+  if (id.length > MAX_ID_CHARACTERS || id.includes('\0')) throw localServiceError('ID_INVALID', { kind, id })
 }
 
 /** Rejects a service that would exceed the limit on checks. @throws TOO_MANY_CHECKS */
 export function enforceMaxChecks(service: string, checks: number): void {
   if (service === '' || checks <= MAX_CHECKS_PER_SERVICE) return
-  throw servicesError('TOO_MANY_CHECKS', { service, checks, limit: MAX_CHECKS_PER_SERVICE })
+  throw localServiceError('TOO_MANY_CHECKS', { service, checks, limit: MAX_CHECKS_PER_SERVICE })
 }
 
 /** Returns the checks in a service definition. @throws ID_INVALID, ID_RESERVED, TOO_MANY_CHECKS */
-export function serviceChecks(definition: AgentServiceDefinition): readonly CheckSpec[] {
+export function buildServiceCheckSpecs(definition: AgentServiceDefinition): readonly CheckSpec[] {
   const serviceId = definition.ID || definition.Name
   const types = serviceCheckDefinitions(definition)
   checkId('service', serviceId)
@@ -218,18 +218,18 @@ export function serviceChecks(definition: AgentServiceDefinition): readonly Chec
   for (const type of types) checkId('check', type.CheckID)
   return types.map((type, index) => ({
     id: type.CheckID || (types.length === 1 ? `service:${serviceId}` : `service:${serviceId}:${index + 1}`),
-    kind: checkKindOf(type),
+    kind: inferCheckKind(type),
     serviceId,
     type: { ...type, Name: type.Name || `Service '${definition.Name}' check` },
   }))
 }
 
 /** Normalizes a check that is registered separately from a service. @throws ID_INVALID, ID_RESERVED */
-export function standaloneCheck(definition: AgentCheckDefinition): CheckSpec {
+export function buildStandaloneCheckSpec(definition: AgentCheckDefinition): CheckSpec {
   checkId('check', definition.ID || definition.CheckID || definition.Name)
   return {
     id: definition.ID || definition.CheckID || definition.Name,
-    kind: checkKindOf(definition),
+    kind: inferCheckKind(definition),
     serviceId: definition.ServiceID,
     type: definition,
     alone: true,

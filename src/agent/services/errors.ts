@@ -4,7 +4,7 @@
  */
 import { errorTable } from '#base'
 
-export const servicesError = errorTable({
+export const localServiceError = errorTable({
   UNKNOWN_SERVICE_ID: {
     status: 404,
     message: ({ id }: { id: string }) =>

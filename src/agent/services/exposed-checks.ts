@@ -8,16 +8,16 @@
 import { formatHostPort, type Logger } from '#base'
 import { HealthCheckDefinition, type NodeService } from '#codec'
 import { withCentralConfig } from '#endpoints'
-import { applicationId } from '#mesh'
+import { destinationServiceId } from '#mesh'
 import type { State } from '#state'
 import type { CheckSpec } from './definitions.ts'
 
 /** The range of sidecar ports for exposed checks. */
-export const EXPOSED_PORTS = { first: 21_500, last: 21_755 } as const
+export const EXPOSED_CHECK_PORT_RANGE = { first: 21_500, last: 21_755 } as const
 const LOOPBACK_ADDRESS = '127.0.0.1'
 
 /** The sidecar address that a check probes instead of the application. */
-export interface ExposedAddress {
+export interface ExposedCheckAddress {
   readonly host: string
   readonly port: number
 }
@@ -75,7 +75,7 @@ export class ExposedChecks {
     if (service?.Kind !== 'connect-proxy') return undefined
     const { value, watch } = this.#dependencies.state.read((tx) => withCentralConfig(tx, service).Proxy.Expose.Checks)
     return {
-      application: applicationId(service),
+      application: destinationServiceId(service),
       host: value ? service.Address || LOOPBACK_ADDRESS : undefined,
       unwatch: watch.onFire(() => this.update(id)),
     }
@@ -91,7 +91,7 @@ export class ExposedChecks {
   }
 
   /** Returns the sidecar address to probe, or undefined if the check probes the application directly. */
-  exposedAddressOf(spec: CheckSpec): ExposedAddress | undefined {
+  exposedAddressOf(spec: CheckSpec): ExposedCheckAddress | undefined {
     const [host] = this.#exposing.get(spec.serviceId)?.values() ?? []
     const port =
       host !== undefined && isExposable(spec) ? (this.#ports.get(spec.id) ?? this.#freePort(spec)) : undefined
@@ -117,7 +117,7 @@ export class ExposedChecks {
         ...(proxy.Expose.Paths ?? []).map(({ ListenerPort }) => ListenerPort),
       ]),
     ])
-    const { first, last } = EXPOSED_PORTS
+    const { first, last } = EXPOSED_CHECK_PORT_RANGE
     const before = this.#dependencies.state.read((tx) => tx.checks.get(this.#node, id)?.ExposedPort ?? 0).value
     if (before >= first && before <= last && !taken.has(before)) return before
     for (let port: number = first; port <= last; port++) if (!taken.has(port)) return port
@@ -138,7 +138,7 @@ function isExposable({ kind, type }: CheckSpec): boolean {
 }
 
 /** Rewrites a check to probe the sidecar. The application still receives the original Host header. */
-export function routeCheckViaSidecar({ host, port }: ExposedAddress, spec: CheckSpec): CheckSpec {
+export function routeCheckViaSidecar({ host, port }: ExposedCheckAddress, spec: CheckSpec): CheckSpec {
   const { kind, type } = spec
   const address = formatHostPort(host, port)
   if (kind === 'grpc') {
@@ -152,7 +152,7 @@ export function routeCheckViaSidecar({ host, port }: ExposedAddress, spec: Check
 }
 
 /** Returns the check's catalog fields that its sidecar needs. URL credentials and query strings are omitted. */
-export function exposedCheckFields({ port }: ExposedAddress, { kind, type }: CheckSpec) {
+export function exposedCheckFields({ port }: ExposedCheckAddress, { kind, type }: CheckSpec) {
   if (kind === 'grpc') return { ExposedPort: port, Definition: HealthCheckDefinition.of({ GRPC: type.GRPC }) }
   const { origin, pathname } = new URL(type.HTTP)
   return { ExposedPort: port, Definition: HealthCheckDefinition.of({ HTTP: `${origin}${pathname}` }) }

@@ -10,8 +10,8 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { apiError } from '#api'
-import { codeOf, type Logger, messageOf } from '#base'
-import { servicesError } from './errors.ts'
+import { errorCodeOf, errorMessageOf, type Logger } from '#base'
+import { localServiceError } from './errors.ts'
 
 const KINDS = ['services', 'checks', 'check-state'] as const
 /** The type of record in a registration file. */
@@ -84,7 +84,7 @@ export class RegistrationFiles {
         else
           this.#log.error('skipping a persisted registration until script checks are enabled', {
             path,
-            reason: messageOf(error),
+            reason: errorMessageOf(error),
           })
       }
     }
@@ -108,13 +108,13 @@ export class RegistrationFiles {
   }
 
   #quarantine(path: string, error: unknown): void {
-    const problem = servicesError('LOCAL_FILE_CORRUPT', { path, reason: messageOf(error) }, error)
+    const problem = localServiceError('LOCAL_FILE_CORRUPT', { path, reason: errorMessageOf(error) }, error)
     this.#log.error(problem.message, { remedy: problem.hint })
     try {
       renameSync(path, `${path}.corrupt`)
       this.#present.delete(path)
     } catch (failure) {
-      this.#log.warn('failed to rename a corrupt registration file', { path, error: codeOf(failure) })
+      this.#log.warn('failed to rename a corrupt registration file', { path, error: errorCodeOf(failure) })
     }
   }
 
@@ -128,6 +128,6 @@ function attempt(path: string, work: () => void): void {
   try {
     work()
   } catch (error) {
-    throw servicesError('LOCAL_FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw localServiceError('LOCAL_FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }

@@ -16,7 +16,7 @@ export function maintenanceCheckId(serviceId: string): string {
  *
  * @param service - undefined for the node
  */
-export function maintenanceCheck(node: string, service: NodeService | undefined, reason: string): HealthCheck {
+export function buildMaintenanceCheck(node: string, service: NodeService | undefined, reason: string): HealthCheck {
   const what = service ? 'service' : 'node'
   return HealthCheck.of({
     Node: node,

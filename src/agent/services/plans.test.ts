@@ -6,7 +6,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { LogSink, messageOf } from '#base'
+import { errorMessageOf, LogSink } from '#base'
 import { type LoadedConfig, loadConfig } from '../config/load.ts'
 import { checkOf, fixture, keep, serviceOf, until } from './testing/fixture.ts'
 
@@ -152,6 +152,6 @@ test('validation warns that only the last of several checks with the same ID run
     validated(context, { check: { ttl: '1h' } })
     assert.fail('the check has no name')
   } catch (error) {
-    assert.match(messageOf(error), /^Invalid value for "check" at .*: the check has neither a name nor an id$/)
+    assert.match(errorMessageOf(error), /^Invalid value for "check" at .*: the check has neither a name nor an id$/)
   }
 })

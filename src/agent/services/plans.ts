@@ -2,11 +2,11 @@
  * Plans the registrations for the services and checks in a configuration. All definition errors are detected here, so
  * `hanse validate` accepts exactly what an agent accepts at startup or reload.
  */
-import { type DefinitionRules, validateCheckDefinition } from '#api'
+import { type DefinitionValidationOptions, validateCheckDefinition } from '#api'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from '../config/definitions.ts'
-import { type CheckSpec, standaloneCheck } from './definitions.ts'
-import type { LocalServices, ServicePlan } from './services.ts'
+import { buildStandaloneCheckSpec, type CheckSpec } from './definitions.ts'
+import type { LocalServices, ServiceRegistrationPlan } from './services.ts'
 
 const STRICT = { unknownKeys: 'refuse' } as const
 
@@ -18,13 +18,13 @@ export interface ServiceAndCheckDefinitions {
 
 /** The planned registrations for a set of definitions. */
 export interface RegistrationPlans {
-  readonly services: readonly ServicePlan[]
+  readonly services: readonly ServiceRegistrationPlan[]
   /** Checks that are defined separately from a service. */
   readonly checks: readonly CheckSpec[]
 }
 
 /** Called for an invalid definition, which is skipped unless this callback throws. */
-export type OnInvalidDefinition = (definition: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => void
+export type InvalidDefinitionHandler = (definition: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => void
 
 /**
  * Validates the definitions of a configuration and plans their registrations.
@@ -33,7 +33,11 @@ export type OnInvalidDefinition = (definition: ServiceDefinitionBody | CheckDefi
  */
 export function planRegistrations(
   { services, checks }: ServiceAndCheckDefinitions,
-  { held, rules, onFault }: { held: LocalServices; rules: DefinitionRules; onFault: OnInvalidDefinition },
+  {
+    held,
+    rules,
+    onFault,
+  }: { held: LocalServices; rules: DefinitionValidationOptions; onFault: InvalidDefinitionHandler },
 ): RegistrationPlans {
   const each = <T>(bodies: readonly ServiceDefinitionBody[], plan: (body: ServiceDefinitionBody) => readonly T[]) =>
     bodies.flatMap((body) => {
@@ -51,12 +55,12 @@ export function planRegistrations(
       for (const { entry } of plans) ports.add(entry.service.Port)
       return plans
     }),
-    checks: each(checks, (body) => [planCheck(AgentCheckDefinition.fromJson(body, '', STRICT), rules)]),
+    checks: each(checks, (body) => [planCheckRegistration(AgentCheckDefinition.fromJson(body, '', STRICT), rules)]),
   }
 }
 
-/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `standaloneCheck()` */
-export function planCheck(definition: AgentCheckDefinition, rules: DefinitionRules): CheckSpec {
+/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `buildStandaloneCheckSpec()` */
+export function planCheckRegistration(definition: AgentCheckDefinition, rules: DefinitionValidationOptions): CheckSpec {
   validateCheckDefinition(definition, rules)
-  return standaloneCheck(definition)
+  return buildStandaloneCheckSpec(definition)
 }

@@ -3,10 +3,10 @@
  *
  * File contents are untrusted input, and are validated like API requests.
  */
-import { type DefinitionRules, validateCheckDefinition, validateServiceDefinition } from '#api'
+import { type DefinitionValidationOptions, validateCheckDefinition, validateServiceDefinition } from '#api'
 import { isCheckStatus, type ProbeResult } from '#checks'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
-import { type CheckSpec, standaloneCheck } from './definitions.ts'
+import { buildStandaloneCheckSpec, type CheckSpec } from './definitions.ts'
 
 const LENIENT_JSON_OPTIONS = { unknownKeys: 'skip' } as const
 
@@ -30,13 +30,13 @@ export interface StoredTtlState {
 export const serviceToJson = AgentServiceDefinition.toJson
 
 /** Parses a persisted service registration. @throws the errors of `fromJson()` and `validateServiceDefinition()` */
-export function serviceFromJson(json: unknown, rules: DefinitionRules): AgentServiceDefinition {
+export function serviceFromJson(json: unknown, rules: DefinitionValidationOptions): AgentServiceDefinition {
   const definition = AgentServiceDefinition.fromJson(json, '', LENIENT_JSON_OPTIONS)
   validateServiceDefinition(definition, rules)
   return definition
 }
 
-export function checkToJson(stored: StoredCheck): unknown {
+export function storedCheckToJson(stored: StoredCheck): unknown {
   if (stored.kind === 'maintenance') return { maintenance: { serviceId: stored.serviceId, reason: stored.reason } }
   const { spec } = stored
   const definition = AgentCheckDefinition.of({ ...spec.type, ID: spec.id, ServiceID: spec.serviceId })
@@ -46,9 +46,9 @@ export function checkToJson(stored: StoredCheck): unknown {
 /**
  * Parses a persisted check or maintenance marker.
  *
- * @throws InvalidRegistrationFileError; the errors of `fromJson()`, `validateCheckDefinition()` and `standaloneCheck()`
+ * @throws InvalidRegistrationFileError; the errors of `fromJson()`, `validateCheckDefinition()` and `buildStandaloneCheckSpec()`
  */
-export function checkFromJson(json: unknown, rules: DefinitionRules): StoredCheck {
+export function storedCheckFromJson(json: unknown, rules: DefinitionValidationOptions): StoredCheck {
   const { definition, ofService, maintenance } = members(json)
   if (maintenance !== undefined) {
     const { serviceId, reason } = members(maintenance)
@@ -58,7 +58,7 @@ export function checkFromJson(json: unknown, rules: DefinitionRules): StoredChec
   }
   const check = AgentCheckDefinition.fromJson(definition, 'definition', LENIENT_JSON_OPTIONS)
   validateCheckDefinition(check, rules)
-  const { alone: _, ...spec } = standaloneCheck(check)
+  const { alone: _, ...spec } = buildStandaloneCheckSpec(check)
   return { kind: 'check', spec: ofService === true ? spec : { ...spec, alone: true } }
 }
 

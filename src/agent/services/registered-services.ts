@@ -6,15 +6,15 @@
  */
 
 import type { AuthorizeRegistration, CheckStatus } from '#api'
-import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
-import { checkOutputLimitBytes, DEFAULT_OUTPUT_BYTES, NS_PER_MS, truncateOutput } from '#checks'
+import { type Clock, errorMessageOf, type Logger, type Metrics, type Random } from '#base'
+import { DEFAULT_MAX_CHECK_OUTPUT_BYTES, effectiveCheckOutputMaxBytes, NS_PER_MS, truncateOutput } from '#checks'
 import type { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, NodeService } from '#codec'
-import { type Endpoints, withCentralConfig } from '#endpoints'
+import { type RpcEndpoints, withCentralConfig } from '#endpoints'
 import type { State, Watch } from '#state'
 import { CatalogSync } from './catalog-sync.ts'
-import { servicesError } from './errors.ts'
+import { localServiceError } from './errors.ts'
 import type { ServiceAndCheckDefinitions } from './plans.ts'
-import { LocalRegistry, type RegistryOptions } from './registry.ts'
+import { LocalRegistry, type LocalRegistryOptions } from './registry.ts'
 
 /** How long a registration waits for the catalog sync. */
 const CATALOG_WAIT_MS = 5_000
@@ -23,10 +23,10 @@ const REAP_INTERVAL_MS = 30_000
 const MIN_DEREGISTER_AFTER_MS = 60_000
 
 /** Persistence settings, and the services and checks defined in the configuration. */
-export interface RegisteredServicesOptions extends RegistryOptions, ServiceAndCheckDefinitions {}
+export interface RegisteredServicesOptions extends LocalRegistryOptions, ServiceAndCheckDefinitions {}
 
 export interface RegisteredServicesDependencies {
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly state: State
   readonly clock: Clock
   readonly random: Random
@@ -163,9 +163,12 @@ export class RegisteredServices {
     return this.#change(() => {
       const { checks } = this.#registry
       const spec = checks.get(id)?.spec
-      if (!checks.get(id)) throw servicesError('UNKNOWN_CHECK_ID', { id })
-      if (spec?.kind !== 'ttl') throw servicesError('CHECK_NOT_TTL', { id })
-      const maxBytes = checkOutputLimitBytes(spec.type, this.#options.checkOutputMaxBytes ?? DEFAULT_OUTPUT_BYTES)
+      if (!checks.get(id)) throw localServiceError('UNKNOWN_CHECK_ID', { id })
+      if (spec?.kind !== 'ttl') throw localServiceError('CHECK_NOT_TTL', { id })
+      const maxBytes = effectiveCheckOutputMaxBytes(
+        spec.type,
+        this.#options.checkOutputMaxBytes ?? DEFAULT_MAX_CHECK_OUTPUT_BYTES,
+      )
       const result = { status, output: truncateOutput(output, maxBytes) }
       checks.touch(id)
       checks.report(id, result)
@@ -174,7 +177,7 @@ export class RegisteredServices {
         this.#registry.persistState({ id, result, expiresWallMs })
       } catch (error) {
         // A full disk must not make a healthy service critical. The TTL update still applies, but is lost on restart.
-        this.#dependencies.log.warn('failed to persist check state', { check: id, error: messageOf(error) })
+        this.#dependencies.log.warn('failed to persist check state', { check: id, error: errorMessageOf(error) })
       }
     })
   }
@@ -187,7 +190,7 @@ export class RegisteredServices {
   /** Enables or disables maintenance mode for a service. @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
   serviceMaintenance(id: string, enable: boolean, reason: string): Promise<void> {
     return this.#change(() => {
-      if (id === '') throw servicesError('UNKNOWN_SERVICE_ID', { id })
+      if (id === '') throw localServiceError('UNKNOWN_SERVICE_ID', { id })
       this.#registry.setMaintenance(id, enable, reason)
     })
   }
@@ -245,7 +248,7 @@ export class RegisteredServices {
     for (const [service, check] of this.#registry.checks.overdue(MIN_DEREGISTER_AFTER_MS)) {
       this.#dependencies.log.info('deregistering a service that was critical for too long', { service, check })
       this.#change(() => this.#registry.deregister(service)).catch((error: unknown) => {
-        this.#dependencies.log.error('failed to deregister a service', { service, error: messageOf(error) })
+        this.#dependencies.log.error('failed to deregister a service', { service, error: errorMessageOf(error) })
       })
     }
   }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
-import { authorizeRegistration, type Registration } from '#endpoints'
+import { authorizeRegistration, type RegistrationToAuthorize } from '#endpoints'
 import { checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './testing/fixture.ts'
 
 const ids = (records: readonly { readonly CheckID: string }[]) => records.map(({ CheckID }) => CheckID).sort()
@@ -241,7 +241,7 @@ test('registering an alias check requires read permission on its target', async 
   })
   const agent = await at.start({ services: [{ Name: 'payroll', ID: 'p' }] })
   const rights = await at.endpoints.permissionsOf(ID)
-  const authorize = (registration: Registration) => authorizeRegistration(rights, registration)
+  const authorize = (registration: RegistrationToAuthorize) => authorizeRegistration(rights, registration)
   const register = (Check: object) =>
     agent.registerService(serviceOf({ Name: 'web', Port: 1, Check }), { ...keep, authorize })
   const denied = (resource: string) => ({ code: 'PERMISSION_DENIED', message: new RegExp(resource) })

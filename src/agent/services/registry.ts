@@ -6,43 +6,48 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { type AuthorizeRegistration, apiError, type DefinitionRules } from '#api'
-import { type Clock, type Logger, messageOf, type Random } from '#base'
+import { type AuthorizeRegistration, apiError, type DefinitionValidationOptions } from '#api'
+import { type Clock, errorMessageOf, type Logger, type Random } from '#base'
 import type { AgentCheckDefinition, AgentServiceDefinition, NodeService } from '#codec'
-import { type AliasTarget, catalogRecordsOf, type NodeRecords, type Registration } from '#endpoints'
+import {
+  type AliasCheckTarget,
+  type ExistingNodeRecords,
+  type RegistrationToAuthorize,
+  readExistingNodeRecords,
+} from '#endpoints'
 import type { State } from '#state'
-import type { ScriptChecks } from '../config/runtime.ts'
-import { type CheckEntry, LocalChecks, type LocalChecksOptions, type RegistrationOrigin } from './checks.ts'
+import type { ScriptCheckPolicy } from '../config/runtime.ts'
+import { type LocalCheckEntry, LocalChecks, type LocalChecksOptions, type RegistrationOrigin } from './checks.ts'
 import { type CheckSpec, enforceMaxChecks, withoutSidecar } from './definitions.ts'
-import { servicesError } from './errors.ts'
+import { localServiceError } from './errors.ts'
 import { ExposedChecks } from './exposed-checks.ts'
 import { RegistrationFiles } from './files.ts'
-import { maintenanceCheck, maintenanceCheckId } from './maintenance.ts'
+import { buildMaintenanceCheck, maintenanceCheckId } from './maintenance.ts'
 import {
-  type OnInvalidDefinition,
-  planCheck,
+  type InvalidDefinitionHandler,
+  planCheckRegistration,
   planRegistrations,
   type RegistrationPlans,
   type ServiceAndCheckDefinitions,
 } from './plans.ts'
 import {
-  checkFromJson,
-  checkToJson,
   type StoredTtlState,
   serviceFromJson,
   serviceToJson,
+  storedCheckFromJson,
+  storedCheckToJson,
   ttlStateFromJson,
   ttlStateToJson,
 } from './records.ts'
-import { LocalServices, type ServiceEntry, type ServicePlan } from './services.ts'
+import { type LocalServiceEntry, LocalServices, type ServiceRegistrationPlan } from './services.ts'
 
-export interface RegistryOptions extends LocalChecksOptions {
+export interface LocalRegistryOptions extends LocalChecksOptions {
   readonly dataDir: string
   /** Which script checks are allowed. Default: none. */
-  readonly scriptChecks?: ScriptChecks
+  readonly scriptChecks?: ScriptCheckPolicy
 }
 
-export interface RegistryDependencies {
+export interface LocalRegistryDependencies {
   readonly state: State
   readonly clock: Clock
   readonly random: Random
@@ -62,8 +67,10 @@ export const MAX_RESTORED_CHECK_STATE_AGE_MS = 5 * 60_000
  * here, because enabling script checks takes effect only after a restart. In that case the error message says that a
  * restart is needed.
  */
-const rejectDefinition: OnInvalidDefinition = ({ Name = '' }, error) => {
-  throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
+const rejectDefinition: InvalidDefinitionHandler = ({ Name = '' }, error) => {
+  throw apiError.is(error, 'SCRIPTS_DISABLED')
+    ? localServiceError('PROGRAMS_NEED_RESTART', { name: String(Name) })
+    : error
 }
 
 /** This agent's registrations, in memory and on disk. */
@@ -71,15 +78,15 @@ export class LocalRegistry {
   readonly services = new LocalServices()
   readonly checks: LocalChecks
   readonly #nodeName: string
-  readonly #dependencies: RegistryDependencies
+  readonly #dependencies: LocalRegistryDependencies
   readonly #files: RegistrationFiles
   readonly #exposed: ExposedChecks
-  readonly #scripts: ScriptChecks
+  readonly #scripts: ScriptCheckPolicy
   /** Standalone checks from the configuration, including those whose service is not registered yet. */
   #standaloneChecks: readonly CheckSpec[] = []
 
   /** Opens the registration files. Call `load()` to restore their contents. @throws LOCAL_FILE_UNWRITABLE */
-  constructor(options: RegistryOptions, dependencies: RegistryDependencies) {
+  constructor(options: LocalRegistryOptions, dependencies: LocalRegistryDependencies) {
     this.#nodeName = options.nodeName
     this.#scripts = options.scriptChecks ?? 'none'
     this.#dependencies = dependencies
@@ -122,7 +129,7 @@ export class LocalRegistry {
       this.#applyPlans(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
     })
     const configure = this.prepare(definitions, ({ Name = '', ID = '' }, error) => {
-      const facts = { name: String(Name || ID), error: messageOf(error) }
+      const facts = { name: String(Name || ID), error: errorMessageOf(error) }
       this.#dependencies.log.error('skipping an invalid service or check in the configuration', facts)
     })
     configure()
@@ -146,7 +153,7 @@ export class LocalRegistry {
     } catch (error) {
       this.#dependencies.log.warn(
         'failed to record when this agent was last running; after a restart, checks may be critical until their first run',
-        { error: messageOf(error) },
+        { error: errorMessageOf(error) },
       )
     }
   }
@@ -181,7 +188,7 @@ export class LocalRegistry {
     for (const sidecar of plans.slice(1)) this.#files.remove('services', sidecar.entry.service.ID)
     for (const { spec } of left) {
       if (spec && options.replaceExistingChecks) this.removeCheck(spec.id)
-      else if (spec && !spec.alone) this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
+      else if (spec && !spec.alone) this.#files.save('checks', spec.id, storedCheckToJson({ kind: 'check', spec }))
     }
     this.#applyPlans(plans, 'registered')
     // Sync even if nothing changed locally: a registration replaces tags that were overridden in the catalog.
@@ -191,7 +198,7 @@ export class LocalRegistry {
   /** Removes a service, its checks and its sidecar. @throws UNKNOWN_SERVICE_ID, LOCAL_FILE_UNWRITABLE */
   deregister(id: string): void {
     const entry = this.services.get(id)
-    if (!entry) throw servicesError('UNKNOWN_SERVICE_ID', { id })
+    if (!entry) throw localServiceError('UNKNOWN_SERVICE_ID', { id })
     this.#files.remove('services', id)
     this.#detach(entry)
     const sidecar = this.services.sidecarOf(id)
@@ -204,19 +211,19 @@ export class LocalRegistry {
    * @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()`
    */
   registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): string {
-    const spec = planCheck(definition, this.#rules('http'))
+    const spec = planCheckRegistration(definition, this.#rules('http'))
     this.#requireService(spec.serviceId)
     authorize?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
     enforceMaxChecks(spec.serviceId, siblings.length + 1)
-    this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
+    this.#files.save('checks', spec.id, storedCheckToJson({ kind: 'check', spec }))
     this.checks.put(spec, 'http')
     return spec.serviceId
   }
 
   /** Removes a check, which must exist. @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */
   deregisterCheck(id: string): void {
-    if (!this.checks.get(id)) throw servicesError('UNKNOWN_CHECK_ID', { id })
+    if (!this.checks.get(id)) throw localServiceError('UNKNOWN_CHECK_ID', { id })
     this.removeCheck(id)
   }
 
@@ -227,14 +234,14 @@ export class LocalRegistry {
    */
   setMaintenance(serviceId: string, enable: boolean, reason: string): void {
     const service = this.service(serviceId)
-    if (serviceId !== '' && !service) throw servicesError('UNKNOWN_SERVICE_ID', { id: serviceId })
+    if (serviceId !== '' && !service) throw localServiceError('UNKNOWN_SERVICE_ID', { id: serviceId })
     const id = maintenanceCheckId(serviceId)
     if (!enable) {
       this.removeCheck(id)
       return
     }
-    this.#files.save('checks', id, checkToJson({ kind: 'maintenance', serviceId, reason }))
-    this.checks.putRecord(maintenanceCheck(this.#nodeName, service, reason))
+    this.#files.save('checks', id, storedCheckToJson({ kind: 'maintenance', serviceId, reason }))
+    this.checks.putRecord(buildMaintenanceCheck(this.#nodeName, service, reason))
   }
 
   /** Saves a TTL check's state, so that it survives a restart. @throws LOCAL_FILE_UNWRITABLE */
@@ -250,7 +257,7 @@ export class LocalRegistry {
    * @returns a function that applies the change
    * @throws the errors of `planRegistrations()`
    */
-  prepare(definitions: ServiceAndCheckDefinitions, onFault: OnInvalidDefinition = rejectDefinition): () => void {
+  prepare(definitions: ServiceAndCheckDefinitions, onFault: InvalidDefinitionHandler = rejectDefinition): () => void {
     const planned = planRegistrations(definitions, {
       held: this.services,
       rules: this.#rules('configuration'),
@@ -282,7 +289,7 @@ export class LocalRegistry {
     }
   }
 
-  #rules(origin: RegistrationOrigin): DefinitionRules {
+  #rules(origin: RegistrationOrigin): DefinitionValidationOptions {
     return { scripts: this.#scripts === 'all' || this.#scripts === origin }
   }
 
@@ -294,12 +301,12 @@ export class LocalRegistry {
   }
 
   /** Describes a check as it will appear in the catalog, including its alias target, for authorization. */
-  #registered(spec: CheckSpec, beside: readonly NodeService[]): Registration['checks'][number] {
+  #registered(spec: CheckSpec, beside: readonly NodeService[]): RegistrationToAuthorize['checks'][number] {
     return { CheckID: spec.id, ServiceID: spec.serviceId, ServiceName: '', follows: this.#aliasTarget(spec, beside) }
   }
 
   /** Resolves an alias check's target. @param beside - the services registered in the same request */
-  #aliasTarget({ kind, type }: CheckSpec, beside: readonly NodeService[]): AliasTarget | undefined {
+  #aliasTarget({ kind, type }: CheckSpec, beside: readonly NodeService[]): AliasCheckTarget | undefined {
     if (kind !== 'alias') return undefined
     const { AliasService: id, AliasNode: node = '' } = type
     if (node !== '' && node !== this.#nodeName) {
@@ -314,9 +321,9 @@ export class LocalRegistry {
    * Looks up services and checks by ID, on this agent and in the catalog, to find the records that a registration would
    * overwrite.
    */
-  #existingRecords(): NodeRecords {
-    const inCatalog = <T>(query: (held: NodeRecords) => readonly T[]): readonly T[] =>
-      this.#dependencies.state.read((tx) => query(catalogRecordsOf(tx, this.#nodeName))).value
+  #existingRecords(): ExistingNodeRecords {
+    const inCatalog = <T>(query: (held: ExistingNodeRecords) => readonly T[]): readonly T[] =>
+      this.#dependencies.state.read((tx) => query(readExistingNodeRecords(tx, this.#nodeName))).value
     return {
       node: this.#nodeName,
       services: (id) => [this.service(id) ?? [], inCatalog((held) => held.services(id))].flat(),
@@ -339,7 +346,7 @@ export class LocalRegistry {
    * Applies planned registrations. @param how - 'as defined' (startup and reload) preserves tags that were overridden
    * in the catalog; 'registered' (an API request) replaces them
    */
-  #applyPlans(plans: readonly ServicePlan[], how: 'registered' | 'as defined'): void {
+  #applyPlans(plans: readonly ServiceRegistrationPlan[], how: 'registered' | 'as defined'): void {
     for (const { entry, checks } of plans) {
       const { ID } = entry.service
       const keepsTags = how === 'as defined' && this.services.hasSameTags(entry)
@@ -360,7 +367,7 @@ export class LocalRegistry {
    * Returns the checks that the planned services currently have but that are missing from `plans`. Maintenance checks
    * and the configuration's standalone checks are excluded.
    */
-  #checksLeft(plans: readonly ServicePlan[]): readonly CheckEntry[] {
+  #checksLeft(plans: readonly ServiceRegistrationPlan[]): readonly LocalCheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {
       const ids = new Set([...checks, ...this.#standaloneChecks].map((spec) => spec.id))
       return this.checks.ofService(entry.service.ID).filter(({ spec }) => spec && !ids.has(spec.id))
@@ -380,7 +387,7 @@ export class LocalRegistry {
    * Removes a sidecar from its parent service's definition when the sidecar is deregistered or replaced directly.
    * Otherwise a restart would restore the sidecar from that definition.
    */
-  #detach(entry: ServiceEntry | undefined): void {
+  #detach(entry: LocalServiceEntry | undefined): void {
     const parent = entry?.parent === undefined ? undefined : this.services.get(entry.parent)
     if (!parent) return
     const definition = withoutSidecar(parent.definition)
@@ -389,16 +396,17 @@ export class LocalRegistry {
   }
 
   #requireService(serviceId: string): void {
-    if (serviceId !== '' && !this.services.get(serviceId)) throw servicesError('SERVICE_OF_CHECK', { id: serviceId })
+    if (serviceId !== '' && !this.services.get(serviceId))
+      throw localServiceError('SERVICE_OF_CHECK', { id: serviceId })
   }
 
   #restoreCheck(json: unknown): void {
-    const stored = checkFromJson(json, this.#rules('http'))
+    const stored = storedCheckFromJson(json, this.#rules('http'))
     const serviceId = stored.kind === 'check' ? stored.spec.serviceId : stored.serviceId
     this.#requireService(serviceId)
     const service = this.service(serviceId)
     if (stored.kind === 'maintenance') {
-      this.checks.putRecord(maintenanceCheck(this.#nodeName, service, stored.reason))
+      this.checks.putRecord(buildMaintenanceCheck(this.#nodeName, service, stored.reason))
       return
     }
     const before = this.checks.get(stored.spec.id)

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { checkFromJson, checkToJson, serviceFromJson, serviceToJson, ttlStateFromJson } from './records.ts'
+import { serviceFromJson, serviceToJson, storedCheckFromJson, storedCheckToJson, ttlStateFromJson } from './records.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './registry.ts'
 import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 
@@ -179,7 +179,7 @@ test('records round-trip, and invalid records are rejected with a descriptive er
     { id: 'b', kind: 'ttl', serviceId: 's', type, alone: true },
     { id: 'b', kind: 'ttl', serviceId: 's', type },
   ] as const) {
-    const read = checkFromJson(JSON.parse(JSON.stringify(checkToJson({ kind: 'check', spec }))), NO_SCRIPTS)
+    const read = storedCheckFromJson(JSON.parse(JSON.stringify(storedCheckToJson({ kind: 'check', spec }))), NO_SCRIPTS)
     assert.ok(read.kind === 'check')
     assert.deepEqual(
       [read.spec.id, read.spec.alone, read.spec.type.TTL],
@@ -189,7 +189,7 @@ test('records round-trip, and invalid records are rejected with a descriptive er
   const random = seededRandom(3)
   const samples = [
     service,
-    checkToJson({ kind: 'maintenance', serviceId: 's', reason: 'r' }),
+    storedCheckToJson({ kind: 'maintenance', serviceId: 's', reason: 'r' }),
     { id: 'a', status: 'passing', output: '', expiresWallMs: 1 },
   ]
   for (let round = 0; round < 2_000; round++) {
@@ -201,7 +201,7 @@ test('records round-trip, and invalid records are rejected with a descriptive er
     } catch {
       json = [null, 1, 'text', [], {}, { definition: [] }, { maintenance: 1 }][random.int(7)]
     }
-    for (const read of [serviceFromJson, checkFromJson, ttlStateFromJson]) {
+    for (const read of [serviceFromJson, storedCheckFromJson, ttlStateFromJson]) {
       try {
         read(json, NO_SCRIPTS)
       } catch (error) {

@@ -4,21 +4,21 @@
  * A registration is planned first, and planning detects every error. Applying a plan cannot fail.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type DefinitionRules, validateServiceDefinition } from '#api'
+import { type DefinitionValidationOptions, validateServiceDefinition } from '#api'
 import type { AgentServiceDefinition, NodeService } from '#codec'
 import type { RegistrationOrigin } from './checks.ts'
 import {
+  buildServiceCheckSpecs,
   type CheckSpec,
   expandSidecarDefinition,
-  serviceChecks,
   sidecarId,
   toNodeService,
   withDefaultPort,
-  withSidecarOf,
+  withSidecarCopiedFrom,
   withSidecarPort,
 } from './definitions.ts'
 
-export interface ServiceEntry {
+export interface LocalServiceEntry {
   readonly service: NodeService
   readonly origin: RegistrationOrigin
   /**
@@ -31,24 +31,24 @@ export interface ServiceEntry {
 }
 
 /** The desired state of one service. */
-export interface ServicePlan {
-  readonly entry: ServiceEntry
+export interface ServiceRegistrationPlan {
+  readonly entry: LocalServiceEntry
   readonly checks: readonly CheckSpec[]
 }
 
 export class LocalServices {
-  readonly #entries = new Map<string, ServiceEntry>()
+  readonly #entries = new Map<string, LocalServiceEntry>()
 
-  entries(): readonly ServiceEntry[] {
+  entries(): readonly LocalServiceEntry[] {
     return [...this.#entries.values()]
   }
 
-  get(id: string): ServiceEntry | undefined {
+  get(id: string): LocalServiceEntry | undefined {
     return this.#entries.get(id)
   }
 
   /** Returns the sidecar that was registered together with a service. */
-  sidecarOf(id: string): ServiceEntry | undefined {
+  sidecarOf(id: string): LocalServiceEntry | undefined {
     const sidecar = this.#entries.get(`${id}-sidecar-proxy`)
     return sidecar?.parent === id ? sidecar : undefined
   }
@@ -58,14 +58,14 @@ export class LocalServices {
    *
    * @param rules - the restrictions for the registration's origin
    * @param reserved - additional ports that must not be assigned to a sidecar
-   * @throws the errors of `validateServiceDefinition()`, `serviceChecks()` and `sidecarOf()`
+   * @throws the errors of `validateServiceDefinition()`, `buildServiceCheckSpecs()` and `sidecarOf()`
    */
   plan(
     given: AgentServiceDefinition,
     origin: RegistrationOrigin,
-    rules: DefinitionRules,
+    rules: DefinitionValidationOptions,
     reserved: ReadonlySet<number> = new Set(),
-  ): readonly ServicePlan[] {
+  ): readonly ServiceRegistrationPlan[] {
     validateServiceDefinition(given, rules)
     const definition = withDefaultPort(given)
     const id = definition.ID || definition.Name
@@ -73,10 +73,12 @@ export class LocalServices {
     // If the new definition has no sidecar, an HTTP registration keeps the service's existing sidecar, whereas a
     // definition from a configuration file removes it.
     const before = origin === 'http' && !sidecar && this.sidecarOf(id) ? this.#entries.get(id) : undefined
-    const whole = before ? withSidecarOf(definition, before.definition) : withSidecarPort(definition, sidecar?.Port)
-    const plan = (of: AgentServiceDefinition, parent: string | undefined): ServicePlan => ({
+    const whole = before
+      ? withSidecarCopiedFrom(definition, before.definition)
+      : withSidecarPort(definition, sidecar?.Port)
+    const plan = (of: AgentServiceDefinition, parent: string | undefined): ServiceRegistrationPlan => ({
       entry: { service: toNodeService(of), origin, definition: parent === undefined ? whole : of, parent },
-      checks: serviceChecks(of),
+      checks: buildServiceCheckSpecs(of),
     })
     if (!sidecar) return [plan(definition, undefined)]
     validateServiceDefinition(sidecar, rules)
@@ -96,7 +98,7 @@ export class LocalServices {
   }
 
   /** Whether a definition has the same tags as the definition that it replaces. Also true for a new service. */
-  hasSameTags({ service, definition }: ServiceEntry): boolean {
+  hasSameTags({ service, definition }: LocalServiceEntry): boolean {
     const before = this.#entries.get(service.ID)
     return before === undefined || isDeepStrictEqual(before.definition.Tags, definition.Tags)
   }
@@ -107,7 +109,7 @@ export class LocalServices {
    * @param options.keepsTags - preserve overridden tags, if the service has `EnableTagOverride`
    * @returns whether the service changed
    */
-  put(entry: ServiceEntry, { keepsTags = false }: { readonly keepsTags?: boolean } = {}): boolean {
+  put(entry: LocalServiceEntry, { keepsTags = false }: { readonly keepsTags?: boolean } = {}): boolean {
     const { ID, EnableTagOverride } = entry.service
     const before = this.#entries.get(ID)
     const Tags = keepsTags && EnableTagOverride && before ? before.service.Tags : entry.service.Tags

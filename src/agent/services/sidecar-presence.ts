@@ -6,7 +6,7 @@
  * its health checks. The agent therefore has to detect that the sidecar's requests have stopped. Like a maintenance
  * check, the `Sidecar Rules` check exists only while there is a problem.
  */
-import { type Clock, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 
@@ -14,7 +14,7 @@ import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
  * A sidecar that has not polled for its proxy config for this long counts as absent. A working sidecar always polls
  * more often.
  */
-export const SIDECAR_ABSENT_MS = 15_000
+export const SIDECAR_LIVENESS_TIMEOUT_MS = 15_000
 
 /** The agent's service registry, which stores the generated checks. */
 export interface CheckRegistry {
@@ -23,7 +23,7 @@ export interface CheckRegistry {
   hideCheck(id: string): Promise<void>
 }
 
-export interface PresenceDependencies {
+export interface SidecarLivenessDependencies {
   readonly board: CheckRegistry
   readonly clock: Clock
   readonly log: Logger
@@ -36,13 +36,13 @@ interface Sidecar {
   shown: boolean
 }
 
-export class SidecarPresence {
+export class SidecarLivenessMonitor {
   readonly #nodeName: string
-  readonly #dependencies: PresenceDependencies
+  readonly #dependencies: SidecarLivenessDependencies
   /** The sidecars registered with this agent, keyed by service ID. */
   readonly #sidecars = new Map<string, Sidecar>()
 
-  constructor(nodeName: string, dependencies: PresenceDependencies) {
+  constructor(nodeName: string, dependencies: SidecarLivenessDependencies) {
     this.#nodeName = nodeName
     this.#dependencies = dependencies
   }
@@ -60,7 +60,7 @@ export class SidecarPresence {
     sidecar.shown = false
     return () => {
       if (--sidecar.openRequests > 0 || sidecar.shown) return
-      sidecar.timer = clock.after(SIDECAR_ABSENT_MS, () => this.#absent(proxyId))
+      sidecar.timer = clock.after(SIDECAR_LIVENESS_TIMEOUT_MS, () => this.#absent(proxyId))
     }
   }
 
@@ -89,7 +89,7 @@ export class SidecarPresence {
       return
     }
     this.#sidecarOf(proxyId).shown = true
-    const since = new Date(clock.wallMs() - SIDECAR_ABSENT_MS).toISOString()
+    const since = new Date(clock.wallMs() - SIDECAR_LIVENESS_TIMEOUT_MS).toISOString()
     const what = `The sidecar has not requested its proxy config since ${since}: newer intentions may not be enforced.`
     this.#logFailure(this.#show(proxyId, 'warning', what))
   }
@@ -113,7 +113,7 @@ export class SidecarPresence {
 
   #logFailure(change: Promise<void>): void {
     change.catch((error: unknown) => {
-      this.#dependencies.log.warn('failed to update a sidecar check', { error: messageOf(error) })
+      this.#dependencies.log.warn('failed to update a sidecar check', { error: errorMessageOf(error) })
     })
   }
 }

@@ -4,9 +4,9 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { agentError } from '../agent-errors.ts'
-import { etcdRecordState } from '../etcd/record.ts'
+import { readEtcdMemberState } from '../etcd/record.ts'
 
 export interface DataDirectory {
   readonly path: string
@@ -46,13 +46,13 @@ export function openDataDirectory(configured: string): DataDirectory {
         isOurs = false
       },
       rollBack: () => {
-        if (!isOurs || !existsSync(path) || etcdRecordState(path) !== 'none') return
+        if (!isOurs || !existsSync(path) || readEtcdMemberState(path) !== 'none') return
         for (const name of readdirSync(path)) remove(join(path, name))
         if (made !== undefined) removeEmpty(path, made)
       },
     }
   } catch (error) {
-    throw agentError('DATA_DIR_UNWRITABLE', { path: configured || tmpdir(), reason: messageOf(error) }, error)
+    throw agentError('DATA_DIR_UNWRITABLE', { path: configured || tmpdir(), reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -80,8 +80,8 @@ function makeDirectories(path: string): string | undefined {
     return path
   } catch (error) {
     const parent = dirname(path)
-    if (codeOf(error) === 'EEXIST' && statSync(path).isDirectory()) return undefined
-    if (codeOf(error) !== 'ENOENT' || existsSync(parent)) throw error
+    if (errorCodeOf(error) === 'EEXIST' && statSync(path).isDirectory()) return undefined
+    if (errorCodeOf(error) !== 'ENOENT' || existsSync(parent)) throw error
     const first = makeDirectories(parent)
     mkdirSync(path, { mode: 0o700 })
     return first ?? path

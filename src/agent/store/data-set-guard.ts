@@ -1,5 +1,5 @@
 /**
- * Split-brain detection: all servers of a datacenter must share one store, which is identified by its `DataSet` record.
+ * Split-brain detection: all servers of a datacenter must share one store, which is identified by its `StoreIdentity` record.
  * Servers with different stores would have two CAs, two leaders, and keys known to only one side. The server with the
  * newer store therefore shuts down and reports why.
  *
@@ -8,13 +8,13 @@
  * server that does not respond, or reports a different store, is queried again, because both servers may still be
  * starting.
  */
-import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
-import { DataSet, decode, EmptyReadRequest, encode } from '#codec'
+import { type Clock, errorMessageOf, formatHostPort, type HanseError, type Logger, sleep, type Timer } from '#base'
+import { decode, EmptyReadRequest, encode, StoreIdentity } from '#codec'
 import { status } from '#endpoints'
-import { asServer, isServerMemberEvent, type LocalServers } from '#federation'
+import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { agentError } from '../agent-errors.ts'
-import { ETCD_TAG } from '../etcd/candidates.ts'
+import { ETCD_GOSSIP_TAG } from '../etcd/candidates.ts'
 
 /** Poll interval for servers that have not yet confirmed that they use the same store as this server. */
 const POLL_INTERVAL_MS = 500
@@ -24,9 +24,9 @@ const CALL_TIMEOUT_MS = 2_000
 /** Delay between the two checks that must both find a conflict before startup is aborted. */
 const CONFIRM_MS = 1_000
 
-export interface StoreIdGuardDependencies {
+export interface StoreMismatchGuardDependencies {
   readonly lan: GossipPool
-  readonly calls: Pick<LocalServers, 'call'>
+  readonly calls: Pick<LocalServerRpcClient, 'call'>
   readonly clock: Clock
   readonly log: Logger
 }
@@ -35,22 +35,25 @@ export interface StoreIdGuardDependencies {
  * Detects whether another server in the datacenter uses a different store, and decides which of the two servers must
  * stop.
  */
-export class StoreIdGuard {
+export class StoreMismatchGuard {
   readonly #self: { readonly datacenter: string; readonly nodeId: string }
-  readonly #dependencies: StoreIdGuardDependencies
+  readonly #dependencies: StoreMismatchGuardDependencies
   readonly #conflict = new AbortController()
   /**
    * The servers that have confirmed that they use the same store as this server. Each entry consists of the server's
    * name, address and node ID at the time of the confirmation.
    */
   readonly #sharing = new Set<string>()
-  /** The `DataSet` record of this server's store. Undefined until `monitor()` is called. */
-  #own: DataSet | undefined
+  /** The `StoreIdentity` record of this server's store. Undefined until `monitor()` is called. */
+  #own: StoreIdentity | undefined
   #cancel = () => {}
   #timer: Timer | undefined
   #looking = false
 
-  constructor(self: { readonly datacenter: string; readonly nodeId: string }, dependencies: StoreIdGuardDependencies) {
+  constructor(
+    self: { readonly datacenter: string; readonly nodeId: string },
+    dependencies: StoreMismatchGuardDependencies,
+  ) {
     this.#self = self
     this.#dependencies = dependencies
   }
@@ -77,8 +80,8 @@ export class StoreIdGuard {
 
   async #firstWithData(joins: boolean): Promise<HanseError | undefined> {
     let found: HanseError | undefined
-    const others = this.#others().filter(({ tags }) => !joins || tags[ETCD_TAG] === undefined)
-    const note = (other: Member) => (theirs: DataSet) => {
+    const others = this.#others().filter(({ tags }) => !joins || tags[ETCD_GOSSIP_TAG] === undefined)
+    const note = (other: Member) => (theirs: StoreIdentity) => {
       found ??= this.#conflictWith(other, theirs)
     }
     await Promise.all(others.map((other) => this.#query(other, note(other))))
@@ -94,7 +97,7 @@ export class StoreIdGuard {
    * Records the identity of this server's store, and compares it with the store of every other server in the pool until
    * `stop()`.
    */
-  monitor(own: DataSet): void {
+  monitor(own: StoreIdentity): void {
     this.#own = own
     const { lan, clock } = this.#dependencies
     const recheckAll = () => {
@@ -146,27 +149,27 @@ export class StoreIdGuard {
   #others(): readonly Member[] {
     const { datacenter, nodeId } = this.#self
     return this.#dependencies.lan.members().filter((member) => {
-      const server = asServer(member)
+      const server = parseServerMember(member)
       return server?.status === 'alive' && server.datacenter === datacenter && server.nodeId !== nodeId
     })
   }
 
-  async #query(member: Member, onAnswer: (theirs: DataSet) => void): Promise<void> {
+  async #query(member: Member, onAnswer: (theirs: StoreIdentity) => void): Promise<void> {
     const { calls, log } = this.#dependencies
     const body = encode(EmptyReadRequest, EmptyReadRequest.of())
     const to = { address: addressOf(member), node: member.name, timeoutMs: CALL_TIMEOUT_MS }
     try {
-      const theirs = decode(DataSet, await calls.call({ ...to, method: status.dataSet.name, body }))
+      const theirs = decode(StoreIdentity, await calls.call({ ...to, method: status.storeId.name, body }))
       if (theirs.ID !== '') onAnswer(theirs)
     } catch (error) {
       log.debug('failed to check whether another server uses the same store', {
         node: member.name,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
   }
 
-  #conflictWith(member: Member, theirs: DataSet): HanseError {
+  #conflictWith(member: Member, theirs: StoreIdentity): HanseError {
     const since = new Date(theirs.SinceMs).toISOString()
     const ownSince = this.#own === undefined ? undefined : new Date(this.#own.SinceMs).toISOString()
     const { datacenter } = this.#self
@@ -178,7 +181,7 @@ export class StoreIdGuard {
  * Whether the store `theirs` was created before the store `own`. If both were created in the same millisecond, the ID
  * breaks the tie, so that both servers reach the same result.
  */
-function isOlder(theirs: DataSet, own: DataSet): boolean {
+function isOlder(theirs: StoreIdentity, own: StoreIdentity): boolean {
   return theirs.SinceMs === own.SinceMs ? theirs.ID < own.ID : theirs.SinceMs < own.SinceMs
 }
 

@@ -3,20 +3,23 @@
  * it only for servers that use etcd.
  */
 import { type Logger, waitForAbort } from '#base'
-import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
+import { type EtcdEngine, type EtcdTlsCredentials, openEtcdEngine, type StoreMembership } from '#store'
 import { readExternalEtcdIdentity } from '../etcd/certificates.ts'
 import { ManagedEtcd } from '../etcd/managed-etcd.ts'
 import { migrateToEtcd } from './location.ts'
-import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
+import type { ManagedStoreDependencies, StoreDependencies, StoreHandle, StoreOptions } from './options.ts'
 
 /** Opens the store in the configured external etcd. @throws STORE_ codes, TLS_FILE_UNREADABLE, X509_ codes of #codec */
-export async function openExternalEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
+export async function openExternalEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<StoreHandle> {
   const { store } = options.config
   if (store.kind !== 'named-etcd') throw new Error('no external etcd is configured')
   let identity = readExternalEtcdIdentity(store)
   const common = etcdOptions(store.prefix, options, dependencies)
   common.log.info('opening the store in etcd', { endpoints: store.endpoints.join(','), prefix: store.prefix })
-  const engine = await unlessAborted(dependencies.signal, openEtcd({ ...common, ...store, identity: () => identity }))
+  const engine = await unlessAborted(
+    dependencies.signal,
+    openEtcdEngine({ ...common, ...store, identity: () => identity }),
+  )
   const renew = () => {
     const fresh = readExternalEtcdIdentity(store)
     return () => {
@@ -33,8 +36,8 @@ export async function openExternalEtcd(options: StoreOptions, dependencies: Stor
  */
 export async function openManagedEtcd(
   options: StoreOptions,
-  dependencies: SharedStoreDependencies,
-): Promise<OpenStore> {
+  dependencies: ManagedStoreDependencies,
+): Promise<StoreHandle> {
   const { store } = options.config
   if (store.kind !== 'own-etcd') throw new Error('the store is not a managed etcd')
   const log = dependencies.logSink.logger('agent.server.etcd')
@@ -43,16 +46,16 @@ export async function openManagedEtcd(
   const fill =
     moveFrom === undefined
       ? undefined
-      : (clientUrl: string, identity: () => EtcdIdentity | undefined) => {
+      : (clientUrl: string, identity: () => EtcdTlsCredentials | undefined) => {
           const open = () =>
-            openEtcd({ ...etcdOptions(store.prefix, options, dependencies), endpoints: [clientUrl], identity })
+            openEtcdEngine({ ...etcdOptions(store.prefix, options, dependencies), endpoints: [clientUrl], identity })
           return migrateToEtcd({ from: moveFrom, datacenter }, open, { ...dependencies, log })
         }
   const etcd = await ManagedEtcd.start({ ...options, store, fill }, { ...dependencies, log })
   try {
     const { identity } = etcd
     const { endpoints } = etcd.members
-    const opening = openEtcd({ ...etcdOptions(store.prefix, options, dependencies), endpoints, identity })
+    const opening = openEtcdEngine({ ...etcdOptions(store.prefix, options, dependencies), endpoints, identity })
     const engine = await unlessAborted(dependencies.signal, opening)
     etcd.members.onEndpoints((known) => engine.useEndpoints(known))
     engine.useEndpoints(etcd.members.endpoints)
@@ -60,7 +63,7 @@ export async function openManagedEtcd(
       await engine.close()
       await etcd.stop()
     }
-    const members: StoreMembers = {
+    const members: StoreMembership = {
       list: async () => (await etcd.members.list()).map(({ name, learner }) => ({ name, voter: !learner })),
       remove: (name) => etcd.members.remove(name),
     }

@@ -11,14 +11,14 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock, Logger, Metrics } from '#base'
 import { State } from '#state'
-import { type Engine, type KeyValueRecord, META_PREFIX, openSqlite } from '#store'
+import { type KeyValueRecord, openSqlite, STORE_META_PREFIX, type StoreEngine } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
-import { etcdRecordState } from '../etcd/record.ts'
+import { readEtcdMemberState } from '../etcd/record.ts'
 
 /** Whether a data directory contains Hanse server data, in any store. */
 export function hasServerData(dataDir: string): boolean {
-  return existsSync(join(embeddedStorePath(dataDir), 'store.db')) || etcdRecordState(dataDir) !== 'none'
+  return existsSync(join(embeddedStorePath(dataDir), 'store.db')) || readEtcdMemberState(dataDir) !== 'none'
 }
 
 /** The Raft log files of a Consul server: BoltDB or the WAL backend. */
@@ -35,7 +35,7 @@ function hasOnlyConsulData(dataDir: string): boolean {
  * datacenter with the Consul server's identity, and secondaries would then replicate the empty state. A directory in
  * which Hanse has already run is accepted.
  *
- * @returns a warning if the outcome depends on the external etcd; see `checkExternalStore()`
+ * @returns a warning if the outcome depends on the external etcd; see `rejectUnmigratedConsulData()`
  * @throws DATA_OF_CONSUL
  */
 export function rejectConsulDataDirectory({
@@ -51,11 +51,11 @@ export function rejectConsulDataDirectory({
  * Rejects an empty external store if the data directory contains a Consul server's data. @throws DATA_OF_CONSUL, STORE_
  * codes
  */
-export async function checkExternalStore(engine: Engine, dataDir: string): Promise<void> {
+export async function rejectUnmigratedConsulData(engine: StoreEngine, dataDir: string): Promise<void> {
   if (!hasOnlyConsulData(dataDir)) return
   let hasData = false
   await engine.load((records) => {
-    hasData ||= records.some(({ key }) => !key.startsWith(META_PREFIX))
+    hasData ||= records.some(({ key }) => !key.startsWith(STORE_META_PREFIX))
   })
   if (!hasData) throw agentError('DATA_OF_CONSUL', { path: dataDir })
 }
@@ -79,7 +79,7 @@ export function embeddedStorePath(dataDir: string): string {
 export function locateStore(configured: StoreConfig, dataDir: string, log: Logger): StoreLocation {
   const embedded = embeddedStorePath(dataDir)
   const hasEmbedded = existsSync(join(embedded, 'store.db'))
-  const etcd = etcdRecordState(dataDir)
+  const etcd = readEtcdMemberState(dataDir)
   if (configured.kind === 'sqlite' && etcd !== 'none' && !hasEmbedded) {
     if (configured.chosen) throw agentError('DATA_ELSEWHERE', { kept: join(dataDir, 'etcd'), configured: embedded })
     log.info('this server has existing data in the managed etcd and will continue to use that etcd', { dataDir })
@@ -101,7 +101,7 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
 export function findAbandonedDataPath({ kind }: StoreConfig, dataDir: string): string | undefined {
   if (kind !== 'named-etcd') return undefined
   if (existsSync(join(embeddedStorePath(dataDir), 'store.db'))) return embeddedStorePath(dataDir)
-  return etcdRecordState(dataDir) === 'none' ? undefined : join(dataDir, 'etcd')
+  return readEtcdMemberState(dataDir) === 'none' ? undefined : join(dataDir, 'etcd')
 }
 
 export interface StoreMigrationDependencies {
@@ -118,7 +118,7 @@ export interface StoreMigrationDependencies {
  */
 export async function migrateToEtcd(
   { from, datacenter }: { readonly from: string; readonly datacenter: string },
-  openTarget: () => Promise<Engine>,
+  openTarget: () => Promise<StoreEngine>,
   dependencies: StoreMigrationDependencies,
 ): Promise<void> {
   const { log, metrics, clock } = dependencies

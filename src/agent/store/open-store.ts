@@ -4,7 +4,7 @@
 import { openMemoryStore, openSqlite } from '#store'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { embeddedStorePath } from './location.ts'
-import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
+import type { ManagedStoreDependencies, StoreDependencies, StoreHandle, StoreOptions } from './options.ts'
 
 /** Whether the store can be opened only together with the datacenter's other servers. */
 export function usesManagedEtcd({ store }: RuntimeConfig): boolean {
@@ -12,7 +12,7 @@ export function usesManagedEtcd({ store }: RuntimeConfig): boolean {
 }
 
 /** Opens a store that does not depend on other servers. On failure, nothing is left open. @throws STORE_ codes */
-export async function openStore(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
+export async function openStore(options: StoreOptions, dependencies: StoreDependencies): Promise<StoreHandle> {
   const { config, dataDir } = options
   const { metrics } = dependencies
   if (config.store.kind === 'named-etcd') {
@@ -33,8 +33,8 @@ export async function openStore(options: StoreOptions, dependencies: StoreDepend
  */
 export async function openManagedStore(
   options: StoreOptions,
-  dependencies: SharedStoreDependencies,
-): Promise<OpenStore> {
+  dependencies: ManagedStoreDependencies,
+): Promise<StoreHandle> {
   const { openManagedEtcd: openOwnEtcd } = await import('./etcd-store.ts')
   return openOwnEtcd(options, dependencies)
 }

@@ -4,7 +4,7 @@
 import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
-import type { Engine, StoreMembers } from '#store'
+import type { StoreEngine, StoreMembership } from '#store'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 export interface StoreOptions {
@@ -26,15 +26,15 @@ export interface StoreDependencies {
 }
 
 /** Additional dependencies of the managed etcd store. */
-export interface SharedStoreDependencies extends StoreDependencies {
+export interface ManagedStoreDependencies extends StoreDependencies {
   /** The gossip pool in which the servers discover each other. */
   readonly lan: GossipPool
   /** Called when the other servers have removed this server from the store's membership. */
   readonly onRemoved: () => void
 }
 
-export interface OpenStore {
-  readonly engine: Engine
+export interface StoreHandle {
+  readonly engine: StoreEngine
   /** The managed etcd member, if there is one. */
   readonly etcd?: {
     /** Removes the member from etcd when its server leaves permanently. */
@@ -43,7 +43,7 @@ export interface OpenStore {
     putAside(): void
   }
   /** The etcd cluster's membership. Set only for the managed etcd, where each server runs one member. */
-  readonly members?: StoreMembers
+  readonly members?: StoreMembership
   /**
    * Re-reads the store's client certificates. The returned function activates them.
    *

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { encodeAddressQuery, parseAddressResponse } from './address-query.ts'
-import { TYPE, wireName } from './message.ts'
+import { RECORD_TYPE, toDnsWireName } from './message.ts'
 
 interface Packet {
   readonly questions: readonly { readonly name: string; readonly type: string }[]
@@ -26,7 +26,9 @@ const questions = [{ type: 'A', name: 'db.example.com' }]
 const answer = (more: object = {}) => other.encode({ type: 'response', id: 7, flags: 0, questions, answers, ...more })
 
 test('encodeAddressQuery() asks for one name, with recursion', () => {
-  const { questions: asked, flag_rd } = other.decode(encodeAddressQuery(wireName('db.example.com'), TYPE.AAAA))
+  const { questions: asked, flag_rd } = other.decode(
+    encodeAddressQuery(toDnsWireName('db.example.com'), RECORD_TYPE.AAAA),
+  )
   assert.equal(flag_rd, true)
   assert.deepEqual(
     asked.map(({ name, type }) => [name, type]),
@@ -40,9 +42,9 @@ test('parseAddressResponse() returns addresses and intermediate CNAMEs, in order
   assert.deepEqual(
     records.map(({ name, type, ttlSeconds }) => [name?.key, type, ttlSeconds]),
     [
-      ['db.example.com', TYPE.CNAME, 9],
-      ['db1.eu.example.com', TYPE.A, 60],
-      ['db1.eu.example.com', TYPE.AAAA, 61],
+      ['db.example.com', RECORD_TYPE.CNAME, 9],
+      ['db1.eu.example.com', RECORD_TYPE.A, 60],
+      ['db1.eu.example.com', RECORD_TYPE.AAAA, 61],
     ],
   )
   assert.deepEqual(records[1]?.data, { kind: 'bytes', bytes: Buffer.from([10, 9, 9, 1]) })
@@ -51,12 +53,15 @@ test('parseAddressResponse() returns addresses and intermediate CNAMEs, in order
 })
 
 test('parseAddressResponse() follows a compression pointer to an earlier name', () => {
-  const question = encodeAddressQuery(wireName('db.example.com'), TYPE.A)
+  const question = encodeAddressQuery(toDnsWireName('db.example.com'), RECORD_TYPE.A)
   const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 10, 0, 0, 1])
   question.writeUInt16BE(1, 6)
   assert.equal(parseAddressResponse(Buffer.concat([question, record])).records[0]?.name?.key, 'db.example.com')
   record[1] = question.length
-  assert.throws(() => parseAddressResponse(Buffer.concat([question, record])), /a name compression pointer does not point backwards/)
+  assert.throws(
+    () => parseAddressResponse(Buffer.concat([question, record])),
+    /a name compression pointer does not point backwards/,
+  )
 })
 
 test('parseAddressResponse() throws only DNS_MESSAGE on corrupted and random messages', () => {

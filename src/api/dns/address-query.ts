@@ -6,43 +6,43 @@
 import {
   CLASS_IN,
   COMPRESSION_POINTER_BITS,
+  DNS_HEADER_BYTES,
   type DnsRecord,
+  type DnsWireName,
+  dnsWireNameFromLabels,
   FLAG_RD,
   FLAG_TC,
-  HEADER_BYTES,
-  MAX_LABEL_BYTES,
-  MAX_NAME_BYTES,
+  MAX_DNS_LABEL_BYTES,
+  MAX_DNS_NAME_BYTES,
   malformedDnsError,
   RCODE,
-  TYPE,
-  type WireName,
-  wireNameFromLabels,
+  RECORD_TYPE,
 } from './message.ts'
 
-export interface AddressResponse {
+export interface DnsAddressResponse {
   readonly records: readonly DnsRecord[]
   /** Whether the response was truncated. */
   readonly truncated: boolean
 }
 
 /** Encodes a query for one record type. The sender sets the ID. */
-export function encodeAddressQuery(name: WireName, type: number): Buffer {
-  const message = Buffer.alloc(HEADER_BYTES + name.wire.length + 4)
+export function encodeAddressQuery(name: DnsWireName, type: number): Buffer {
+  const message = Buffer.alloc(DNS_HEADER_BYTES + name.wire.length + 4)
   message.writeUInt16BE(FLAG_RD, 2)
   message.writeUInt16BE(1, 4)
-  name.wire.copy(message, HEADER_BYTES)
+  name.wire.copy(message, DNS_HEADER_BYTES)
   message.writeUInt16BE(type, message.length - 4)
   message.writeUInt16BE(CLASS_IN, message.length - 2)
   return message
 }
 
 /** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
-export function parseAddressResponse(message: Buffer): AddressResponse {
-  if (message.length < HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
+export function parseAddressResponse(message: Buffer): DnsAddressResponse {
+  if (message.length < DNS_HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
   const flags = message.readUInt16BE(2)
   const truncated = (flags & FLAG_TC) !== 0
   if ((flags & 0xf) !== RCODE.NOERROR) return { records: [], truncated }
-  let at = HEADER_BYTES
+  let at = DNS_HEADER_BYTES
   for (let left = message.readUInt16BE(4); left > 0; left--) at = nameAt(message, at).end + 4
   const records: DnsRecord[] = []
   for (let left = message.readUInt16BE(6); left > 0; left--) {
@@ -53,11 +53,11 @@ export function parseAddressResponse(message: Buffer): AddressResponse {
     if (at > message.length) throw malformedDnsError('a record is truncated')
     const [type, ttlSeconds] = [message.readUInt16BE(end), message.readUInt32BE(end + 4)]
     const bytes = Buffer.from(message.subarray(start, at))
-    const name = wireNameFromLabels(labels)
-    if (type === TYPE.CNAME) {
-      const data = { kind: 'name', name: wireNameFromLabels(nameAt(message, start).labels) } as const
+    const name = dnsWireNameFromLabels(labels)
+    if (type === RECORD_TYPE.CNAME) {
+      const data = { kind: 'name', name: dnsWireNameFromLabels(nameAt(message, start).labels) } as const
       records.push({ name, type, ttlSeconds, data })
-    } else if ((type === TYPE.A && bytes.length === 4) || (type === TYPE.AAAA && bytes.length === 16)) {
+    } else if ((type === RECORD_TYPE.A && bytes.length === 4) || (type === RECORD_TYPE.AAAA && bytes.length === 16)) {
       records.push({ name, type, ttlSeconds, data: { kind: 'bytes', bytes } })
     }
   }
@@ -83,7 +83,8 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
       continue
     }
     bytes += 1 + length
-    if (length > MAX_LABEL_BYTES || bytes >= MAX_NAME_BYTES) throw malformedDnsError('a name or a label is too long')
+    if (length > MAX_DNS_LABEL_BYTES || bytes >= MAX_DNS_NAME_BYTES)
+      throw malformedDnsError('a name or a label is too long')
     if (at + 1 + length > message.length) throw malformedDnsError('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length

@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { ServiceExport, ServiceImport, ServiceVirtualIp } from '#codec'
 import { clusterSetVirtualIpKey } from '#mesh'
 import { twoDatacenters } from '../testing/fixture.ts'
-import { clusterSetAnswer, parseClusterSetLookup } from './cluster-set.ts'
-import { TYPE } from './message.ts'
-import { addressRecord } from './resolution.ts'
-import { Responder } from './responder.ts'
+import { answerClusterSetQuery, parseClusterSetLookup } from './cluster-set.ts'
+import { RECORD_TYPE } from './message.ts'
+import { createAddressRecord } from './resolution.ts'
+import { DnsResponder } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './settings.ts'
 
 interface Decoded {
@@ -43,7 +43,7 @@ test('clusterset.local', async (context) => {
   context.after(() => federation.close())
   const { endpoints, state } = federation.dc1
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
-  const responder = new Responder({ ...base, endpoints, token: () => '' }, DEFAULT_DNS_SETTINGS)
+  const responder = new DnsResponder({ ...base, endpoints, token: () => '' }, DEFAULT_DNS_SETTINGS)
   /** Returns the response code, and the sorted answers without the domain. */
   const ask = async (type: string, prefix: string) => {
     const question = oracle.encode({ id: 1, flags: 0x100, questions: [{ type, name: `${prefix}.clusterset.local` }] })
@@ -99,7 +99,7 @@ test('clusterset.local', async (context) => {
   )
 
   await context.test('loses a cached name with its last export', async () => {
-    for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask('A', 'cart.shop.svc')
+    for (let times = 0; times <= CACHE_ADMISSION_THRESHOLD; times++) await ask('A', 'cart.shop.svc')
     await state.write((tx) => tx.deleteServiceExport('shop/cart'))
     await check([['A', 'cart.shop.svc', 'NXDOMAIN']])
   })
@@ -113,7 +113,7 @@ function srvTargets(label: string, hostnames: readonly string[], ports: number):
     unknownKeys: 'refuse',
   })
   const lookup = parseClusterSetLookup([label, label, 'svc'])
-  const { units } = clusterSetAnswer(TYPE.SRV, lookup, found, addressRecord(undefined, '10.0.0.1', 0))
+  const { units } = answerClusterSetQuery(RECORD_TYPE.SRV, lookup, found, createAddressRecord(undefined, '10.0.0.1', 0))
   return units.map(({ answer: { data } }) => (data.kind === 'srv' ? (data.target.labels[0] ?? '') : ''))
 }
 

@@ -4,15 +4,15 @@
  * Source: KEP-1645, "Kubernetes DNS-Based Multicluster Service Discovery" (specification.md).
  */
 import type { ExportedPort, ServiceImport } from '#codec'
-import { CLUSTER_SET_DOMAIN, isExportId, qualifiedName } from '#mesh'
-import { type DnsRecord, MAX_NAME_BYTES, RCODE, TYPE, wireName } from './message.ts'
-import { txtData } from './message-writer.ts'
+import { CLUSTER_SET_DOMAIN, isServiceExportId, qualifiedName } from '#mesh'
+import { type DnsRecord, MAX_DNS_NAME_BYTES, RCODE, RECORD_TYPE, toDnsWireName } from './message.ts'
+import { encodeTxtData } from './message-writer.ts'
 import {
-  type AnswerGroup,
-  addressRecord,
+  createAddressRecord,
+  createDnsLookupResult,
   createDnsRecord,
-  createResolution,
-  type Resolution,
+  type DnsAnswerGroup,
+  type DnsLookupResult,
   toAnswerGroup,
 } from './resolution.ts'
 
@@ -42,7 +42,7 @@ export interface ClusterSetLookup {
 export function parseClusterSetLookup(labels: readonly string[]): ClusterSetLookup {
   const [name = '', namespace = '', kind] = labels.slice(-3)
   const named =
-    kind === 'svc' && isExportId(`${namespace}/${name}`)
+    kind === 'svc' && isServiceExportId(`${namespace}/${name}`)
       ? { service: qualifiedName(namespace, name), prefix: labels.slice(0, -3) }
       : { service: '', prefix: labels }
   return { kind: 'clusterset', domain: CLUSTER_SET_DOMAIN, ...named }
@@ -69,10 +69,10 @@ function targetsOf({ Headless, Address, Ports, Sources }: ServiceImport): readon
   )
 }
 
-function addresses(targets: readonly Target[], type: number): readonly AnswerGroup[] {
+function addresses(targets: readonly Target[], type: number): readonly DnsAnswerGroup[] {
   return [...new Set(targets.map(({ address }) => address))]
-    .map((address) => addressRecord(undefined, address, CLUSTER_SET_TTL_SECONDS))
-    .filter((found) => type === found.type || type === TYPE.ANY)
+    .map((address) => createAddressRecord(undefined, address, CLUSTER_SET_TTL_SECONDS))
+    .filter((found) => type === found.type || type === RECORD_TYPE.ANY)
     .map(toAnswerGroup)
 }
 
@@ -80,21 +80,21 @@ function addresses(targets: readonly Target[], type: number): readonly AnswerGro
  * Builds one SRV record per target name and port number. SRV data has no protocol field, so a TCP and a UDP port with
  * the same number share a record.
  */
-function srvRecords(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly AnswerGroup[] {
+function srvRecords(targets: readonly Target[], { Name, Namespace }: ServiceImport): readonly DnsAnswerGroup[] {
   const byName = Map.groupBy(targets, ({ prefix }) => [...prefix, Name, Namespace, 'svc', CLUSTER_SET_DOMAIN].join('.'))
   let count = 0
   return [...byName].flatMap(([name, own]) => {
     if (count >= MAX_SRV_RECORDS) return []
-    const target = wireName(name)
+    const target = toDnsWireName(name)
     // Skip a target whose name exceeds the DNS limit of 255 bytes, because clients would reject the whole message.
-    if (target.wire.length > MAX_NAME_BYTES) return []
-    const extra = own.map(({ address }) => addressRecord(target, address, CLUSTER_SET_TTL_SECONDS))
+    if (target.wire.length > MAX_DNS_NAME_BYTES) return []
+    const extra = own.map(({ address }) => createAddressRecord(target, address, CLUSTER_SET_TTL_SECONDS))
     const numbers = new Set(own.flatMap(({ ports }) => ports.map(({ Port }) => Port)))
     count += numbers.size
     return [...numbers].map((port, at) => {
       const data = { kind: 'srv', priority: 0, weight: 100, port, target } as const
       return {
-        answer: createDnsRecord(undefined, TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
+        answer: createDnsRecord(undefined, RECORD_TYPE.SRV, CLUSTER_SET_TTL_SECONDS, data),
         essential: [],
         extra: at === 0 ? extra : [],
       }
@@ -107,7 +107,7 @@ function serviceRecords(
   type: number,
   prefix: readonly string[],
   found: ServiceImport,
-): readonly AnswerGroup[] | undefined {
+): readonly DnsAnswerGroup[] | undefined {
   const all = targetsOf(found)
   const [last = '', first] = prefix.toReversed()
   if (prefix.length > 2) return undefined
@@ -118,21 +118,21 @@ function serviceRecords(
       .map((each) => ({ ...each, ports: each.ports.filter(isAsked) }))
       .filter(({ ports }) => ports.length > 0)
     if (serving.length === 0) return undefined
-    return type === TYPE.SRV && first !== undefined ? srvRecords(serving, found) : []
+    return type === RECORD_TYPE.SRV && first !== undefined ? srvRecords(serving, found) : []
   }
   const named = all.filter((each) => prefix.every((label, at) => each.prefix.at(at - prefix.length) === label))
   if (named.length === 0) return undefined
   // The specification forbids records that select a single cluster.
   if (prefix.length === 1) return []
-  return type === TYPE.SRV ? srvRecords(named, found) : addresses(named, type)
+  return type === RECORD_TYPE.SRV ? srvRecords(named, found) : addresses(named, type)
 }
 
 /** Returns the records for a name that belongs to no Service, or undefined if the name does not exist. */
-function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): readonly AnswerGroup[] | undefined {
-  if (prefix.length === 0) return type === TYPE.SOA ? [toAnswerGroup(soa)] : []
+function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): readonly DnsAnswerGroup[] | undefined {
+  if (prefix.length === 0) return type === RECORD_TYPE.SOA ? [toAnswerGroup(soa)] : []
   if (prefix.length === 1 && prefix[0] === 'dns-version') {
-    const version = createDnsRecord(undefined, TYPE.TXT, CLUSTER_SET_TTL_SECONDS, txtData(SCHEMA_VERSION))
-    return type === TYPE.TXT ? [toAnswerGroup(version)] : []
+    const version = createDnsRecord(undefined, RECORD_TYPE.TXT, CLUSTER_SET_TTL_SECONDS, encodeTxtData(SCHEMA_VERSION))
+    return type === RECORD_TYPE.TXT ? [toAnswerGroup(version)] : []
   }
   // Answer `svc` and `<namespace>.svc` with an empty NOERROR. After NXDOMAIN, a resolver may assume that none of their
   // subdomains exist either (RFC 8020).
@@ -140,14 +140,14 @@ function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): r
 }
 
 /** Answers a question about a name in `clusterset.local`, given the import that the name belongs to. */
-export function clusterSetAnswer(
+export function answerClusterSetQuery(
   type: number,
   { service, prefix }: ClusterSetLookup,
   found: ServiceImport | null,
   soa: DnsRecord,
-): Resolution {
+): DnsLookupResult {
   const units =
     service === '' ? zoneRecords(type, prefix, soa) : found ? serviceRecords(type, prefix, found) : undefined
-  if (units === undefined) return createResolution({ rcode: RCODE.NXDOMAIN, authority: [soa] })
-  return createResolution({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
+  if (units === undefined) return createDnsLookupResult({ rcode: RCODE.NXDOMAIN, authority: [soa] })
+  return createDnsLookupResult({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
 }

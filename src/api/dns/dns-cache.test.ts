@@ -3,16 +3,16 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DnsCache, MAX_DNS_CACHE_BYTES, MAX_DNS_ENTRIES } from '#cache'
-import { addressRecord, createResolution, toAnswerGroup } from './resolution.ts'
+import { DnsCache, MAX_DNS_CACHE_BYTES, MAX_DNS_CACHE_ENTRIES } from '#cache'
+import { createAddressRecord, createDnsLookupResult, toAnswerGroup } from './resolution.ts'
 
 const MESSAGE = Buffer.from([1, 2])
-const found = createResolution({ sources: [] })
+const found = createDnsLookupResult({ sources: [] })
 
 test('small answers are cached up to the entry limit, and the oldest is evicted first', () => {
   const cache = new DnsCache(() => '')
-  for (let n = 0; n <= MAX_DNS_ENTRIES; n++) cache.store(`${n}`, found, () => Buffer.from([0, 0, 7]))
-  assert.equal(cache.size, MAX_DNS_ENTRIES)
+  for (let n = 0; n <= MAX_DNS_CACHE_ENTRIES; n++) cache.store(`${n}`, found, () => Buffer.from([0, 0, 7]))
+  assert.equal(cache.size, MAX_DNS_CACHE_ENTRIES)
   assert.equal(cache.answer('0', MESSAGE), undefined)
   assert.deepEqual(cache.answer('1', MESSAGE), Buffer.from([1, 2, 7]))
 })
@@ -30,9 +30,9 @@ test('large answers for many spellings of one name stay within the memory limit'
 
 test('every cached record order is eventually regenerated, so that no order is served forever', () => {
   const cache = new DnsCache(() => '')
-  const unit = toAnswerGroup(addressRecord(undefined, '10.0.0.1', 0))
+  const unit = toAnswerGroup(createAddressRecord(undefined, '10.0.0.1', 0))
   let made = 0
-  cache.store('web', createResolution({ sources: [], choice: 'any', units: [unit, unit] }), () =>
+  cache.store('web', createDnsLookupResult({ sources: [], choice: 'any', units: [unit, unit] }), () =>
     Buffer.from([0, 0, made++]),
   )
   const orders = (times: number) => new Set(Array.from({ length: times }, () => cache.answer('web', MESSAGE)?.[2]))

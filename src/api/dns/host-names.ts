@@ -5,10 +5,10 @@
  * Names in our own domains are resolved locally, and other names through the recursors.
  */
 import { type Random, shuffled } from '#base'
-import { type AddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
-import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
+import { type DnsAddressResponse, encodeAddressQuery, parseAddressResponse } from './address-query.ts'
+import { type DnsQuestion, type DnsRecord, type DnsWireName, RECORD_TYPE } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
-import { type AnswerGroup, FORWARD_TO_RECURSORS, type Resolution, toAnswerGroup } from './resolution.ts'
+import { type DnsAnswerGroup, type DnsLookupResult, FORWARD_TO_RECURSORS, toAnswerGroup } from './resolution.ts'
 
 /** Maximum length of a CNAME chain within the domains that this server serves. The limit stops CNAME loops. */
 export const MAX_CNAME_CHAIN_LENGTH = 3
@@ -29,7 +29,10 @@ export interface CnameResolverOptions {
   readonly random: Random
   readonly recursor: Pick<Recursor, 'query'>
   /** Resolves a name in one of our own domains. */
-  readonly resolve: (question: Question, queryContext: DnsQueryContext) => Resolution | Promise<Resolution> | 'foreign'
+  readonly resolve: (
+    question: DnsQuestion,
+    queryContext: DnsQueryContext,
+  ) => DnsLookupResult | Promise<DnsLookupResult> | 'foreign'
 }
 
 export class CnameResolver {
@@ -41,21 +44,22 @@ export class CnameResolver {
 
   /** Adds the address records of the host names that an answer points to. */
   follow(
-    question: Question,
-    found: Resolution,
+    question: DnsQuestion,
+    found: DnsLookupResult,
     queryContext: DnsQueryContext,
     settings: RecursorSettings,
-  ): Resolution | Promise<Resolution> {
-    const look = (host: WireName, type: number) => this.#addresses(host, { ...question, type }, queryContext, settings)
-    if (question.type === TYPE.SRV) return withTargets(found, look)
-    const aliases = found.units.filter(({ answer }) => answer.type === TYPE.CNAME)
+  ): DnsLookupResult | Promise<DnsLookupResult> {
+    const look = (host: DnsWireName, type: number) =>
+      this.#addresses(host, { ...question, type }, queryContext, settings)
+    if (question.type === RECORD_TYPE.SRV) return withTargets(found, look)
+    const aliases = found.units.filter(({ answer }) => answer.type === RECORD_TYPE.CNAME)
     if (aliases.length === 0) return found
-    const others = found.units.filter(({ answer }) => answer.type !== TYPE.CNAME)
+    const others = found.units.filter(({ answer }) => answer.type !== RECORD_TYPE.CNAME)
     // A CNAME cannot coexist with other records (RFC 2181 §10.1), so instances with an IP address take precedence.
     if (others.some(({ answer }) => isAddress(answer))) return { ...found, units: others }
     const alias = aliases[this.#options.random.int(aliases.length)]
     if (alias === undefined || alias.answer.data.kind !== 'name') return found
-    const named = (behind: readonly DnsRecord[]): Resolution => {
+    const named = (behind: readonly DnsRecord[]): DnsLookupResult => {
       const ttlSeconds = alias.answer.ttlSeconds
       const units = [alias, ...behind.map((each) => toAnswerGroup(withMaxTtl(each, ttlSeconds))), ...others]
       return { ...found, units, choice: 'no', sources: undefined }
@@ -71,8 +75,8 @@ export class CnameResolver {
    * configured.
    */
   #addresses(
-    host: WireName,
-    question: Question,
+    host: DnsWireName,
+    question: DnsQuestion,
     queryContext: DnsQueryContext,
     settings: RecursorSettings,
   ): Promise<readonly DnsRecord[]> | undefined {
@@ -87,14 +91,14 @@ export class CnameResolver {
     )
   }
 
-  #localAddresses(host: WireName, { units, choice }: Resolution): DnsRecord[] {
+  #localAddresses(host: DnsWireName, { units, choice }: DnsLookupResult): DnsRecord[] {
     const records = units.map(({ answer }) => ({ ...answer, name: answer.name ?? host }))
-    const addresses = records.filter((each) => isAddress(each) || each.type === TYPE.CNAME)
+    const addresses = records.filter((each) => isAddress(each) || each.type === RECORD_TYPE.CNAME)
     return choice === 'any' ? shuffled(addresses, this.#options.random) : addresses
   }
 
   async #recursorAddresses(
-    host: WireName,
+    host: DnsWireName,
     type: number,
     { address, signal }: DnsQueryContext,
     settings: RecursorSettings,
@@ -121,7 +125,7 @@ export class CnameResolver {
  * Parses a recursor's response. Returns undefined if the response is malformed; the DNS answer then lists the host name
  * without addresses.
  */
-function addressesOf(answer: Buffer): AddressResponse | undefined {
+function addressesOf(answer: Buffer): DnsAddressResponse | undefined {
   try {
     return parseAddressResponse(answer)
   } catch {
@@ -131,18 +135,18 @@ function addressesOf(answer: Buffer): AddressResponse | undefined {
 
 /** Adds addresses for each SRV target that has none yet. */
 function withTargets(
-  found: Resolution,
-  look: (host: WireName, type: number) => Promise<readonly DnsRecord[]> | undefined,
-): Resolution | Promise<Resolution> {
+  found: DnsLookupResult,
+  look: (host: DnsWireName, type: number) => Promise<readonly DnsRecord[]> | undefined,
+): DnsLookupResult | Promise<DnsLookupResult> {
   const hosts = new Map<string, Promise<readonly DnsRecord[]>>()
   for (const { answer, essential } of found.units) {
     if (answer.data.kind !== 'srv' || essential.length > 0 || hosts.size >= MAX_HOSTS) continue
     const { target } = answer.data
-    const addresses = hosts.has(target.key) ? undefined : look(target, TYPE.A)
+    const addresses = hosts.has(target.key) ? undefined : look(target, RECORD_TYPE.A)
     if (addresses !== undefined) hosts.set(target.key, addresses)
   }
   if (hosts.size === 0) return found
-  const completed = found.units.map(async (unit): Promise<AnswerGroup> => {
+  const completed = found.units.map(async (unit): Promise<DnsAnswerGroup> => {
     const { data, ttlSeconds } = unit.answer
     const addresses = data.kind === 'srv' ? await hosts.get(data.target.key) : undefined
     if (addresses === undefined) return unit
@@ -156,12 +160,12 @@ function withTargets(
  * query type needs no addresses.
  */
 function cnameTargetType(type: number): number | undefined {
-  if (type === TYPE.AAAA) return TYPE.AAAA
-  return type === TYPE.A || type === TYPE.ANY || type === TYPE.TXT ? TYPE.A : undefined
+  if (type === RECORD_TYPE.AAAA) return RECORD_TYPE.AAAA
+  return type === RECORD_TYPE.A || type === RECORD_TYPE.ANY || type === RECORD_TYPE.TXT ? RECORD_TYPE.A : undefined
 }
 
 function isAddress({ type }: DnsRecord): boolean {
-  return type === TYPE.A || type === TYPE.AAAA
+  return type === RECORD_TYPE.A || type === RECORD_TYPE.AAAA
 }
 
 /** Caps a record's TTL at `ttlSeconds`, the TTL of the CNAME or SRV record whose target was resolved. */

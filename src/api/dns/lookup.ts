@@ -38,7 +38,7 @@ type DatacenterLookup = InDatacenter &
     | { readonly kind: 'query'; readonly query: string }
   )
 
-export type Lookup =
+export type DnsLookup =
   | DatacenterLookup
   | ClusterSetLookup
   | { readonly kind: 'address'; readonly address: string; readonly domain: string }
@@ -52,14 +52,14 @@ const KINDS = ['node', 'service', 'connect', 'virtual', 'ingress', 'query', 'add
 type KindName = (typeof KINDS)[number]
 
 /** The domains that this DNS server is authoritative for, and the default datacenter. */
-export interface Zone {
+export interface DnsZone {
   readonly domain: string
   readonly altDomain: string
   readonly datacenter: string
 }
 
 /** Parses a DNS question name into a lookup. @param questionLabels - the labels of the name, in upper or lower case */
-export function parseLookup(questionLabels: readonly string[], zone: Zone): Lookup {
+export function parseDnsLookup(questionLabels: readonly string[], zone: DnsZone): DnsLookup {
   const labels = questionLabels.map((label) => label.toLowerCase())
   const reverse = reverseAddress(labels)
   if (reverse !== undefined) return { kind: 'reverse', address: reverse, domain: zone.domain }
@@ -80,7 +80,7 @@ function endsWith(labels: readonly string[], suffix: readonly string[]): boolean
  * Parses a name in this server's zone. If the name is ambiguous, the interpretation without a namespace takes
  * precedence.
  */
-function inZone(parts: readonly string[], domain: string, zone: Zone): Lookup {
+function inZone(parts: readonly string[], domain: string, zone: DnsZone): DnsLookup {
   const plain = withoutNamespace(parts, domain, zone)
   const namespaced = withLabels(parts, domain, zone) ?? withBareNamespace(parts, domain, zone)
   if (plain === undefined) return namespaced ?? { kind: 'nothing', domain }
@@ -88,7 +88,7 @@ function inZone(parts: readonly string[], domain: string, zone: Zone): Lookup {
   return isAmbiguous ? { ...plain, otherwise: namespaced } : plain
 }
 
-function withoutNamespace(parts: readonly string[], domain: string, zone: Zone): Lookup | undefined {
+function withoutNamespace(parts: readonly string[], domain: string, zone: DnsZone): DnsLookup | undefined {
   const { rest, datacenter } = explicitDatacenter(parts)
   const split = splitKind(rest)
   if (split === undefined || (datacenter !== undefined && split.datacenter !== undefined)) return undefined
@@ -96,7 +96,7 @@ function withoutNamespace(parts: readonly string[], domain: string, zone: Zone):
 }
 
 /** Parses `….<kind>[.<namespace>.ns][.<partition>.ap][.<datacenter>.dc]`. The only partition is `default`. */
-function withLabels(parts: readonly string[], domain: string, zone: Zone): DatacenterLookup | undefined {
+function withLabels(parts: readonly string[], domain: string, zone: DnsZone): DatacenterLookup | undefined {
   let rest = parts
   const take = (label: string) => {
     const value = rest.at(-1) === label ? rest.at(-2) : undefined
@@ -113,7 +113,7 @@ function withLabels(parts: readonly string[], domain: string, zone: Zone): Datac
 }
 
 /** Parses `….<kind>.<namespace>.<datacenter>` and `….virtual.<namespace>`. */
-function withBareNamespace(parts: readonly string[], domain: string, zone: Zone): DatacenterLookup | undefined {
+function withBareNamespace(parts: readonly string[], domain: string, zone: DnsZone): DatacenterLookup | undefined {
   const [namespace, datacenter] = parts.slice(-2)
   if (namespace === 'virtual')
     return inNamespace(ofKind('virtual', parts.slice(0, -2), zone.datacenter, domain), parts.at(-1))
@@ -127,7 +127,7 @@ function withBareNamespace(parts: readonly string[], domain: string, zone: Zone)
  * Adds the namespace to the service name of a `service` or `virtual` lookup. Returns undefined for other kinds of
  * lookup and for an invalid namespace.
  */
-function inNamespace(lookup: Lookup | undefined, namespace = DEFAULT_NAMESPACE): DatacenterLookup | undefined {
+function inNamespace(lookup: DnsLookup | undefined, namespace = DEFAULT_NAMESPACE): DatacenterLookup | undefined {
   if ((lookup?.kind !== 'service' && lookup?.kind !== 'virtual') || !isNamespaceName(namespace)) return undefined
   return { ...lookup, service: qualifiedName(namespace, lookup.service) }
 }
@@ -159,7 +159,7 @@ function kindName(label: string | undefined): KindName | undefined {
   return KINDS.find((kind) => kind === label)
 }
 
-function ofKind(kind: KindName, name: readonly string[], datacenter: string, domain: string): Lookup | undefined {
+function ofKind(kind: KindName, name: readonly string[], datacenter: string, domain: string): DnsLookup | undefined {
   if (name.length === 0) return undefined
   switch (kind) {
     case 'node':
@@ -180,7 +180,7 @@ function ofKind(kind: KindName, name: readonly string[], datacenter: string, dom
   }
 }
 
-function serviceLookup(name: readonly string[], datacenter: string, domain: string): Lookup {
+function serviceLookup(name: readonly string[], datacenter: string, domain: string): DnsLookup {
   const [first = '', second = ''] = name
   if (name.length === 2 && first.startsWith('_') && second.startsWith('_')) {
     const tag = second.slice(1)
@@ -203,7 +203,7 @@ function queryName(name: readonly string[]): string {
   return isProtocolLast ? name.slice(0, -1).join('.').slice(1) : name.join('.')
 }
 
-function addressLookup(name: readonly string[], domain: string): Lookup | undefined {
+function addressLookup(name: readonly string[], domain: string): DnsLookup | undefined {
   const [hex = ''] = name
   if (name.length !== 1 || !/^(?:[0-9a-f]{8}|[0-9a-f]{32})$/.test(hex)) return undefined
   const address = bytesToIp(Buffer.from(hex, 'hex'))

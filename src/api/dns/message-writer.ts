@@ -5,23 +5,23 @@
  */
 import {
   CLASS_IN,
+  DNS_HEADER_BYTES,
+  type DnsQuestion,
   type DnsRecord,
+  type DnsRecordData,
+  type DnsReply,
+  type DnsWireName,
   type Edns,
   FLAG_AA,
   FLAG_QR,
   FLAG_RA,
   FLAG_RD,
   FLAG_TC,
-  HEADER_BYTES,
-  MAX_LABEL_BYTES,
+  MAX_DNS_LABEL_BYTES,
   OPCODE_SHIFT,
-  type Question,
   RCODE,
-  type RecordData,
-  type Reply,
+  RECORD_TYPE,
   ROOT_LABEL,
-  TYPE,
-  type WireName,
 } from './message.ts'
 
 const POINTER_FLAG_16 = 0xc000
@@ -77,19 +77,19 @@ class Writer {
 
   /** Writes the question name, which is located right after the header. */
   questionName(labels: readonly string[]): void {
-    if (this.#compress && this.#at > HEADER_BYTES) this.u16(POINTER_FLAG_16 | HEADER_BYTES)
+    if (this.#compress && this.#at > DNS_HEADER_BYTES) this.u16(POINTER_FLAG_16 | DNS_HEADER_BYTES)
     else this.#suffixes(labels)
   }
 
   /** Writes a name, compressing all or part of it if possible. */
-  name(name: WireName): void {
+  name(name: DnsWireName): void {
     const known = this.#compress ? this.#names.get(name.key) : undefined
     if (known !== undefined) this.u16(POINTER_FLAG_16 | known)
     else this.#suffixes(name.labels)
   }
 
   /** Writes a name uncompressed. Later names may still point to it. */
-  plain(name: WireName): void {
+  plain(name: DnsWireName): void {
     if (this.#at <= MAX_POINTER_OFFSET && !this.#names.has(name.key)) this.#names.set(name.key, this.#at)
     this.raw(name.wire)
   }
@@ -103,7 +103,7 @@ class Writer {
         return
       }
       if (this.#at <= MAX_POINTER_OFFSET) this.#names.set(suffix, this.#at)
-      const label = Buffer.from(labels[index] ?? '', 'latin1').subarray(0, MAX_LABEL_BYTES)
+      const label = Buffer.from(labels[index] ?? '', 'latin1').subarray(0, MAX_DNS_LABEL_BYTES)
       this.#room(1 + label.length)
       this.#bytes[this.#at++] = label.length
       this.#at += label.copy(this.#bytes, this.#at)
@@ -112,12 +112,16 @@ class Writer {
   }
 }
 
-export interface WriteOptions {
+export interface DnsEncodeOptions {
   readonly compress: boolean
 }
 
 /** Encodes a response with the query's ID and RD flag. */
-export function writeReply(question: Question, reply: Reply, options: WriteOptions = { compress: true }): Buffer {
+export function encodeDnsReply(
+  question: DnsQuestion,
+  reply: DnsReply,
+  options: DnsEncodeOptions = { compress: true },
+): Buffer {
   const writer = new Writer(options.compress)
   writer.u16(question.id)
   writer.u16(flagsOf(question, reply))
@@ -135,7 +139,7 @@ export function writeReply(question: Question, reply: Reply, options: WriteOptio
   return writer.finish()
 }
 
-function flagsOf(question: Question, reply: Reply): number {
+function flagsOf(question: DnsQuestion, reply: DnsReply): number {
   return (
     FLAG_QR |
     (question.opcode << OPCODE_SHIFT) |
@@ -147,7 +151,7 @@ function flagsOf(question: Question, reply: Reply): number {
   )
 }
 
-function writeRecord(writer: Writer, question: Question, record: DnsRecord): void {
+function writeRecord(writer: Writer, question: DnsQuestion, record: DnsRecord): void {
   if (record.name === undefined) writer.questionName(question.labels)
   else writer.name(record.name)
   writer.u16(record.type)
@@ -159,7 +163,7 @@ function writeRecord(writer: Writer, question: Question, record: DnsRecord): voi
   writer.setU16(lengthAt, writer.length - lengthAt - 2)
 }
 
-function writeData(writer: Writer, data: RecordData): void {
+function writeData(writer: Writer, data: DnsRecordData): void {
   if (data.kind === 'bytes') writer.raw(data.bytes)
   else if (data.kind === 'name') writer.name(data.name)
   else if (data.kind === 'srv') {
@@ -177,7 +181,7 @@ function writeData(writer: Writer, data: RecordData): void {
 
 function writeOpt(writer: Writer, edns: Edns, rcode: number): void {
   writer.raw(ROOT_LABEL)
-  writer.u16(TYPE.OPT)
+  writer.u16(RECORD_TYPE.OPT)
   writer.u16(edns.udpBytes)
   writer.u32(((rcode >> 4) << 24) >>> 0)
   writer.u16(edns.subnet?.length ?? 0)
@@ -185,8 +189,8 @@ function writeOpt(writer: Writer, edns: Edns, rcode: number): void {
 }
 
 /** Encodes a header-only FORMERR response to an unparsable query. */
-export function writeFormatError(message: Buffer): Buffer {
-  const out = Buffer.alloc(HEADER_BYTES)
+export function encodeFormErrReply(message: Buffer): Buffer {
+  const out = Buffer.alloc(DNS_HEADER_BYTES)
   message.copy(out, 0, 0, 2)
   const recursionDesired = (message.readUInt16BE(2) & FLAG_RD) !== 0
   out.writeUInt16BE(FLAG_QR | (recursionDesired ? FLAG_RD : 0) | RCODE.FORMERR, 2)
@@ -196,7 +200,7 @@ export function writeFormatError(message: Buffer): Buffer {
 const TXT_CHUNK_BYTES = 255
 
 /** Encodes text as TXT data, in strings of at most 255 bytes. */
-export function txtData(text: string): RecordData {
+export function encodeTxtData(text: string): DnsRecordData {
   const bytes = Buffer.from(text)
   const parts: Buffer[] = []
   for (let at = 0; at === 0 || at < bytes.length; at += TXT_CHUNK_BYTES) {

@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { parseLookup } from './lookup.ts'
-import { CLASS_IN, type DnsRecord, RCODE, readQuestion, TYPE, wireName } from './message.ts'
-import { txtData, writeReply } from './message-writer.ts'
-import { addressRecord } from './resolution.ts'
+import { parseDnsLookup } from './lookup.ts'
+import { CLASS_IN, type DnsRecord, parseDnsQuestion, RCODE, RECORD_TYPE, toDnsWireName } from './message.ts'
+import { encodeDnsReply, encodeTxtData } from './message-writer.ts'
+import { createAddressRecord } from './resolution.ts'
 
 const oracle: {
   encode(packet: object): Buffer
@@ -20,23 +20,28 @@ function query(name: string, type: string): Buffer {
   return oracle.encode({ type: 'query', id: 7, flags: 0x100, questions: [{ type, name }] })
 }
 
-test('readQuestion() parses a question encoded by dns-packet', () => {
-  const question = readQuestion(query('Web.Service.Consul', 'SRV'))
+test('parseDnsQuestion() parses a question encoded by dns-packet', () => {
+  const question = parseDnsQuestion(query('Web.Service.Consul', 'SRV'))
   assert.deepEqual(question.labels, ['Web', 'Service', 'Consul'])
-  assert.equal(question.type, TYPE.SRV)
+  assert.equal(question.type, RECORD_TYPE.SRV)
   assert.equal(question.class, CLASS_IN)
   assert.equal(question.recursionDesired, true)
   assert.equal(question.edns, undefined)
 })
 
-test('dns-packet decodes the output of writeReply(), with or without compression', () => {
-  const question = readQuestion(query('web.service.consul', 'SRV'))
-  const data = { kind: 'srv', priority: 1, weight: 2, port: 3, target: wireName('n1.node.dc1.consul') } as const
+test('dns-packet decodes the output of encodeDnsReply(), with or without compression', () => {
+  const question = parseDnsQuestion(query('web.service.consul', 'SRV'))
+  const data = { kind: 'srv', priority: 1, weight: 2, port: 3, target: toDnsWireName('n1.node.dc1.consul') } as const
   const answers: DnsRecord[] = [
-    { name: undefined, type: TYPE.SRV, ttlSeconds: 5, data },
-    addressRecord(wireName('n1.node.dc1.consul'), '10.0.0.1', 5),
-    addressRecord(wireName('n1.node.dc1.consul'), '2001:db8::1', 5),
-    { name: wireName('n1.node.dc1.consul'), type: TYPE.TXT, ttlSeconds: 5, data: txtData('k='.padEnd(300, 'v')) },
+    { name: undefined, type: RECORD_TYPE.SRV, ttlSeconds: 5, data },
+    createAddressRecord(toDnsWireName('n1.node.dc1.consul'), '10.0.0.1', 5),
+    createAddressRecord(toDnsWireName('n1.node.dc1.consul'), '2001:db8::1', 5),
+    {
+      name: toDnsWireName('n1.node.dc1.consul'),
+      type: RECORD_TYPE.TXT,
+      ttlSeconds: 5,
+      data: encodeTxtData('k='.padEnd(300, 'v')),
+    },
   ]
   const reply = {
     rcode: RCODE.NOERROR,
@@ -47,8 +52,8 @@ test('dns-packet decodes the output of writeReply(), with or without compression
     authority: [],
     additional: [],
   }
-  const small = writeReply(question, reply)
-  const large = writeReply(question, reply, { compress: false })
+  const small = encodeDnsReply(question, reply)
+  const large = encodeDnsReply(question, reply, { compress: false })
   assert.ok(small.length < large.length)
   for (const bytes of [small, large]) {
     const decoded = oracle.decode(bytes)
@@ -62,16 +67,16 @@ test('dns-packet decodes the output of writeReply(), with or without compression
 })
 
 test('a label with a dot inside stays one label', () => {
-  const question = readQuestion(query('web.service.consul', 'SRV'))
+  const question = parseDnsQuestion(query('web.service.consul', 'SRV'))
   const data = {
     kind: 'srv',
     priority: 1,
     weight: 1,
     port: 1,
-    target: wireName('host\\.with\\.dots.node.dc1.consul'),
+    target: toDnsWireName('host\\.with\\.dots.node.dc1.consul'),
   } as const
-  const answers: DnsRecord[] = [{ name: undefined, type: TYPE.SRV, ttlSeconds: 0, data }]
-  const bytes = writeReply(question, {
+  const answers: DnsRecord[] = [{ name: undefined, type: RECORD_TYPE.SRV, ttlSeconds: 0, data }]
+  const bytes = encodeDnsReply(question, {
     rcode: 0,
     authoritative: true,
     recursionAvailable: false,
@@ -83,9 +88,9 @@ test('a label with a dot inside stays one label', () => {
   assert.ok(bytes.includes(Buffer.from('\x0ehost.with.dots\x04node')))
 })
 
-test('parseLookup() distinguishes nodes, services, tags, datacenters and addresses', () => {
+test('parseDnsLookup() distinguishes nodes, services, tags, datacenters and addresses', () => {
   const zone = { domain: 'consul', altDomain: 'alt.example', datacenter: 'dc1' }
-  const of = (name: string) => parseLookup(name.split('.'), zone)
+  const of = (name: string) => parseDnsLookup(name.split('.'), zone)
   assert.deepEqual(of('foo.node.dc2.consul'), { kind: 'node', node: 'foo', datacenter: 'dc2', domain: 'consul' })
   const service = { kind: 'service', service: 'db', of: 'service', datacenter: 'dc1', domain: 'consul' }
   assert.deepEqual(of('v1.2.db.service.consul'), { ...service, tag: 'v1.2' })
@@ -105,7 +110,7 @@ test('parseLookup() distinguishes nodes, services, tags, datacenters and address
   assert.deepEqual(of('www.example.com'), { kind: 'foreign' })
 })
 
-test('parseLookup() extracts a prepared query name, also with dots or an SRV protocol label', () => {
+test('parseDnsLookup() extracts a prepared query name, also with dots or an SRV protocol label', () => {
   const zone = { domain: 'consul', altDomain: '', datacenter: 'dc1' }
   for (const [name, query] of [
     ['my.q.query.consul', 'my.q'],
@@ -115,7 +120,7 @@ test('parseLookup() extracts a prepared query name, also with dots or an SRV pro
     ['_my.query.consul', '_my'],
   ] as const) {
     const found = { kind: 'query', query, datacenter: 'dc1', domain: 'consul' }
-    assert.deepEqual(parseLookup(name.split('.'), zone), found, name)
+    assert.deepEqual(parseDnsLookup(name.split('.'), zone), found, name)
   }
 })
 
@@ -123,7 +128,7 @@ const vector: { queries: { query_hex: string; answer_hex: string }[] } = JSON.pa
   readFileSync(new URL('../../../test/vectors/dns.json', import.meta.url), 'utf8'),
 )
 
-test('readQuestion() throws only DNS_MESSAGE on corrupted and random messages', () => {
+test('parseDnsQuestion() throws only DNS_MESSAGE on corrupted and random messages', () => {
   const random = seededRandom(11)
   const samples = vector.queries.flatMap(({ query_hex, answer_hex }) => [query_hex, answer_hex.slice(0, 1000)])
   for (let run = 0; run < 20_000; run++) {
@@ -135,9 +140,9 @@ test('readQuestion() throws only DNS_MESSAGE on corrupted and random messages', 
     const cut = message.subarray(0, random.int(3) === 0 ? random.int(message.length + 1) : message.length)
     if (cut.length > 2) cut[2] = (cut[2] ?? 0) & 0x7f
     try {
-      const question = readQuestion(cut)
-      parseLookup(question.labels, { domain: 'consul', altDomain: '', datacenter: 'dc1' })
-      writeReply(question, {
+      const question = parseDnsQuestion(cut)
+      parseDnsLookup(question.labels, { domain: 'consul', altDomain: '', datacenter: 'dc1' })
+      encodeDnsReply(question, {
         rcode: 3,
         authoritative: true,
         recursionAvailable: false,

@@ -6,7 +6,7 @@
 import { bytesToIp } from '#base'
 import { apiError } from '../errors.ts'
 
-export const TYPE = {
+export const RECORD_TYPE = {
   A: 1,
   NS: 2,
   CNAME: 5,
@@ -22,14 +22,14 @@ export const TYPE = {
 export const CLASS_IN = 1
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const
 
-export const HEADER_BYTES = 12
+export const DNS_HEADER_BYTES = 12
 /** Maximum size of a UDP message without EDNS. RFC 1035 §4.2.1. */
-export const PLAIN_UDP_BYTES = 512
-export const MAX_MESSAGE_BYTES = 65_535
+export const MAX_NON_EDNS_UDP_BYTES = 512
+export const MAX_DNS_MESSAGE_BYTES = 65_535
 /** Maximum size of a query message. The question itself is at most 259 bytes. */
-export const MAX_QUERY_BYTES = 4096
-export const MAX_NAME_BYTES = 255
-export const MAX_LABEL_BYTES = 63
+export const MAX_DNS_QUERY_BYTES = 4096
+export const MAX_DNS_NAME_BYTES = 255
+export const MAX_DNS_LABEL_BYTES = 63
 export const COMPRESSION_POINTER_BITS = 0xc0
 const CLIENT_SUBNET_OPTION = 8
 export const FLAG_QR = 0x8000
@@ -47,7 +47,7 @@ export interface Edns {
   readonly subnet: Buffer | undefined
 }
 
-export interface Question {
+export interface DnsQuestion {
   readonly id: number
   readonly opcode: number
   readonly recursionDesired: boolean
@@ -62,13 +62,13 @@ export interface Question {
  * Parses a query. @throws HanseError DNS_MESSAGE if it is truncated, does not have exactly one question, or has a bad
  * name or OPT record
  */
-export function readQuestion(message: Buffer): Question {
-  if (message.length < HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
-  if (message.length > MAX_QUERY_BYTES) throw malformedDnsError(`longer than ${MAX_QUERY_BYTES} bytes`)
+export function parseDnsQuestion(message: Buffer): DnsQuestion {
+  if (message.length < DNS_HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
+  if (message.length > MAX_DNS_QUERY_BYTES) throw malformedDnsError(`longer than ${MAX_DNS_QUERY_BYTES} bytes`)
   const flags = message.readUInt16BE(2)
   if ((flags & FLAG_QR) !== 0) throw malformedDnsError('it is a response, not a query')
   if (message.readUInt16BE(4) !== 1) throw malformedDnsError('it must contain exactly one question')
-  const { labels, end } = readName(message, HEADER_BYTES)
+  const { labels, end } = readName(message, DNS_HEADER_BYTES)
   if (end + 4 > message.length) throw malformedDnsError('the question is truncated')
   return {
     id: message.readUInt16BE(0),
@@ -89,8 +89,9 @@ function readName(message: Buffer, start: number): { labels: string[]; end: numb
     const length = message[at]
     if (length === undefined) throw malformedDnsError('a name is truncated')
     if (length === 0) return { labels, end: at + 1 }
-    if (length > MAX_LABEL_BYTES) throw malformedDnsError('a name is compressed or has a label longer than 63 bytes')
-    if (at + 1 + length - start >= MAX_NAME_BYTES) throw malformedDnsError('a name is longer than 255 bytes')
+    if (length > MAX_DNS_LABEL_BYTES)
+      throw malformedDnsError('a name is compressed or has a label longer than 63 bytes')
+    if (at + 1 + length - start >= MAX_DNS_NAME_BYTES) throw malformedDnsError('a name is longer than 255 bytes')
     if (at + 1 + length > message.length) throw malformedDnsError('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length
@@ -109,7 +110,7 @@ function readEdns(message: Buffer, start: number): Edns | undefined {
     const length = message.readUInt16BE(at + 8)
     const end = at + 10 + length
     if (end > message.length) throw malformedDnsError('a record is truncated')
-    if (message.readUInt16BE(at) === TYPE.OPT && index >= others) {
+    if (message.readUInt16BE(at) === RECORD_TYPE.OPT && index >= others) {
       if (found !== undefined) throw malformedDnsError('two OPT records')
       found = {
         udpBytes: message.readUInt16BE(at + 2),
@@ -129,7 +130,7 @@ function skipName(message: Buffer, start: number): number {
     if (length === undefined) throw malformedDnsError('a name is truncated')
     if (length === 0) return at + 1
     if ((length & COMPRESSION_POINTER_BITS) === COMPRESSION_POINTER_BITS) return at + 2
-    if (length > MAX_LABEL_BYTES) throw malformedDnsError('a label is longer than 63 bytes')
+    if (length > MAX_DNS_LABEL_BYTES) throw malformedDnsError('a label is longer than 63 bytes')
     at += 1 + length
   }
 }
@@ -146,7 +147,7 @@ function subnetOf(options: Buffer): Buffer | undefined {
 }
 
 /** Returns the client-subnet address, zero-padded beyond its prefix. RFC 7871 §6: family, prefix lengths, address. */
-export function subnetAddress({ edns }: Question): string | undefined {
+export function ednsClientSubnetAddress({ edns }: DnsQuestion): string | undefined {
   const subnet = edns?.subnet
   if (subnet === undefined || subnet.length < 8) return undefined
   const address = Buffer.alloc(subnet.readUInt16BE(4) === 1 ? 4 : 16)
@@ -158,7 +159,7 @@ export function malformedDnsError(problem: string): Error {
   return apiError('DNS_MESSAGE', { problem })
 }
 
-export interface WireName {
+export interface DnsWireName {
   /** The name in lower case, for comparisons. */
   readonly key: string
   readonly labels: readonly string[]
@@ -166,7 +167,7 @@ export interface WireName {
 }
 
 /**
- * Escapes a catalog name for `wireName()`. Dots in the name are not escaped and still separate labels, because that is
+ * Escapes a catalog name for `toDnsWireName()`. Dots in the name are not escaped and still separate labels, because that is
  * how a node named `web1.example.com` is looked up.
  */
 export function escapeDnsName(name: string): string {
@@ -174,14 +175,14 @@ export function escapeDnsName(name: string): string {
 }
 
 /** Parses a name in which a backslash escapes a dot inside a label. Labels are truncated to 63 bytes. */
-export function wireName(text: string): WireName {
-  return wireNameFromLabels(labelsOf(text))
+export function toDnsWireName(text: string): DnsWireName {
+  return dnsWireNameFromLabels(labelsOf(text))
 }
 
-export function wireNameFromLabels(labels: readonly string[]): WireName {
+export function dnsWireNameFromLabels(labels: readonly string[]): DnsWireName {
   const parts: Buffer[] = []
   for (const label of labels) {
-    const bytes = Buffer.from(label, 'latin1').subarray(0, MAX_LABEL_BYTES)
+    const bytes = Buffer.from(label, 'latin1').subarray(0, MAX_DNS_LABEL_BYTES)
     parts.push(Buffer.from([bytes.length]), bytes)
   }
   return { key: labels.join('.').toLowerCase(), labels, wire: Buffer.concat([...parts, ROOT_LABEL]) }
@@ -196,27 +197,32 @@ function labelsOf(name: string): string[] {
 }
 
 /** Record data. Names are separate from raw bytes because the writer may compress them. */
-export type RecordData =
+export type DnsRecordData =
   | { readonly kind: 'bytes'; readonly bytes: Buffer }
-  | { readonly kind: 'name'; readonly name: WireName }
+  | { readonly kind: 'name'; readonly name: DnsWireName }
   | {
       readonly kind: 'srv'
       readonly priority: number
       readonly weight: number
       readonly port: number
-      readonly target: WireName
+      readonly target: DnsWireName
     }
-  | { readonly kind: 'soa'; readonly mname: WireName; readonly rname: WireName; readonly numbers: readonly number[] }
+  | {
+      readonly kind: 'soa'
+      readonly mname: DnsWireName
+      readonly rname: DnsWireName
+      readonly numbers: readonly number[]
+    }
 
 export interface DnsRecord {
   /** The owner name; undefined for the question name. */
-  readonly name: WireName | undefined
+  readonly name: DnsWireName | undefined
   readonly type: number
   readonly ttlSeconds: number
-  readonly data: RecordData
+  readonly data: DnsRecordData
 }
 
-export interface Reply {
+export interface DnsReply {
   readonly rcode: number
   readonly authoritative: boolean
   readonly recursionAvailable: boolean

@@ -11,7 +11,7 @@ import { type Clock, ManualClock, Metrics, seededRandom, silentLogger, systemClo
 import { ACLToken, NodeService, PreparedQuery, PreparedQueryRequest, RegisterRequest, ServiceQuery } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { MAX_PENDING_DNS_QUERIES, Responder } from './responder.ts'
+import { DnsResponder, MAX_PENDING_DNS_QUERIES } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 
 interface Decoded {
@@ -103,11 +103,11 @@ async function register(Node: string, Address: string, service: Partial<NodeServ
   await federation.dc1.endpoints.call(catalog.register, RegisterRequest.of({ Node, Address, Service }))
 }
 
-function responder(settings: Partial<DnsSettings> = {}, clock: Clock = systemClock): Responder {
+function responder(settings: Partial<DnsSettings> = {}, clock: Clock = systemClock): DnsResponder {
   const base = { clock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
   const recursors = [first.address, second.address]
   const own = { ...DEFAULT_DNS_SETTINGS, recursors, recursorTimeoutMs: 10_000, serviceTtlSeconds: { '*': 9 } }
-  return new Responder({ ...base, endpoints: federation.dc1.endpoints }, { ...own, ...settings })
+  return new DnsResponder({ ...base, endpoints: federation.dc1.endpoints }, { ...own, ...settings })
 }
 
 async function ask(name: string, type = 'A', by = responder()): Promise<Packet> {
@@ -239,7 +239,7 @@ test('reverse lookups of unknown addresses reach the recursors when the DNS toke
   await guarded.dc1.state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: token, SecretID: token })))
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
   const settings = { ...DEFAULT_DNS_SETTINGS, recursors: [first.address], recursorTimeoutMs: 10_000 }
-  const secondary = new Responder({ ...base, endpoints: guarded.dc2.endpoints }, settings)
+  const secondary = new DnsResponder({ ...base, endpoints: guarded.dc2.endpoints }, settings)
   const question = other.encode({ id: 1, flags: 0x100, questions: [{ type: 'PTR', name: '1.2.0.192.in-addr.arpa' }] })
   await secondary.respond(question, 'udp', '', token)
   guarded.fail('dc1', 'unreachable')

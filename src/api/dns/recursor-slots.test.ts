@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_RECURSOR_QUERIES, RecursorSlots } from './recursor-slots.ts'
+import { MAX_RECURSOR_QUERIES, RecursorQueryLimiter } from './recursor-slots.ts'
 
 /** Questions that never get an answer. Each is recorded when it loses its slot. */
 class Questions {
-  readonly places = new RecursorSlots()
+  readonly places = new RecursorQueryLimiter()
   readonly lost: string[] = []
 
   ask(address: string, name: string): void {
@@ -43,7 +43,7 @@ test('an unresponsive domain loses slots first, whichever clients query it', () 
 })
 
 test('a slot is released when its question succeeds or fails', async () => {
-  const places = new RecursorSlots()
+  const places = new RecursorQueryLimiter()
   const client = { address: '10.0.0.1', labels: ['www', 'example'] }
   assert.equal(await places.withSlot(client, async () => 5), 5)
   await assert.rejects(places.withSlot(client, () => Promise.reject(new Error('x'))))

@@ -5,7 +5,7 @@
  * are unresponsive, and one client may query many different domains. At the limit, the oldest query of the client or
  * domain with the most queries is aborted.
  */
-import { clientNetworkKey, FairSlots } from '#base'
+import { clientNetworkKey, FairEvictionSet } from '#base'
 
 /** Maximum queries in flight to recursors. */
 export const MAX_RECURSOR_QUERIES = 512
@@ -18,16 +18,16 @@ interface PendingQuery {
   readonly lost: AbortController
 }
 
-export interface RecursorClient {
+export interface RecursorQuerySource {
   readonly address: string
   readonly labels: readonly string[]
   /** Aborted when the answer is no longer needed. */
   readonly signal?: AbortSignal
 }
 
-export class RecursorSlots {
-  readonly #byClient = new FairSlots<PendingQuery>(Number.POSITIVE_INFINITY)
-  readonly #byDomain = new FairSlots<PendingQuery>(Number.POSITIVE_INFINITY)
+export class RecursorQueryLimiter {
+  readonly #byClient = new FairEvictionSet<PendingQuery>(Number.POSITIVE_INFINITY)
+  readonly #byDomain = new FairEvictionSet<PendingQuery>(Number.POSITIVE_INFINITY)
 
   get taken(): number {
     return this.#byClient.taken
@@ -37,7 +37,10 @@ export class RecursorSlots {
    * Runs `work` in a slot. @param work - its signal is aborted when the slot is evicted or the answer is no longer
    * needed
    */
-  async withSlot<T>({ address, labels, signal }: RecursorClient, work: (lost: AbortSignal) => Promise<T>): Promise<T> {
+  async withSlot<T>(
+    { address, labels, signal }: RecursorQuerySource,
+    work: (lost: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     const domain = labels.slice(-DOMAIN_LABELS).join('.').toLowerCase()
     const slot = { client: clientNetworkKey(address), domain, lost: new AbortController() }
     this.#byClient.acquire(slot.client, slot)

@@ -7,9 +7,9 @@
 import { connect } from 'node:net'
 import { type Clock, type HostPort, parseHostPort, type Random, shuffled } from '#base'
 import { udpRequest } from '#net'
-import type { Transport } from './fit.ts'
-import { HEADER_BYTES, MAX_MESSAGE_BYTES, RCODE } from './message.ts'
-import { type RecursorClient, RecursorSlots } from './recursor-slots.ts'
+import type { DnsTransport } from './encode-answer.ts'
+import { DNS_HEADER_BYTES, MAX_DNS_MESSAGE_BYTES, RCODE } from './message.ts'
+import { RecursorQueryLimiter, type RecursorQuerySource } from './recursor-slots.ts'
 import type { DnsSettings } from './settings.ts'
 
 const DNS_PORT = 53
@@ -23,7 +23,7 @@ export type RecursorSettings = Pick<DnsSettings, 'recursors' | 'recursorTimeoutM
 export class Recursor {
   readonly #clock: Clock
   readonly #random: Random
-  readonly #slots = new RecursorSlots()
+  readonly #slots = new RecursorQueryLimiter()
   /** Unresponsive recursors, each with the time at which it was marked as slow. */
   readonly #slow = new Map<string, number>()
 
@@ -38,8 +38,8 @@ export class Recursor {
    */
   query(
     message: Buffer,
-    transport: Transport,
-    client: RecursorClient,
+    transport: DnsTransport,
+    client: RecursorQuerySource,
     settings: RecursorSettings,
   ): Promise<Buffer | undefined> {
     const { recursors, recursorStrategy, recursorTimeoutMs } = settings
@@ -100,7 +100,7 @@ export class Recursor {
 
   async #queryRecursor(
     message: Buffer,
-    transport: Transport,
+    transport: DnsTransport,
     server: string,
     { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<Buffer | undefined> {
@@ -136,7 +136,7 @@ function isGood(answer: Buffer): boolean {
 
 function matches(answer: Buffer, question: Buffer): boolean {
   return (
-    answer.length >= HEADER_BYTES && answer.readUInt16BE(0) === question.readUInt16BE(0) && (answer[2] ?? 0) >= 0x80
+    answer.length >= DNS_HEADER_BYTES && answer.readUInt16BE(0) === question.readUInt16BE(0) && (answer[2] ?? 0) >= 0x80
   )
 }
 
@@ -159,7 +159,7 @@ function exchangeOverTcp(question: Buffer, { host, port }: HostPort, signal: Abo
     socket.on('end', giveUp)
     socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk])
-      if (received.length > MAX_MESSAGE_BYTES + 2) finish(undefined)
+      if (received.length > MAX_DNS_MESSAGE_BYTES + 2) finish(undefined)
       else if (received.length >= 2 && received.length >= 2 + received.readUInt16BE(0)) {
         const answer = received.subarray(2, 2 + received.readUInt16BE(0))
         finish(matches(answer, question) ? Buffer.from(answer) : undefined)

@@ -1,25 +1,25 @@
 /**
- * A DNS answer before truncation: groups of records (`AnswerGroup`) that can be shuffled and dropped, plus the records common
+ * A DNS answer before truncation: groups of records (`DnsAnswerGroup`) that can be shuffled and dropped, plus the records common
  * to all groups.
  */
 import { ipToBytes } from '#base'
-import type { Validity } from '#cache'
-import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName } from './message.ts'
+import type { CacheValidity } from '#cache'
+import { type DnsRecord, type DnsRecordData, type DnsWireName, RCODE, RECORD_TYPE, toDnsWireName } from './message.ts'
 
 /**
  * A group of records that are shuffled and dropped together: one answer record and its additional records (`extra`).
  * When space is short, the additional records are dropped first.
  */
-export interface AnswerGroup {
+export interface DnsAnswerGroup {
   readonly answer: DnsRecord
   readonly essential: readonly DnsRecord[]
   readonly extra: readonly DnsRecord[]
 }
 
-export interface Resolution {
+export interface DnsLookupResult {
   readonly rcode: number
   readonly authoritative: boolean
-  readonly units: readonly AnswerGroup[]
+  readonly units: readonly DnsAnswerGroup[]
   readonly authority: readonly DnsRecord[]
   /** The additional records that do not belong to any one answer record. */
   readonly additional: readonly DnsRecord[]
@@ -37,10 +37,10 @@ export interface Resolution {
    * The validity of the query results that this answer was built from. The answer can be cached until one of those
    * results is invalidated. Undefined if the answer must not be cached.
    */
-  readonly sources: readonly Validity[] | undefined
+  readonly sources: readonly CacheValidity[] | undefined
 }
 
-const EMPTY: Resolution = {
+const EMPTY: DnsLookupResult = {
   rcode: RCODE.NOERROR,
   authoritative: true,
   units: [],
@@ -50,37 +50,40 @@ const EMPTY: Resolution = {
   sources: [],
 }
 
-export function createResolution(given: Partial<Resolution>): Resolution {
+export function createDnsLookupResult(given: Partial<DnsLookupResult>): DnsLookupResult {
   return { ...EMPTY, ...given }
 }
 
 /** Sentinel result of an asynchronous lookup that must be forwarded to the recursors. */
-export const FORWARD_TO_RECURSORS = createResolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
+export const FORWARD_TO_RECURSORS = createDnsLookupResult({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
-export function toAnswerGroup(answer: DnsRecord): AnswerGroup {
+export function toAnswerGroup(answer: DnsRecord): DnsAnswerGroup {
   return { answer, essential: [], extra: [] }
 }
 
 export function createDnsRecord(
-  name: WireName | undefined,
+  name: DnsWireName | undefined,
   type: number,
   ttlSeconds: number,
-  data: RecordData,
+  data: DnsRecordData,
 ): DnsRecord {
   return { name, type, ttlSeconds, data }
 }
 
 /** Builds an A or AAAA record for an IP address, or a CNAME record for a host name. */
-export function addressRecord(name: WireName | undefined, address: string, ttlSeconds: number): DnsRecord {
+export function createAddressRecord(name: DnsWireName | undefined, address: string, ttlSeconds: number): DnsRecord {
   const bytes = ipToBytes(address)
   if (bytes === undefined)
-    return createDnsRecord(name, TYPE.CNAME, ttlSeconds, { kind: 'name', name: wireName(address) })
-  return createDnsRecord(name, bytes.length === 4 ? TYPE.A : TYPE.AAAA, ttlSeconds, { kind: 'bytes', bytes })
+    return createDnsRecord(name, RECORD_TYPE.CNAME, ttlSeconds, { kind: 'name', name: toDnsWireName(address) })
+  return createDnsRecord(name, bytes.length === 4 ? RECORD_TYPE.A : RECORD_TYPE.AAAA, ttlSeconds, {
+    kind: 'bytes',
+    bytes,
+  })
 }
 
 /**
  * Returns whether an address or CNAME record of type `recordType` answers a question of `type`. A CNAME answers all types.
  */
 export function matchesQueryType(type: number, recordType: number): boolean {
-  return recordType === type || recordType === TYPE.CNAME || type === TYPE.ANY || type === TYPE.TXT
+  return recordType === type || recordType === RECORD_TYPE.CNAME || type === RECORD_TYPE.ANY || type === RECORD_TYPE.TXT
 }

@@ -6,8 +6,8 @@
  */
 
 import { aclError } from '#acl'
-import { type Clock, codeOf, type ErrorCode, ipToBytes, type Logger, messageOf, parseDuration } from '#base'
-import type { Validity } from '#cache'
+import { type Clock, type ErrorCode, errorCodeOf, errorMessageOf, ipToBytes, type Logger, parseDuration } from '#base'
+import type { CacheValidity } from '#cache'
 import {
   type CheckServiceNode,
   DatacentersRequest,
@@ -22,36 +22,36 @@ import {
 } from '#codec'
 import {
   catalog,
-  type Endpoints,
   type endpointError,
   health,
   internal,
   preparedQuery,
   type ReadOperation,
+  type RpcEndpoints,
 } from '#endpoints'
 import type { netError } from '#net'
-import { instanceWithWanAddress, nodeWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
-import { CLUSTER_SET_TTL_SECONDS, type ClusterSetLookup, clusterSetAnswer } from './cluster-set.ts'
+import { instanceWithWanAddress, nodeWithWanAddress, shouldTranslateWanAddresses } from '../wan-addresses.ts'
+import { answerClusterSetQuery, CLUSTER_SET_TTL_SECONDS, type ClusterSetLookup } from './cluster-set.ts'
 import type { DnsQueryContext } from './host-names.ts'
-import type { Lookup } from './lookup.ts'
+import type { DnsLookup } from './lookup.ts'
 import {
+  type DnsQuestion,
   type DnsRecord,
+  type DnsWireName,
+  ednsClientSubnetAddress,
   escapeDnsName,
-  type Question,
   RCODE,
-  subnetAddress,
-  TYPE,
-  type WireName,
-  wireName,
+  RECORD_TYPE,
+  toDnsWireName,
 } from './message.ts'
-import { txtData } from './message-writer.ts'
+import { encodeTxtData } from './message-writer.ts'
 import {
-  type AnswerGroup,
-  addressRecord,
+  createAddressRecord,
+  createDnsLookupResult,
   createDnsRecord,
-  createResolution,
+  type DnsAnswerGroup,
+  type DnsLookupResult,
   matchesQueryType,
-  type Resolution,
   toAnswerGroup,
 } from './resolution.ts'
 import { ReverseDnsIndex } from './reverse.ts'
@@ -70,8 +70,8 @@ const UNKNOWN_TOKEN_REMEDY =
 const MS_PER_S = 1000
 const NS_PER_S = 1e9
 
-export interface ResolverOptions {
-  readonly endpoints: Endpoints
+export interface DnsResolverOptions {
+  readonly endpoints: RpcEndpoints
   readonly clock: Clock
   readonly log: Logger
   /** The node that `_agent` refers to in prepared queries. */
@@ -86,15 +86,15 @@ const NXDOMAIN_ERROR_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof netEr
   'REMOTE_NOT_FOUND',
 ])
 
-type Reading<R> = { readonly reply: R; readonly source: Validity | undefined }
+type Reading<R> = { readonly reply: R; readonly source: CacheValidity | undefined }
 
-export class Resolver {
+export class DnsResolver {
   readonly settings: DnsSettings
-  readonly #options: ResolverOptions
+  readonly #options: DnsResolverOptions
   #servesClusterSet = false
   readonly #reverse: ReverseDnsIndex
 
-  constructor(options: ResolverOptions, settings: DnsSettings) {
+  constructor(options: DnsResolverOptions, settings: DnsSettings) {
     this.settings = settings
     this.#options = options
     this.#reverse = new ReverseDnsIndex(options.endpoints.datacenter)
@@ -106,10 +106,10 @@ export class Resolver {
    * @param queryContext - the client's address, its token and the abort signal
    */
   resolve(
-    question: Question,
-    lookup: Exclude<Lookup, { kind: 'foreign' }>,
+    question: DnsQuestion,
+    lookup: Exclude<DnsLookup, { kind: 'foreign' }>,
     queryContext: DnsQueryContext,
-  ): Resolution | Promise<Resolution> {
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     if ('otherwise' in lookup) return this.#resolveAmbiguous(question, lookup, queryContext)
     try {
       const found = this.#resolve(question, lookup, queryContext)
@@ -126,10 +126,10 @@ export class Resolver {
    * invalidate the cache.
    */
   async #resolveAmbiguous(
-    question: Question,
-    { otherwise, ...plain }: Extract<Lookup, { datacenter: string }>,
+    question: DnsQuestion,
+    { otherwise, ...plain }: Extract<DnsLookup, { datacenter: string }>,
     queryContext: DnsQueryContext,
-  ): Promise<Resolution> {
+  ): Promise<DnsLookupResult> {
     let found = await this.resolve(question, plain, queryContext)
     if (found.units.length === 0 && otherwise !== undefined) {
       try {
@@ -146,15 +146,16 @@ export class Resolver {
   }
 
   #resolve(
-    question: Question,
-    lookup: Exclude<Lookup, { kind: 'foreign' }>,
+    question: DnsQuestion,
+    lookup: Exclude<DnsLookup, { kind: 'foreign' }>,
     queryContext: DnsQueryContext,
-  ): Resolution | Promise<Resolution> {
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     const { domain } = lookup
     if (lookup.kind === 'clusterset') return this.#clusterSet(question.type, lookup, queryContext)
-    if (question.type === TYPE.AXFR) return createResolution({ rcode: RCODE.NOTIMP })
+    if (question.type === RECORD_TYPE.AXFR) return createDnsLookupResult({ rcode: RCODE.NOTIMP })
     if (lookup.kind === 'reverse') return this.#pointer(lookup.address, domain, queryContext)
-    if (question.type === TYPE.SOA || question.type === TYPE.NS) return this.#zone(question.type, domain, queryContext)
+    if (question.type === RECORD_TYPE.SOA || question.type === RECORD_TYPE.NS)
+      return this.#zone(question.type, domain, queryContext)
     if (lookup.kind === 'nothing') return this.#nameError(domain, [])
     if (lookup.kind === 'address') return this.#address(question.type, lookup.address)
     if (lookup.kind === 'node') return this.#node(question.type, lookup, queryContext)
@@ -168,8 +169,8 @@ export class Resolver {
     operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>,
     what: A & QueryOptions & { readonly Datacenter: string },
     { token: Token, signal: ended }: DnsQueryContext,
-    use: (reading: Reading<R & QueryMeta>) => Resolution,
-  ): Resolution | Promise<Resolution> {
+    use: (reading: Reading<R & QueryMeta>) => DnsLookupResult,
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     const { endpoints } = this.#options
     const args = { ...what, Token }
     if (args.Datacenter === endpoints.datacenter) {
@@ -187,42 +188,43 @@ export class Resolver {
     return run(AbortSignal.any([limit.signal, ended])).finally(() => timer.cancel())
   }
 
-  #failure(thrown: unknown, domain: string): Resolution {
-    if (NXDOMAIN_ERROR_CODES.has(codeOf(thrown) ?? '')) return { ...this.#nameError(domain, []), sources: undefined }
+  #failure(thrown: unknown, domain: string): DnsLookupResult {
+    if (NXDOMAIN_ERROR_CODES.has(errorCodeOf(thrown) ?? ''))
+      return { ...this.#nameError(domain, []), sources: undefined }
     const remedy = aclError.is(thrown, 'ACL_NOT_FOUND') ? UNKNOWN_TOKEN_REMEDY : undefined
-    this.#options.log.warn('DNS lookup failed', { error: messageOf(thrown), remedy })
-    return createResolution({ rcode: RCODE.SERVFAIL, sources: undefined })
+    this.#options.log.warn('DNS lookup failed', { error: errorMessageOf(thrown), remedy })
+    return createDnsLookupResult({ rcode: RCODE.SERVFAIL, sources: undefined })
   }
 
   #soa(domain: string, minTtlSeconds = this.settings.soa.minTtlSeconds): DnsRecord {
     const { refreshSeconds, retrySeconds, expireSeconds } = this.settings.soa
     const serial = Math.floor(this.#options.clock.wallMs() / MS_PER_S)
     const numbers = [serial, refreshSeconds, retrySeconds, expireSeconds, minTtlSeconds]
-    const [mname, rname] = [wireName(`ns.${domain}`), wireName(`hostmaster.${domain}`)]
+    const [mname, rname] = [toDnsWireName(`ns.${domain}`), toDnsWireName(`hostmaster.${domain}`)]
     const data = { kind: 'soa', mname, rname, numbers } as const
-    return createDnsRecord(wireName(domain), TYPE.SOA, minTtlSeconds, data)
+    return createDnsRecord(toDnsWireName(domain), RECORD_TYPE.SOA, minTtlSeconds, data)
   }
 
-  #nameError(domain: string, sources: Resolution['sources']): Resolution {
-    return createResolution({ rcode: RCODE.NXDOMAIN, authority: [this.#soa(domain)], sources })
+  #nameError(domain: string, sources: DnsLookupResult['sources']): DnsLookupResult {
+    return createDnsLookupResult({ rcode: RCODE.NXDOMAIN, authority: [this.#soa(domain)], sources })
   }
 
-  #address(type: number, address: string): Resolution {
-    const found = addressRecord(undefined, address, this.settings.nodeTtlSeconds)
+  #address(type: number, address: string): DnsLookupResult {
+    const found = createAddressRecord(undefined, address, this.settings.nodeTtlSeconds)
     return matchesQueryType(type, found.type)
-      ? createResolution({ units: [toAnswerGroup(found)] })
-      : createResolution({ additional: [found] })
+      ? createDnsLookupResult({ units: [toAnswerGroup(found)] })
+      : createDnsLookupResult({ additional: [found] })
   }
 
-  #pointer(address: string, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
+  #pointer(address: string, domain: string, queryContext: DnsQueryContext): DnsLookupResult | Promise<DnsLookupResult> {
     const args = DCSpecificRequest.of({ Datacenter: this.#options.endpoints.datacenter, AllowStale: true })
     return this.#read(internal.nodeDump, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const name = this.#reverse.nameOf(address, reply)
       if (name === undefined) return this.#nameError(domain, sources)
-      const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
-      return createResolution({
-        units: [toAnswerGroup(createDnsRecord(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))],
+      const data = { kind: 'name', name: toDnsWireName(`${name}.${domain}`) } as const
+      return createDnsLookupResult({
+        units: [toAnswerGroup(createDnsRecord(undefined, RECORD_TYPE.PTR, this.settings.nodeTtlSeconds, data))],
         sources,
       })
     })
@@ -230,39 +232,40 @@ export class Resolver {
 
   #node(
     type: number,
-    { node, datacenter, domain }: Extract<Lookup, { kind: 'node' }>,
+    { node, datacenter, domain }: Extract<DnsLookup, { kind: 'node' }>,
     queryContext: DnsQueryContext,
-  ): Resolution | Promise<Resolution> {
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     const args = NodeSpecificRequest.of({ Datacenter: datacenter, Node: node, AllowStale: true })
     return this.#read(catalog.nodeServices, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
-      const found = known && translatesWanAddresses(this.#options, datacenter) ? nodeWithWanAddress(known) : known
+      const found = known && shouldTranslateWanAddresses(this.#options, datacenter) ? nodeWithWanAddress(known) : known
       // The catalog operation also finds nodes by ID, but DNS matches only names.
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
-      const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
-      if (type === TYPE.TXT) return createResolution({ units: texts.map(toAnswerGroup), sources })
-      if (type === TYPE.ANY) return createResolution({ units: [address, ...texts].map(toAnswerGroup), sources })
-      const isAddress = type === TYPE.A || type === TYPE.AAAA || type === TYPE.CNAME
-      if (!isAddress || !matchesQueryType(type, address.type)) return createResolution({ sources })
+      const address = createAddressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
+      if (type === RECORD_TYPE.TXT) return createDnsLookupResult({ units: texts.map(toAnswerGroup), sources })
+      if (type === RECORD_TYPE.ANY)
+        return createDnsLookupResult({ units: [address, ...texts].map(toAnswerGroup), sources })
+      const isAddress = type === RECORD_TYPE.A || type === RECORD_TYPE.AAAA || type === RECORD_TYPE.CNAME
+      if (!isAddress || !matchesQueryType(type, address.type)) return createDnsLookupResult({ sources })
       const extra = this.settings.enableAdditionalNodeMetaTxt ? texts : []
-      return createResolution({ units: [{ answer: address, essential: [], extra }], sources })
+      return createDnsLookupResult({ units: [{ answer: address, essential: [], extra }], sources })
     })
   }
 
-  #metaTexts(node: Node, name: WireName | undefined): DnsRecord[] {
+  #metaTexts(node: Node, name: DnsWireName | undefined): DnsRecord[] {
     return Object.entries(node.Meta ?? {}).map(([key, value]) => {
       const text = key.toLowerCase().startsWith(RAW_META_PREFIX) ? value : `${key}=${value}`
-      return createDnsRecord(name, TYPE.TXT, this.settings.nodeTtlSeconds, txtData(text))
+      return createDnsRecord(name, RECORD_TYPE.TXT, this.settings.nodeTtlSeconds, encodeTxtData(text))
     })
   }
 
   #service(
-    question: Question,
-    lookup: Extract<Lookup, { kind: 'service' }>,
+    question: DnsQuestion,
+    lookup: Extract<DnsLookup, { kind: 'service' }>,
     queryContext: DnsQueryContext,
-  ): Resolution | Promise<Resolution> {
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     const { datacenter, domain, service, of, tag } = lookup
     const args = ServiceSpecificRequest.of({
       Datacenter: datacenter,
@@ -280,17 +283,17 @@ export class Resolver {
   }
 
   #instances(
-    { type, labels }: Question,
+    { type, labels }: DnsQuestion,
     instances: readonly CheckServiceNode[],
     { datacenter, domain, ttl }: { datacenter: string; domain: string; ttl: number },
-  ): Resolution {
+  ): DnsLookupResult {
     if (instances.length === 0) return this.#nameError(domain, [])
-    const translated = translatesWanAddresses(this.#options, datacenter)
+    const translated = shouldTranslateWanAddresses(this.#options, datacenter)
       ? instances.map(instanceWithWanAddress)
       : instances
     const shown = translated.map((each) => withoutSelfReference(each, labels))
-    const units = type === TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
-    return createResolution({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
+    const units = type === RECORD_TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
+    return createDnsLookupResult({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
   }
 
   /**
@@ -298,17 +301,17 @@ export class Resolver {
    * datacenter.
    */
   #query(
-    question: Question,
-    { query, datacenter, domain }: Extract<Lookup, { kind: 'query' }>,
+    question: DnsQuestion,
+    { query, datacenter, domain }: Extract<DnsLookup, { kind: 'query' }>,
     queryContext: DnsQueryContext,
-  ): Promise<Resolution> {
+  ): Promise<DnsLookupResult> {
     const { endpoints } = this.#options
     const args = PreparedQueryExecuteRequest.of({
       Datacenter: datacenter,
       QueryIDOrName: query,
       Token: queryContext.token,
       AllowStale: true,
-      Source: QuerySource.of({ Datacenter: datacenter, Ip: subnetAddress(question) ?? queryContext.address }),
+      Source: QuerySource.of({ Datacenter: datacenter, Ip: ednsClientSubnetAddress(question) ?? queryContext.address }),
       Agent: QuerySource.of({ Datacenter: endpoints.datacenter, Node: this.#options.agentNode ?? '' }),
     })
     return this.#withTimeout(queryContext.signal, async (signal) => {
@@ -326,16 +329,16 @@ export class Resolver {
    */
   async #virtual(
     type: number,
-    lookup: Extract<Lookup, { kind: 'virtual' }>,
+    lookup: Extract<DnsLookup, { kind: 'virtual' }>,
     { token, signal: ended }: DnsQueryContext,
-  ): Promise<Resolution> {
-    if (type !== TYPE.AAAA && !matchesQueryType(type, TYPE.A))
-      return createResolution({ authority: [this.#soa(lookup.domain)] })
+  ): Promise<DnsLookupResult> {
+    if (type !== RECORD_TYPE.AAAA && !matchesQueryType(type, RECORD_TYPE.A))
+      return createDnsLookupResult({ authority: [this.#soa(lookup.domain)] })
     const address = await this.#withTimeout(ended, (signal) =>
       resolveVirtualIp(this.#options.endpoints, lookup, { token, signal }),
     )
-    const units = address === '' ? [] : [toAnswerGroup(addressRecord(undefined, address, 0))]
-    return createResolution({ units, sources: undefined })
+    const units = address === '' ? [] : [toAnswerGroup(createAddressRecord(undefined, address, 0))]
+    return createDnsLookupResult({ units, sources: undefined })
   }
 
   /**
@@ -349,14 +352,18 @@ export class Resolver {
   /**
    * Resolves a name in `clusterset.local`. Returns REFUSED if Multi-Cluster Services is disabled in this datacenter.
    */
-  #clusterSet(type: number, lookup: ClusterSetLookup, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
+  #clusterSet(
+    type: number,
+    lookup: ClusterSetLookup,
+    queryContext: DnsQueryContext,
+  ): DnsLookupResult | Promise<DnsLookupResult> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: lookup.service, AllowStale: true })
     return this.#read(catalog.getServiceImport, args, queryContext, ({ reply, source }) => {
       this.#servesClusterSet = reply.Enabled
-      if (!reply.Enabled) return createResolution({ rcode: RCODE.REFUSED, sources: undefined })
+      if (!reply.Enabled) return createDnsLookupResult({ rcode: RCODE.REFUSED, sources: undefined })
       const soa = this.#soa(lookup.domain, CLUSTER_SET_TTL_SECONDS)
-      return { ...clusterSetAnswer(type, lookup, reply.Import, soa), sources: source && [source] }
+      return { ...answerClusterSetQuery(type, lookup, reply.Import, soa), sources: source && [source] }
     })
   }
 
@@ -365,30 +372,30 @@ export class Resolver {
     return (Checks ?? []).every(({ Status }) => Status === 'passing' || (Status === 'warning' && !onlyPassing))
   }
 
-  #targets(instances: readonly CheckServiceNode[], datacenter: string, domain: string, ttl: number): AnswerGroup[] {
-    const units: AnswerGroup[] = []
+  #targets(instances: readonly CheckServiceNode[], datacenter: string, domain: string, ttl: number): DnsAnswerGroup[] {
+    const units: DnsAnswerGroup[] = []
     for (const { Node, Service, Checks } of instances) {
       if (Node === null || Service === null) continue
       const own = Service.Address
       // An SRV target must not be an alias (RFC 2782), so a service or node address that is a host name is used as the
       // target itself.
       const isName = ipToBytes(own || Node.Address) === undefined
-      const target = wireName(
+      const target = toDnsWireName(
         targetName(own || (isName ? Node.Address : ''), isName, Node.Node, `${datacenter}.${domain}`),
       )
       const hasWarning = (Checks ?? []).some(({ Status }) => Status === 'warning')
       const weight = Math.min(MAX_WEIGHT, (hasWarning ? Service.Weights?.Warning : Service.Weights?.Passing) ?? 1)
       const data = { kind: 'srv', priority: 1, weight, port: Service.Port, target } as const
-      const essential = isName ? [] : [addressRecord(target, own || Node.Address, ttl)]
+      const essential = isName ? [] : [createAddressRecord(target, own || Node.Address, ttl)]
       const showsMeta = own === '' && !isName && this.settings.enableAdditionalNodeMetaTxt
       const extra = showsMeta ? this.#metaTexts(Node, target) : []
-      units.push({ answer: createDnsRecord(undefined, TYPE.SRV, ttl, data), essential, extra })
+      units.push({ answer: createDnsRecord(undefined, RECORD_TYPE.SRV, ttl, data), essential, extra })
     }
     return units
   }
 
   /** Answers SOA and NS queries for any name in the zone. */
-  #zone(type: number, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
+  #zone(type: number, domain: string, queryContext: DnsQueryContext): DnsLookupResult | Promise<DnsLookupResult> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: SERVER_SERVICE, AllowStale: true })
     return this.#read(health.serviceNodes, args, queryContext, ({ reply, source }) => {
@@ -396,13 +403,16 @@ export class Resolver {
       const ttl = this.settings.nodeTtlSeconds
       const named = servers.map((node) => ({
         node,
-        name: wireName(`${escapeDnsName(node.Node)}.node.${datacenter}.${domain}`),
+        name: toDnsWireName(`${escapeDnsName(node.Node)}.node.${datacenter}.${domain}`),
       }))
-      const names = named.map(({ name }) => createDnsRecord(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
-      const additional = named.map(({ node, name }) => addressRecord(name, node.Address, ttl))
+      const names = named.map(({ name }) =>
+        createDnsRecord(toDnsWireName(domain), RECORD_TYPE.NS, ttl, { kind: 'name', name }),
+      )
+      const additional = named.map(({ node, name }) => createAddressRecord(name, node.Address, ttl))
       const sources = source && [source]
-      if (type === TYPE.NS) return createResolution({ units: names.map(toAnswerGroup), additional, sources })
-      return createResolution({ units: [toAnswerGroup(this.#soa(domain))], authority: names, additional, sources })
+      if (type === RECORD_TYPE.NS)
+        return createDnsLookupResult({ units: names.map(toAnswerGroup), additional, sources })
+      return createDnsLookupResult({ units: [toAnswerGroup(this.#soa(domain))], authority: names, additional, sources })
     })
   }
 }
@@ -415,20 +425,24 @@ function hasTag({ Service }: CheckServiceNode, tag: string): boolean {
 /** If an instance's address is the queried DNS name itself, replaces that address with the node's address. */
 function withoutSelfReference(instance: CheckServiceNode, labels: readonly string[]): CheckServiceNode {
   const { Service } = instance
-  if (Service === null || Service.Address === '' || wireName(Service.Address).key !== labels.join('.').toLowerCase()) {
+  if (
+    Service === null ||
+    Service.Address === '' ||
+    toDnsWireName(Service.Address).key !== labels.join('.').toLowerCase()
+  ) {
     return instance
   }
   return { ...instance, Service: { ...Service, Address: '' } }
 }
 
-function addresses(instances: readonly CheckServiceNode[], type: number, ttl: number): AnswerGroup[] {
+function addresses(instances: readonly CheckServiceNode[], type: number, ttl: number): DnsAnswerGroup[] {
   const seen = new Set<string>()
-  const units: AnswerGroup[] = []
+  const units: DnsAnswerGroup[] = []
   for (const { Node, Service } of instances) {
     const address = Service?.Address || Node?.Address || ''
     if (address === '' || seen.has(address)) continue
     seen.add(address)
-    const found = addressRecord(undefined, address, ttl)
+    const found = createAddressRecord(undefined, address, ttl)
     if (matchesQueryType(type, found.type)) units.push(toAnswerGroup(found))
   }
   return units

@@ -4,22 +4,29 @@
 import {
   type Clock,
   clientNetworkKey,
-  FairSlots,
+  FairEvictionSet,
   type Logger,
   type Metrics,
   type Random,
   type SampleSeries,
 } from '#base'
-import { CacheAdmissionFilter, DnsCache, MAX_DNS_KEY_BYTES, type ShareableDnsEntry } from '#cache'
-import type { Endpoints } from '#endpoints'
-import { encodeWithinSizeLimit, type Transport } from './fit.ts'
+import { CacheAdmissionFilter, DnsCache, MAX_DNS_CACHE_KEY_BYTES, type WorkerCacheableDnsEntry } from '#cache'
+import type { RpcEndpoints } from '#endpoints'
+import { type DnsTransport, encodeWithinSizeLimit } from './encode-answer.ts'
 import { CnameResolver, type DnsQueryContext, MAX_CNAME_CHAIN_LENGTH } from './host-names.ts'
-import { parseLookup } from './lookup.ts'
-import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
-import { writeFormatError } from './message-writer.ts'
+import { parseDnsLookup } from './lookup.ts'
+import {
+  CLASS_IN,
+  DNS_HEADER_BYTES,
+  type DnsQuestion,
+  MAX_DNS_QUERY_BYTES,
+  parseDnsQuestion,
+  RCODE,
+} from './message.ts'
+import { encodeFormErrReply } from './message-writer.ts'
 import { Recursor } from './recursor.ts'
-import { createResolution, FORWARD_TO_RECURSORS, type Resolution } from './resolution.ts'
-import { Resolver } from './resolver.ts'
+import { createDnsLookupResult, type DnsLookupResult, FORWARD_TO_RECURSORS } from './resolution.ts'
+import { DnsResolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
 /**
@@ -30,8 +37,8 @@ export const MAX_PENDING_DNS_QUERIES = 1024
 const QR_BIT = 0x80
 const ARCOUNT_OFFSET = 10
 
-export interface ResponderOptions {
-  readonly endpoints: Endpoints
+export interface DnsResponderOptions {
+  readonly endpoints: RpcEndpoints
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -46,7 +53,7 @@ export interface ResponderOptions {
 
 interface Received {
   readonly message: Buffer
-  readonly transport: Transport
+  readonly transport: DnsTransport
   /** The cache key, if the query is cacheable. */
   readonly key: string | undefined
   readonly client: string
@@ -56,27 +63,27 @@ interface Received {
 
 type Forwarded = Pick<Received, 'message' | 'transport' | 'client'>
 
-export class Responder {
-  readonly #options: ResponderOptions
+export class DnsResponder {
+  readonly #options: DnsResponderOptions
   readonly #cache: DnsCache
   readonly #repeats = new CacheAdmissionFilter()
   readonly #recursor: Recursor
-  #resolver: Resolver
+  #resolver: DnsResolver
   readonly #hosts: CnameResolver
-  readonly #pending = new FairSlots<AbortController>(MAX_PENDING_DNS_QUERIES)
+  readonly #pending = new FairEvictionSet<AbortController>(MAX_PENDING_DNS_QUERIES)
   #times: SampleSeries | undefined
 
-  constructor(options: ResponderOptions, settings: DnsSettings) {
+  constructor(options: DnsResponderOptions, settings: DnsSettings) {
     this.#options = options
     this.#cache = new DnsCache(options.token ?? (() => ''))
     this.#recursor = new Recursor(options)
-    this.#resolver = new Resolver(options, settings)
-    const resolve = (question: Question, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)
+    this.#resolver = new DnsResolver(options, settings)
+    const resolve = (question: DnsQuestion, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)
     this.#hosts = new CnameResolver({ random: options.random, recursor: this.#recursor, resolve })
   }
 
   configure(settings: DnsSettings): void {
-    this.#resolver = new Resolver(this.#options, settings)
+    this.#resolver = new DnsResolver(this.#options, settings)
     this.#cache.clear()
   }
 
@@ -87,7 +94,12 @@ export class Responder {
    * @param clientToken - the client's own ACL token, if any
    * @returns undefined if the message gets no response, because it is too short, too long, or itself a DNS response
    */
-  respond(message: Buffer, transport: Transport, client = '', clientToken = ''): Buffer | Promise<Buffer> | undefined {
+  respond(
+    message: Buffer,
+    transport: DnsTransport,
+    client = '',
+    clientToken = '',
+  ): Buffer | Promise<Buffer> | undefined {
     const startedMs = this.#options.clock.nowMs()
     const key = clientToken === '' ? keyOf(message, transport) : undefined
     const known = key === undefined ? undefined : this.#cache.answer(key, message)
@@ -104,7 +116,7 @@ export class Responder {
   /**
    * Returns the cache entry of a UDP query for publishing to worker threads, or undefined if the query is not cached.
    */
-  share(message: Buffer): ShareableDnsEntry | undefined {
+  share(message: Buffer): WorkerCacheableDnsEntry | undefined {
     const key = keyOf(message, 'udp')
     return key === undefined ? undefined : this.#cache.share(key)
   }
@@ -125,23 +137,23 @@ export class Responder {
   }
 
   /** Parses the query. If it is malformed, returns the error response, or undefined for no response. */
-  #read(message: Buffer): Question | Buffer | undefined {
+  #read(message: Buffer): DnsQuestion | Buffer | undefined {
     try {
-      return readQuestion(message)
+      return parseDnsQuestion(message)
     } catch {
       this.#options.metrics.count('hanse.dns.malformed')
       const isAnswer = ((message[2] ?? 0) & QR_BIT) !== 0
-      if (message.length < HEADER_BYTES || message.length > MAX_QUERY_BYTES || isAnswer) return undefined
-      return writeFormatError(message)
+      if (message.length < DNS_HEADER_BYTES || message.length > MAX_DNS_QUERY_BYTES || isAnswer) return undefined
+      return encodeFormErrReply(message)
     }
   }
 
   #answer(
-    question: Question,
+    question: DnsQuestion,
     { message, transport, key, client, token, startedMs }: Received,
   ): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
-    const encode = (found: Resolution) =>
+    const encode = (found: DnsLookupResult) =>
       encodeWithinSizeLimit(question, found, transport, settings, this.#options.random)
     const slot = new AbortController()
     const queryContext = { address: client, token, signal: slot.signal, aliasesLeft: MAX_CNAME_CHAIN_LENGTH }
@@ -154,7 +166,7 @@ export class Responder {
     }
     const network = clientNetworkKey(client)
     this.#pending.acquire(network, slot)?.abort()
-    const answer = (late: Resolution) =>
+    const answer = (late: DnsLookupResult) =>
       late === FORWARD_TO_RECURSORS ? this.#forward(question, { message, transport, client }) : encode(late)
     return found.then(answer).finally(() => {
       this.#answered(startedMs)
@@ -162,20 +174,23 @@ export class Responder {
     })
   }
 
-  #resolve(question: Question, queryContext: DnsQueryContext): Resolution | Promise<Resolution> | 'foreign' {
+  #resolve(
+    question: DnsQuestion,
+    queryContext: DnsQueryContext,
+  ): DnsLookupResult | Promise<DnsLookupResult> | 'foreign' {
     const { settings } = this.#resolver
-    if (question.opcode !== 0) return createResolution({ rcode: RCODE.NOTIMP, authoritative: false })
-    if ((question.edns?.version ?? 0) > 0) return createResolution({ rcode: RCODE.BADVERS, authoritative: false })
+    if (question.opcode !== 0) return createDnsLookupResult({ rcode: RCODE.NOTIMP, authoritative: false })
+    if ((question.edns?.version ?? 0) > 0) return createDnsLookupResult({ rcode: RCODE.BADVERS, authoritative: false })
     const zone = { ...settings, datacenter: this.#options.endpoints.datacenter }
-    const lookup = parseLookup(question.labels, zone)
-    if (question.class !== CLASS_IN) return createResolution({ rcode: RCODE.REFUSED, authoritative: false })
+    const lookup = parseDnsLookup(question.labels, zone)
+    if (question.class !== CLASS_IN) return createDnsLookupResult({ rcode: RCODE.REFUSED, authoritative: false })
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'clusterset') {
       // Forward a refused or failed `clusterset.local` query to the recursors, because another Multi-Cluster Services
       // implementation may serve that domain. Do not forward if this datacenter is known to serve the domain: the
       // recursor may be the Kubernetes cluster DNS, which would send the query back here in an endless loop.
-      const isForeign = ({ rcode }: Resolution) =>
+      const isForeign = ({ rcode }: DnsLookupResult) =>
         rcode === RCODE.REFUSED ||
         (rcode === RCODE.SERVFAIL && settings.recursors.length > 0 && !this.#resolver.servesClusterSet)
       if (found instanceof Promise) return found.then((late) => (isForeign(late) ? FORWARD_TO_RECURSORS : late))
@@ -188,24 +203,24 @@ export class Responder {
         return found.then((late) => (late.rcode === RCODE.NOERROR ? late : FORWARD_TO_RECURSORS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
     }
-    const follow = (known: Resolution) => this.#hosts.follow(question, known, queryContext, settings)
+    const follow = (known: DnsLookupResult) => this.#hosts.follow(question, known, queryContext, settings)
     return found instanceof Promise ? found.then(follow) : follow(found)
   }
 
-  async #recurse(question: Question, { message, transport, client }: Forwarded): Promise<Buffer> {
+  async #recurse(question: DnsQuestion, { message, transport, client }: Forwarded): Promise<Buffer> {
     const { settings } = this.#resolver
     const from = { address: client, labels: question.labels }
     const answer = await this.#recursor.query(message, transport, from, settings)
     if (answer !== undefined) return answer
     this.#options.metrics.count('hanse.dns.recursors_failed')
-    const failed = createResolution({ rcode: RCODE.SERVFAIL, authoritative: false })
+    const failed = createDnsLookupResult({ rcode: RCODE.SERVFAIL, authoritative: false })
     return encodeWithinSizeLimit(question, failed, transport, settings, this.#options.random)
   }
 
-  #forward(question: Question, forwarded: Forwarded): Buffer | Promise<Buffer> {
+  #forward(question: DnsQuestion, forwarded: Forwarded): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
     if (settings.recursors.length > 0) return this.#recurse(question, forwarded)
-    const refused = createResolution({ rcode: RCODE.REFUSED, authoritative: false })
+    const refused = createDnsLookupResult({ rcode: RCODE.REFUSED, authoritative: false })
     return encodeWithinSizeLimit(question, refused, forwarded.transport, settings, this.#options.random)
   }
 }
@@ -214,8 +229,8 @@ export class Responder {
  * Returns the cache key: the message without its ID. Undefined for messages with EDNS options, which differ between
  * queries.
  */
-function keyOf(message: Buffer, transport: Transport): string | undefined {
-  if (message.length < HEADER_BYTES || message.length > MAX_DNS_KEY_BYTES) return undefined
+function keyOf(message: Buffer, transport: DnsTransport): string | undefined {
+  if (message.length < DNS_HEADER_BYTES || message.length > MAX_DNS_CACHE_KEY_BYTES) return undefined
   const hasRecords = message.readUInt16BE(ARCOUNT_OFFSET) !== 0
   // An OPT record without EDNS options ends in a data length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined

@@ -8,11 +8,11 @@ import { createRequire } from 'node:module'
 import { connect, Server } from 'node:net'
 import { after, before, test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { NodeService, RegisterRequest, ServiceVirtualIp } from '#codec'
 import { catalog } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { Responder } from './responder.ts'
+import { DnsResponder } from './responder.ts'
 import { DnsServer } from './server.ts'
 import { DEFAULT_DNS_SETTINGS } from './settings.ts'
 
@@ -71,7 +71,7 @@ test('DnsServer returns every instance over many questions', async () => {
 })
 
 test('DnsServer answers from the current catalog, even after it cached an answer', async () => {
-  for (let times = 0; times < ADMISSION_THRESHOLD; times++)
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++)
     assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
   await register('later', 1)
   assert.equal((await askName('later.service.consul')).rcode, 'NOERROR')
@@ -129,7 +129,7 @@ test('DnsServer returns SERVFAIL for an unreachable datacenter and NXDOMAIN for 
 test('a query to a hanging datacenter gets SERVFAIL after 4 s', async () => {
   const clock = new ManualClock()
   const base = { clock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
-  const responder = new Responder({ ...base, endpoints: federation.dc1.endpoints }, DEFAULT_DNS_SETTINGS)
+  const responder = new DnsResponder({ ...base, endpoints: federation.dc1.endpoints }, DEFAULT_DNS_SETTINGS)
   federation.fail('dc2', 'hang')
   const answer = responder.respond(query('web.service.dc2.consul', 'A'), 'udp')
   assert.ok(answer instanceof Promise)
@@ -279,7 +279,7 @@ test('DnsServer opens its port on systems without IPv6 or SO_REUSEPORT', async (
 
 test('a large answer cached for TCP is never sent over UDP', async () => {
   const question = query('web.service.consul', 'SRV')
-  for (let times = 0; times < ADMISSION_THRESHOLD; times++) await server.respond(question, 'tcp')
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) await server.respond(question, 'tcp')
   const long = await server.respond(question, 'tcp')
   const answer = await send(Buffer.concat([question.subarray(0, 2), Buffer.from('tcp'), question.subarray(2)]))
   assert.ok(long instanceof Buffer && long.length > 512)

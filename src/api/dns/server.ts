@@ -3,10 +3,10 @@
  */
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
-import { clientNetworkKey, FairSlots, messageOf } from '#base'
-import { listenError, listeningAddress, listenOn, rateLimitedLogger } from '#net'
-import type { Listener } from '../http/ports.ts'
-import { Responder, type ResponderOptions } from './responder.ts'
+import { clientNetworkKey, errorMessageOf, FairEvictionSet } from '#base'
+import { listeningAddress, listenOn, rateLimitedLogger, toListenError } from '#net'
+import type { HttpListener } from '../http/ports.ts'
+import { DnsResponder, type DnsResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 import { serveDnsOverTcp } from './tcp-connection.ts'
 
@@ -18,7 +18,7 @@ export const MAX_TCP_CONNECTIONS = 1024
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 
 /** Options of the DNS server. Omitted settings take their defaults. */
-export interface DnsServerOptions extends ResponderOptions {
+export interface DnsServerOptions extends DnsResponderOptions {
   readonly settings?: Partial<DnsSettings>
   /** Whether worker threads also listen on the UDP ports. */
   readonly isShared?: boolean
@@ -27,15 +27,15 @@ export interface DnsServerOptions extends ResponderOptions {
 /** Serves DNS over UDP and TCP. */
 export class DnsServer {
   readonly #options: DnsServerOptions
-  readonly #responder: Responder
-  readonly #listeners = new Set<Listener>()
+  readonly #responder: DnsResponder
+  readonly #listeners = new Set<HttpListener>()
   readonly #udp = new Map<string, UdpSocket>()
-  readonly #connections = new FairSlots<Socket>(MAX_TCP_CONNECTIONS)
+  readonly #connections = new FairEvictionSet<Socket>(MAX_TCP_CONNECTIONS)
   #answeredAtOnce = 0
 
   constructor(options: DnsServerOptions) {
     this.#options = { ...options, log: rateLimitedLogger(options.log, options.clock) }
-    this.#responder = new Responder(this.#options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
+    this.#responder = new DnsResponder(this.#options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
   }
 
   configure(settings: Partial<DnsSettings>): void {
@@ -45,7 +45,7 @@ export class DnsServer {
   /**
    * Responds to a DNS message that did not arrive on the DNS port. Returns undefined if the message gets no response.
    */
-  respond(...received: Parameters<Responder['respond']>): ReturnType<Responder['respond']> {
+  respond(...received: Parameters<DnsResponder['respond']>): ReturnType<DnsResponder['respond']> {
     return this.#responder.respond(...received)
   }
 
@@ -55,7 +55,7 @@ export class DnsServer {
   }
 
   /** Returns a UDP query's cache entry for publishing to worker threads, or undefined if the query is not cached. */
-  share(message: Buffer): ReturnType<Responder['share']> {
+  share(message: Buffer): ReturnType<DnsResponder['share']> {
     return this.#responder.share(message)
   }
 
@@ -69,12 +69,12 @@ export class DnsServer {
   }
 
   /** The UDP addresses that worker threads may also listen on. */
-  get sharedPorts(): readonly Pick<Listener, 'host' | 'port'>[] {
+  get sharedPorts(): readonly Pick<HttpListener, 'host' | 'port'>[] {
     return this.#options.isShared ? [...this.#listeners].map(({ host, port }) => ({ host, port })) : []
   }
 
   /** Opens UDP and TCP on one port. @throws LISTEN_IN_USE, LISTEN_FAILED */
-  async listen(address: { readonly host: string; readonly port: number }): Promise<Listener> {
+  async listen(address: { readonly host: string; readonly port: number }): Promise<HttpListener> {
     const tcp = await this.#listenTcp(address)
     // Use the address that TCP actually bound: on a host without IPv6, "::" falls back to a different address.
     const { host, port } = listeningAddress(tcp) ?? address
@@ -85,7 +85,7 @@ export class DnsServer {
       tcp.close()
       throw thrown
     }
-    const listener: Listener = {
+    const listener: HttpListener = {
       host,
       port,
       close: async () => {
@@ -122,11 +122,11 @@ export class DnsServer {
     return new Promise((resolve, reject) => {
       socket.once('error', (error) => {
         socket.close()
-        reject(listenError(error, { host, port, setting: 'ports.dns' }))
+        reject(toListenError(error, { host, port, setting: 'ports.dns' }))
       })
       socket.bind(port, host, () => {
         socket.removeAllListeners('error')
-        socket.on('error', (error) => this.#options.log.warn('DNS socket failed', { error: messageOf(error) }))
+        socket.on('error', (error) => this.#options.log.warn('DNS socket failed', { error: errorMessageOf(error) }))
         socket.on('message', (message, from) => this.#onDatagram(socket, message, from))
         resolve(socket)
       })

@@ -8,17 +8,21 @@
  * Source: RFC 1035 §4.2.2; RFC 7766 §6.2.3 (idle connections), §7 (answers out of order).
  */
 import type { Socket } from 'node:net'
-import { MAX_QUERY_BYTES } from './message.ts'
-import type { Responder } from './responder.ts'
+import { MAX_DNS_QUERY_BYTES } from './message.ts'
+import type { DnsResponder } from './responder.ts'
 
 /** Maximum pending queries per connection. Above it the connection is closed. */
 const MAX_PIPELINED = 128
-export const TCP_IDLE_MS = 30_000
+export const DNS_TCP_IDLE_TIMEOUT_MS = 30_000
 /** Queries answered per connection before yielding to the event loop. */
 const QUERIES_PER_TICK = 16
 const LENGTH_BYTES = 2
 
-export function serveDnsOverTcp(socket: Socket, responder: Pick<Responder, 'respond'>, idleMs = TCP_IDLE_MS): void {
+export function serveDnsOverTcp(
+  socket: Socket,
+  responder: Pick<DnsResponder, 'respond'>,
+  idleMs = DNS_TCP_IDLE_TIMEOUT_MS,
+): void {
   let received: Buffer = Buffer.alloc(0)
   let waiting = 0
   let turn: NodeJS.Immediate | undefined
@@ -37,7 +41,7 @@ export function serveDnsOverTcp(socket: Socket, responder: Pick<Responder, 'resp
   const next = (): boolean => {
     if (socket.destroyed || socket.writableNeedDrain || received.length < LENGTH_BYTES) return false
     const end = LENGTH_BYTES + received.readUInt16BE(0)
-    if (end > LENGTH_BYTES + MAX_QUERY_BYTES) {
+    if (end > LENGTH_BYTES + MAX_DNS_QUERY_BYTES) {
       socket.destroy()
       return false
     }

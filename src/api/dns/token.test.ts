@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { seedAcls } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { Responder } from './responder.ts'
+import { DnsResponder } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './settings.ts'
 
 const oracle: {
@@ -22,7 +22,7 @@ const WITHOUT_POLICY = 'bbbbbbbb-0000-4000-8000-00000000000b'
 const POLICY = 'dddddddd-0000-4000-8000-00000000000d'
 
 let federation: TwoDatacenters
-let responder: Responder
+let responder: DnsResponder
 let token = TOKEN
 
 before(async () => {
@@ -35,7 +35,7 @@ before(async () => {
     tx.putService('n', NodeService.of({ ID: 'payroll', Service: 'payroll' }))
   })
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
-  responder = new Responder({ ...base, endpoints, token: () => token }, DEFAULT_DNS_SETTINGS)
+  responder = new DnsResponder({ ...base, endpoints, token: () => token }, DEFAULT_DNS_SETTINGS)
 })
 
 after(() => federation.close())
@@ -50,11 +50,11 @@ const allow = (policy: 'read' | 'deny') =>
 /** Returns the first answer, and repeats the query until the answer is cached for the next call. */
 async function ask(name: string, of = responder): Promise<string> {
   const first = await askOnce(name, of)
-  for (let times = 0; times < ADMISSION_THRESHOLD; times++) assert.equal(await askOnce(name, of), first)
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) assert.equal(await askOnce(name, of), first)
   return first
 }
 
-async function askOnce(name: string, of: Responder): Promise<string> {
+async function askOnce(name: string, of: DnsResponder): Promise<string> {
   const question = oracle.encode({
     id: 1,
     flags: 0x100,
@@ -93,6 +93,6 @@ test('a reverse lookup works when the DNS token has to be resolved by the primar
   const { endpoints, state } = federation.dc2
   await state.write((tx) => tx.putNode(Node.of({ Node: 'far', Address: '10.2.0.1' })))
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
-  const secondary = new Responder({ ...base, endpoints, token: () => TOKEN }, DEFAULT_DNS_SETTINGS)
+  const secondary = new DnsResponder({ ...base, endpoints, token: () => TOKEN }, DEFAULT_DNS_SETTINGS)
   assert.equal(await ask('1.0.2.10.in-addr.arpa', secondary), 'NOERROR far.node.dc2.consul')
 })

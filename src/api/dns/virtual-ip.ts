@@ -2,11 +2,11 @@
  * Resolves DNS names such as `web.virtual.consul` to virtual IPs.
  */
 import type { aclError } from '#acl'
-import { codeOf, type ErrorCode } from '#base'
+import { type ErrorCode, errorCodeOf } from '#base'
 import { ServiceSpecificRequest } from '#codec'
-import { catalog, type Endpoints, type endpointError } from '#endpoints'
-import { serviceHostName, servicePortName, upstreamId } from '#mesh'
-import type { Lookup } from './lookup.ts'
+import { catalog, type endpointError, type RpcEndpoints } from '#endpoints'
+import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '#mesh'
+import type { DnsLookup } from './lookup.ts'
 
 /** ACL denials, which are reported to the client as if the service did not exist. */
 const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
@@ -22,18 +22,18 @@ const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError 
  * is valid only in the datacenter that allocated it.
  */
 export async function resolveVirtualIp(
-  endpoints: Endpoints,
-  { service, part, datacenter }: Extract<Lookup, { kind: 'virtual' }>,
+  endpoints: RpcEndpoints,
+  { service, part, datacenter }: Extract<DnsLookup, { kind: 'virtual' }>,
   { token, signal }: { readonly token: string; readonly signal: AbortSignal },
 ): Promise<string> {
   const addressOf = (name: string) => {
     const ServiceName = upstreamId(name, datacenter, endpoints.datacenter)
     const args = ServiceSpecificRequest.of({ ServiceName, Token: token })
     return endpoints.call(catalog.virtualIpForService, args, { signal }).catch((error: unknown) => {
-      if (ACL_DENIAL_CODES.has(codeOf(error) ?? '')) return ''
+      if (ACL_DENIAL_CODES.has(errorCodeOf(error) ?? '')) return ''
       throw error
     })
   }
-  const address = await addressOf(servicePortName(service, part))
-  return address === '' && part !== '' ? addressOf(serviceHostName(service, part)) : address
+  const address = await addressOf(joinServiceAndPortName(service, part))
+  return address === '' && part !== '' ? addressOf(joinServiceAndPodHostName(service, part)) : address
 }

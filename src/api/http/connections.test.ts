@@ -8,7 +8,7 @@ import { connect, type Socket } from 'node:net'
 import { after, before, type TestContext, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { createCertificate, createCertificateAuthority, DirEntry, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -179,7 +179,7 @@ test('a client that keeps sending requests without reading gets a bounded number
   const { dial, refused } = await serve(context, { limits: { unreadTimeoutMs: 200 } }, open, async (server) => {
     asked = server
   })
-  for (let times = 0; times < ADMISSION_THRESHOLD; times++) {
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) {
     const reading = dial()
     reading.write(get('/v1/kv/repeated?raw'))
     await until(reading, /x{1000}/)

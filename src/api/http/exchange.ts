@@ -1,12 +1,12 @@
 /**
- * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (direct.ts).
+ * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (fast-path-exchange.ts).
  */
 import type { Clock, HanseError } from '#base'
 import type { CachedRequest, ReadRequestClient } from './read-plan.ts'
-import type { RequestLatencyMetric } from './request-times.ts'
+import type { RequestLatencyMetric } from './request-latency.ts'
 import type { ApiResponse } from './response.ts'
 
-export abstract class Exchange implements ReadRequestClient {
+export abstract class HttpExchange implements ReadRequestClient {
   /**
    * The latency series for the request. Undefined until a route matches, so that arbitrary client paths cannot create
    * series.

@@ -10,7 +10,7 @@ import { createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { seededRandom } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -45,7 +45,7 @@ test('a response has the same bytes on the fast and the slow path, small or larg
   const { socket, ask } = await open(port)
   for (const request of [get('/v1/kv/small'), get('/v1/kv/large'), get('/v1/kv/large', 'Accept-Encoding: gzip\r\n')]) {
     const long = await ask(request)
-    for (let times = 0; times < ADMISSION_THRESHOLD + 2; times++) {
+    for (let times = 0; times < CACHE_ADMISSION_THRESHOLD + 2; times++) {
       const short = await ask(request)
       assert.equal(short.head.replace(/Date: .*/, ''), long.head.replace(/Date: .*/, ''))
       assert.equal(short.body, long.body)
@@ -203,11 +203,11 @@ test('a response to a max_stale request is not published to worker threads', () 
       ['/v1/catalog/nodes?stale&max_stale=1s', false],
     ] as const) {
       told.length = 0
-      for (let times = 1; times <= ADMISSION_THRESHOLD + 1; times++) {
+      for (let times = 1; times <= CACHE_ADMISSION_THRESHOLD + 1; times++) {
         await ask(get(path))
         while (told.length < times) await new Promise(setImmediate)
       }
-      assert.equal(told[ADMISSION_THRESHOLD]?.isLent, isLent, path)
+      assert.equal(told[CACHE_ADMISSION_THRESHOLD]?.isLent, isLent, path)
     }
     socket.destroy()
   }))
@@ -261,7 +261,7 @@ test('a body is not parsed as a request when node:http omits its framing header 
 test('a request is cached only after it has repeated', async () => {
   const { port, server } = await serve()
   const { socket, ask } = await open(port)
-  for (let times = 0; times < ADMISSION_THRESHOLD; times++) await ask(get('/v1/catalog/nodes'))
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) await ask(get('/v1/catalog/nodes'))
   assert.equal(server.cachedResponseCount, 0)
   await ask(get('/v1/catalog/nodes'))
   assert.equal(server.cachedResponseCount, 1)

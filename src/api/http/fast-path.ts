@@ -1,6 +1,6 @@
 /**
  * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
- * simple request that arrived in one piece (whole-request.ts) goes straight to its handler.
+ * simple request that arrived in one piece (fast-path-parser.ts) goes straight to its handler.
  *
  * Every other request, including any doubtful case, takes the slow path through node:http. Each connection's first
  * request also takes the slow path, because the slow path sets up the idle timeout and checks the per-client connection
@@ -9,17 +9,17 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
-import { CacheAdmissionFilter, isCacheable, RequestCache, requestCacheKey } from '#cache'
-import { FastPathExchange, type FastPathExchangeOptions } from './direct.ts'
+import { CacheAdmissionFilter, isCacheableRequest, RequestCache, requestCacheKey } from '#cache'
+import { FastPathExchange, type FastPathExchangeOptions } from './fast-path-exchange.ts'
+import { parseFastPathRequest } from './fast-path-parser.ts'
 import type { CachedRequest } from './read-plan.ts'
-import { type InFlightCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
-import { parseFastPathRequest } from './whole-request.ts'
+import { type InFlightRequestCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
 const PUT_OR_POST_FIRST_BYTE = 0x50
 
-export interface FastPathOptions extends FastPathExchangeOptions {
+export interface HttpFastPathOptions extends FastPathExchangeOptions {
   readonly random: Random
   /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
@@ -33,10 +33,10 @@ export interface FastPathOptions extends FastPathExchangeOptions {
  * Called whenever all of a connection's requests have been served. `last` is the request cache entry of the most recent
  * request, if that request has an entry.
  */
-export type OnIdle = (last: CachedRequest | undefined) => void
+export type ConnectionIdleCallback = (last: CachedRequest | undefined) => void
 
-export class FastPath {
-  readonly #options: FastPathOptions
+export class HttpFastPath {
+  readonly #options: HttpFastPathOptions
   readonly #requests = new RequestCache<CachedRequest>()
   readonly #repeats = new CacheAdmissionFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
@@ -50,19 +50,19 @@ export class FastPath {
   #rebalance = { share: 0, time: 0 }
   #cacheHits = 0
   /** In-flight requests on the fast path. */
-  readonly due: InFlightCounts = { requests: 0, writes: 0 }
+  readonly due: InFlightRequestCounts = { requests: 0, writes: 0 }
 
   /** The number of requests served from the request cache. */
   get answers(): number {
     return this.#cacheHits
   }
 
-  constructor(options: FastPathOptions) {
+  constructor(options: HttpFastPathOptions) {
     this.#options = options
   }
 
   /** Intercepts the data of a connection that node:http has just set up. */
-  attach(socket: Socket, onIdle?: OnIdle): void {
+  attach(socket: Socket, onIdle?: ConnectionIdleCallback): void {
     const [toParser, ...others] = socket.listeners('data')
     if (toParser === undefined || others.length > 0) return
     const connection = new Connection(this.#rebalance.time, onIdle)
@@ -110,7 +110,8 @@ export class FastPath {
   }
 
   #cache(bytes: string, request: CachedRequest): void {
-    const isAdmitted = this.#requests.get(bytes) !== undefined || (isCacheable(bytes) && this.#repeats.admits(bytes))
+    const isAdmitted =
+      this.#requests.get(bytes) !== undefined || (isCacheableRequest(bytes) && this.#repeats.admits(bytes))
     if (isAdmitted) this.#requests.store(bytes, request)
   }
 
@@ -160,13 +161,13 @@ class Connection {
   #response: ServerResponse | undefined
   #cached: CachedRequest | undefined
   #shouldClose = false
-  readonly #onIdle: OnIdle | undefined
+  readonly #onIdle: ConnectionIdleCallback | undefined
   answered: CachedRequest | undefined
   /** The last rebalancing round in which this connection was a candidate for closing. */
   rebalanceRound: number
   mustClose = false
 
-  constructor(rebalanceRound: number, onIdle: OnIdle | undefined) {
+  constructor(rebalanceRound: number, onIdle: ConnectionIdleCallback | undefined) {
     this.rebalanceRound = rebalanceRound
     this.#onIdle = onIdle
   }

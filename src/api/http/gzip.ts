@@ -22,7 +22,7 @@ export function gzipBytes(body: Buffer): Buffer {
   return gzipSync(body, { level: LEVEL })
 }
 
-export function* gzipInSteps(body: Buffer): PausableWork<Buffer> {
+export function* gzipIncrementally(body: Buffer): PausableWork<Buffer> {
   if (body.length <= GZIP_STEP_BYTES) return gzipBytes(body)
   const parts = [HEADER]
   let checksum = 0
@@ -43,6 +43,6 @@ export function* gzipInSteps(body: Buffer): PausableWork<Buffer> {
   return Buffer.concat([...parts, trailer])
 }
 
-export function gzipHeaders(headers: HeaderList): HeaderList {
+export function withGzipHeaders(headers: HeaderList): HeaderList {
   return ['Content-Encoding', 'gzip', ...headers]
 }

@@ -19,7 +19,7 @@ const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'transfe
  * Sanitizes the configured response headers: encodes values as UTF-8, replaces line breaks with spaces and drops
  * invalid names. Given an invalid header, Node.js would write no response at all.
  */
-export function configuredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
+export function sanitizeConfiguredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   return Object.entries(headers).flatMap(([name, value]) => {
     if (FRAMING_HEADERS.has(name.toLowerCase()) || !isName(name)) return []
     return [name, Buffer.from(value).toString('latin1').replace(INVALID_HEADER_CHARACTERS, ' ')]

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
 import { ByteAccumulator } from '#net'
 import { apiError } from '../errors.ts'
-import { Exchange } from './exchange.ts'
+import { HttpExchange } from './exchange.ts'
 import { deferHalfClose } from './half-close.ts'
 import type { CachedRequest } from './read-plan.ts'
 import type { ApiResponse } from './response.ts'
@@ -30,7 +30,7 @@ export interface NodeHttpExchangeOptions {
 }
 
 /** A request that node:http parsed and will write the response for. */
-export class NodeHttpExchange extends Exchange {
+export class NodeHttpExchange extends HttpExchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   readonly #options: NodeHttpExchangeOptions

@@ -15,23 +15,23 @@ const COMMA = Buffer.from(',')
  * Encodes a value as JSON with Go's escaping.
  * @param value - a JSON-serializable value, as returned by `kind.toJson()`
  */
-export function jsonBytes(value: unknown, pretty: boolean): Buffer {
+export function encodeJsonBytes(value: unknown, pretty: boolean): Buffer {
   const text = pretty ? `${JSON.stringify(value, null, PRETTY_INDENT)}\n` : JSON.stringify(value)
   if (!GO_ESCAPED.test(text)) return Buffer.from(text)
   return Buffer.from(text.replace(GO_ESCAPED_ALL, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`))
 }
 
 /**
- * Encodes a list incrementally, producing the same bytes as jsonBytes(). @param show - converts an item to its JSON
+ * Encodes a list incrementally, producing the same bytes as encodeJsonBytes(). @param show - converts an item to its JSON
  * value
  */
-export function* jsonListBytes<T>(
+export function* encodeJsonListIncrementally<T>(
   items: readonly T[],
   show: (item: T) => unknown,
   pretty: boolean,
 ): PausableWork<Buffer> {
   const part = (at: number) =>
-    jsonBytes(
+    encodeJsonBytes(
       items.slice(at, at + JSON_ITEMS_PER_STEP).map((item) => show(item)),
       pretty,
     )

@@ -2,7 +2,7 @@
  * A parsed HTTP request as handlers see it: the path after the route, the query parameters and the token.
  */
 import { apiError } from '../errors.ts'
-import type { Exchange } from './exchange.ts'
+import type { HttpExchange } from './exchange.ts'
 import { type ApiRequest, parseDatacenterParam } from './request.ts'
 import type { Route } from './route.ts'
 
@@ -12,7 +12,7 @@ const ENTERPRISE_PARAMETERS = [
 ].map((each) => ({ ...each, asRead: each.header.toLowerCase() }))
 
 /** Rejects namespace and partition parameters. @throws HanseError ENTERPRISE_PARAMETER */
-export function rejectEnterpriseParams(route: Route, query: URLSearchParams, exchange: Exchange): void {
+export function rejectEnterpriseParams(route: Route, query: URLSearchParams, exchange: HttpExchange): void {
   if (route.rejectsParams === 'nothing') return
   for (const { parameter, header, asRead: lowerCaseHeader, feature } of ENTERPRISE_PARAMETERS) {
     if (route.rejectsParams === 'partition' && parameter === 'ns') continue
@@ -33,12 +33,12 @@ export class ParsedRequest implements ApiRequest {
   readonly pretty: boolean
   readonly token: string
   readonly bringsToken: boolean
-  readonly #exchange: Exchange
+  readonly #exchange: HttpExchange
   readonly #allowLargeBody: (token: string) => Promise<void>
 
   /** @param allowLargeBody - throws unless the token has a permission for which a large request body may be needed */
   constructor(
-    exchange: Exchange,
+    exchange: HttpExchange,
     about: Pick<ApiRequest, 'rest' | 'query' | 'pretty' | 'token' | 'bringsToken'>,
     allowLargeBody: (token: string) => Promise<void>,
   ) {

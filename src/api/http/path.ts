@@ -7,7 +7,7 @@ export type PathParseResult =
   | { readonly kind: 'redirect'; readonly location: string }
   | { readonly kind: 'bad' }
 
-export const MAX_TARGET_CHARACTERS = 16_384
+export const MAX_REQUEST_TARGET_CHARACTERS = 16_384
 
 /** A path may contain only letters, marks, numbers, punctuation, symbols and spaces. */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
@@ -18,7 +18,7 @@ const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
 const UNCLEANED_PREFIX = '/v1/kv/'
 
 export function parseRequestTarget(target: string): PathParseResult {
-  if (target.length > MAX_TARGET_CHARACTERS) return { kind: 'bad' }
+  if (target.length > MAX_REQUEST_TARGET_CHARACTERS) return { kind: 'bad' }
   const mark = target.indexOf('?')
   const raw = mark === -1 ? target : target.slice(0, mark)
   const search = mark === -1 ? '' : target.slice(mark + 1)

@@ -4,12 +4,12 @@
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https'
 import { Server as NetServer, type Socket } from 'node:net'
-import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
-import { listenOn, listenOnSocket, type SocketFile } from '#net'
-import type { OnIdle } from './fast-path.ts'
+import { errorMessageOf, type Logger, type Random, sleep, systemClock } from '#base'
+import { listenOn, listenOnUnixSocket, type SocketFile } from '#net'
+import type { ConnectionIdleCallback } from './fast-path.ts'
 import { type HttpsOptions, reloadTlsContext } from './port-tls.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
-import type { InFlightCounts } from './request-queue.ts'
+import type { InFlightRequestCounts } from './request-queue.ts'
 
 /** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024
@@ -37,13 +37,13 @@ export interface ListenAddress {
 }
 
 /** An open port. */
-export interface Listener {
+export interface HttpListener {
   readonly host: string
   readonly port: number
   close(): Promise<void>
 }
 
-export interface HttpPortsOptions {
+export interface HttpListenersOptions {
   readonly log: Logger
   readonly headersTimeoutMs: number
   readonly random: Random
@@ -54,14 +54,14 @@ export interface HttpPortsOptions {
   readonly handshakeTimeoutMs?: number | undefined
   readonly onConnection: (socket: Socket) => void
   /** Called for each connection once requests can be read from it, after any TLS handshake. */
-  readonly onReadable: (socket: Socket, onAnswered?: OnIdle) => void
+  readonly onReadable: (socket: Socket, onAnswered?: ConnectionIdleCallback) => void
   readonly onRequest: RequestListener
   /** In-flight requests on the fast path. */
-  readonly due: InFlightCounts
+  readonly due: InFlightRequestCounts
 }
 
 /** An address that worker threads may listen on, with its TLS settings. */
-export interface SharedAddress {
+export interface WorkerListenAddress {
   readonly host: string
   readonly port: number
   readonly tls: HttpsOptions | undefined
@@ -74,21 +74,21 @@ interface SharedPort {
   tls: HttpsOptions | undefined
 }
 
-export class HttpPorts {
-  readonly #options: HttpPortsOptions
-  readonly #listeners = new Set<Listener>()
+export class HttpListeners {
+  readonly #options: HttpListenersOptions
+  readonly #listeners = new Set<HttpListener>()
   readonly #secure = new Set<TlsServer>()
   /** The ports shared with worker threads. */
   readonly #shared = new Set<SharedPort>()
   /** Connections that worker threads accepted and forward to this thread. */
-  readonly #forwarded = new Map<Socket, OnIdle>()
+  readonly #forwarded = new Map<Socket, ConnectionIdleCallback>()
   /** Connections that are ready for requests. */
   readonly #open = new Set<Socket>()
   /** In-flight node:http requests, counted until their response is fully sent. */
-  readonly #inFlight: InFlightCounts = { requests: 0, writes: 0 }
+  readonly #inFlight: InFlightRequestCounts = { requests: 0, writes: 0 }
   #ending = false
 
-  constructor(options: HttpPortsOptions) {
+  constructor(options: HttpListenersOptions) {
     this.#options = options
   }
 
@@ -98,7 +98,7 @@ export class HttpPorts {
   }
 
   /** Opens a port. @throws HanseError LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
-  async listen(address: ListenAddress): Promise<Listener> {
+  async listen(address: ListenAddress): Promise<HttpListener> {
     const { log, headersTimeoutMs, onConnection, onReadable } = this.#options
     const isShared = this.#options.isShared === true && !address.socket
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#receive(request, response)
@@ -125,19 +125,19 @@ export class HttpPorts {
       onReadable(socket, this.#forwarded.get(socket))
     })
     await (address.socket
-      ? listenOnSocket(server, address.socket)
+      ? listenOnUnixSocket(server, address.socket)
       : listenOn(server, {
           ...address,
           setting: address.tls ? 'ports.https' : 'ports.http',
           backlog: BACKLOG,
           isShared,
         }))
-    server.on('error', (error) => log.error('HTTP server failed', { error: messageOf(error) }))
+    server.on('error', (error) => log.error('HTTP server failed', { error: errorMessageOf(error) }))
     const bound = server.address()
     const port = typeof bound === 'object' && bound !== null ? bound.port : address.port
     const shared =
       isShared && typeof bound === 'object' && bound !== null ? { server, host: bound.address, port, tls } : undefined
-    const listener: Listener = {
+    const listener: HttpListener = {
       host: address.host,
       port,
       close: () => {
@@ -153,7 +153,7 @@ export class HttpPorts {
     return listener
   }
 
-  get shared(): readonly SharedAddress[] {
+  get shared(): readonly WorkerListenAddress[] {
     return [...this.#shared].map(({ host, port, tls }) => ({ host, port, tls }))
   }
 
@@ -166,7 +166,7 @@ export class HttpPorts {
    * Starts serving requests from a connection that a worker thread accepted on a shared port. The worker thread keeps
    * the client's socket and forwards its bytes.
    */
-  take(socket: Socket, port: number, onAnswered: OnIdle): void {
+  take(socket: Socket, port: number, onAnswered: ConnectionIdleCallback): void {
     const { server, tls } = [...this.#shared].find((each) => each.port === port) ?? {}
     if (server === undefined) {
       socket.destroy()
@@ -216,7 +216,7 @@ export class HttpPorts {
     // Connections drain in real time, regardless of the server's injected clock.
     const startedMs = systemClock.nowMs()
     let isClosed = false
-    const due = (what: keyof InFlightCounts) => this.#inFlight[what] + this.#options.due[what]
+    const due = (what: keyof InFlightRequestCounts) => this.#inFlight[what] + this.#options.due[what]
     const mayContinue = (ms: number) => ms < DRAIN_LIMIT_MS || (due('writes') > 0 && ms < WRITE_LIMIT_MS)
     const waitWhile = async (condition: () => boolean) => {
       while (condition() && mayContinue(systemClock.nowMs() - startedMs)) await sleep(systemClock, DRAIN_POLL_MS)

@@ -6,14 +6,14 @@
  * time.
  */
 import { HanseError } from '#base'
-import type { CachedResult, Validity, WaitCallbacks } from '#cache'
+import type { BlockingQueryCallbacks, CachedResult, CacheValidity } from '#cache'
 import type { QueryMeta, QueryOptions } from '#codec'
-import { ALWAYS_FRESH, type Endpoints, type LeaderContact, type ReadOperation } from '#endpoints'
-import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
-import { jsonBytes, jsonListBytes } from './json-bytes.ts'
-import type { RequestLatencyMetric } from './request-times.ts'
-import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './response.ts'
-import { andThen, type TimeSlicer } from './time-slicer.ts'
+import { type LeaderContact, type ReadOperation, type RpcEndpoints, UP_TO_DATE_LEADER_CONTACT } from '#endpoints'
+import { GZIP_MIN_BYTES, gzipIncrementally, withGzipHeaders } from './gzip.ts'
+import { encodeJsonBytes, encodeJsonListIncrementally } from './json-bytes.ts'
+import type { RequestLatencyMetric } from './request-latency.ts'
+import { type ApiResponse, COMMON_RESPONSE_HEADERS, errorResponse, type HeaderList } from './response.ts'
+import { chainMaybePromise, type TimeSlicer } from './time-slicer.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
 
@@ -23,15 +23,18 @@ export type ReadResponseContent =
   | { readonly kind: 'bare'; readonly status: number; readonly meta: boolean }
 
 /** Renders a reply as the JSON of a lazily computed value. */
-export const asJson = (value: () => unknown): ReadResponseContent => ({
+export const lazyJsonContent = (value: () => unknown): ReadResponseContent => ({
   kind: 'json',
-  write: (pretty) => jsonBytes(value(), pretty),
+  write: (pretty) => encodeJsonBytes(value(), pretty),
 })
 
 /** Renders a reply as a JSON list. Long lists are time-sliced so that other requests can proceed. */
-export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) => unknown): ReadResponseContent => ({
+export const lazyJsonListContent = <T>(
+  items: () => readonly T[] | null,
+  show: (item: T) => unknown,
+): ReadResponseContent => ({
   kind: 'json',
-  write: (pretty, work) => work.run(jsonListBytes(items() ?? [], show, pretty)),
+  write: (pretty, work) => work.run(encodeJsonListIncrementally(items() ?? [], show, pretty)),
 })
 
 export interface ReadHeaderOptions {
@@ -43,8 +46,8 @@ export interface ReadHeaderOptions {
   readonly showsMeta?: boolean
 }
 
-export interface PlanContext {
-  readonly endpoints: Endpoints
+export interface ReadPlanContext {
+  readonly endpoints: RpcEndpoints
   readonly work: TimeSlicer
 }
 
@@ -75,7 +78,9 @@ export interface ReadPlan {
    * Returns the cached response without updating its leader and last-contact headers, for worker threads to serve until
    * it is invalidated.
    */
-  share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
+  share(
+    gzip: boolean,
+  ): { readonly answer: ApiResponse; readonly onInvalidated: CacheValidity['onInvalidated'] } | undefined
   /** The size of the response bodies that the plan retains, in bytes. */
   readonly heldBytes: number
 }
@@ -91,7 +96,7 @@ export interface CachedRequest {
 
 const NS_PER_MS = 1_000_000
 /** Headers of a read's error response. */
-export const ERROR_META_HEADERS: HeaderList = [
+export const READ_ERROR_HEADERS: HeaderList = [
   'X-Consul-Index',
   '1',
   'X-Consul-Knownleader',
@@ -111,13 +116,13 @@ const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
 export const ACL_FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
 interface Prepared {
-  readonly validity: Validity
+  readonly validity: CacheValidity
   readonly plain: ApiResponse
   readonly zipped: ApiResponse | undefined
 }
 
 export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
-  readonly context: PlanContext
+  readonly context: ReadPlanContext
   readonly operation: ReadOperation<A & ReadArgs, R & QueryMeta>
   readonly args: A & ReadArgs
   readonly pretty: boolean
@@ -238,7 +243,7 @@ class Plan<A, R> implements ReadPlan {
       const plain = this.#compose(presented, reply, body)
       const response = note === undefined ? plain : { ...plain, headers: [...plain.headers, LOCAL_TOKEN_HEADER, note] }
       if (!shouldGzip(response, gzip)) return response
-      return zippedAs(response, await awaitedBy(caller, context.work.run(gzipInSteps(response.body))))
+      return zippedAs(response, await awaitedBy(caller, context.work.run(gzipIncrementally(response.body))))
     } catch (thrown) {
       return this.#error(thrown)
     }
@@ -251,11 +256,13 @@ class Plan<A, R> implements ReadPlan {
     const format = this.#format()
     const json =
       presented.kind === 'json' ? result.bytes(format, () => presented.write(pretty, context.work)) : undefined
-    return andThen(json, (body): Prepared | Promise<Prepared> => {
+    return chainMaybePromise(json, (body): Prepared | Promise<Prepared> => {
       const plain = this.#compose(presented, result.reply, body)
       if (!shouldGzip(plain, gzip)) return { validity, plain, zipped: undefined }
-      const zipped = result.bytes(`gzip ${plain.status} ${format}`, () => context.work.run(gzipInSteps(plain.body)))
-      return andThen(zipped, (bytes) => ({ validity, plain, zipped: zippedAs(plain, bytes) }))
+      const zipped = result.bytes(`gzip ${plain.status} ${format}`, () =>
+        context.work.run(gzipIncrementally(plain.body)),
+      )
+      return chainMaybePromise(zipped, (bytes) => ({ validity, plain, zipped: zippedAs(plain, bytes) }))
     })
   }
 
@@ -270,7 +277,7 @@ class Plan<A, R> implements ReadPlan {
   #response(prepared: Prepared, gzip: boolean, known: boolean): ApiResponse {
     const shared = this.#shared(prepared, gzip)
     const contact = this.#options.context.endpoints.contact()
-    const response = contact === ALWAYS_FRESH ? shared : withContact(shared, contact)
+    const response = contact === UP_TO_DATE_LEADER_CONTACT ? shared : withContact(shared, contact)
     if (!this.#cached) return response
     const cache = known ? ['Age', '0', 'X-Cache', 'HIT'] : ['X-Cache', 'MISS']
     return { status: response.status, headers: [...cache, ...response.headers], body: response.body }
@@ -285,14 +292,14 @@ class Plan<A, R> implements ReadPlan {
     if (presented.kind === 'bare') {
       return {
         status: presented.status,
-        headers: [...API_HEADERS, ...(presented.meta ? meta : [])],
+        headers: [...COMMON_RESPONSE_HEADERS, ...(presented.meta ? meta : [])],
         body: Buffer.alloc(0),
       }
     }
     const type = presented.kind === 'json' ? ['Content-Type', 'application/json'] : presented.headers
     const bytes = presented.kind === 'json' ? (body ?? Buffer.alloc(0)) : presented.body
     const status = presented.kind === 'bytes' ? (presented.status ?? 200) : 200
-    return { status, headers: [...type, ...API_HEADERS, ...meta], body: bytes }
+    return { status, headers: [...type, ...COMMON_RESPONSE_HEADERS, ...meta], body: bytes }
   }
 
   #meta(reply: QueryMeta): string[] {
@@ -302,7 +309,7 @@ class Plan<A, R> implements ReadPlan {
   #error(thrown: unknown): ApiResponse {
     // As in Consul, a 404 has no headers about index and leader.
     const missing = thrown instanceof HanseError && thrown.status === 404
-    return errorResponse(thrown, this.#options.metaOnError && !missing ? ERROR_META_HEADERS : [])
+    return errorResponse(thrown, this.#options.metaOnError && !missing ? READ_ERROR_HEADERS : [])
   }
 }
 
@@ -315,11 +322,11 @@ const shouldGzip = ({ body }: ApiResponse, gzip: boolean): boolean => gzip && bo
 
 const zippedAs = ({ status, headers }: ApiResponse, body: Buffer): ApiResponse => ({
   status,
-  headers: gzipHeaders(headers),
+  headers: withGzipHeaders(headers),
   body,
 })
 
-class WaitingCaller<A, R> implements WaitCallbacks<R & QueryMeta> {
+class WaitingCaller<A, R> implements BlockingQueryCallbacks<R & QueryMeta> {
   readonly #plan: Plan<A, R>
   readonly #gzip: boolean
   readonly #caller: ReadRequestClient
@@ -374,11 +381,11 @@ function withContact(response: ApiResponse, { knownLeader, lastContactMs }: Lead
 }
 
 /** Returns the query metadata headers (consistency, index, leader), for reads that do not use a `ReadPlan`. */
-export function metaHeaders(reply: QueryMeta, args: Consistency): HeaderList {
+export function queryMetaAndConsistencyHeaders(reply: QueryMeta, args: Consistency): HeaderList {
   return [...consistencyHeader(args), ...queryMetaHeaders(reply)]
 }
 
-/** Returns the metadata of `metaHeaders()` as fields, for the few responses that repeat it in the body. */
+/** Returns the metadata of `queryMetaAndConsistencyHeaders()` as fields, for the few responses that repeat it in the body. */
 export function queryMetaFields(reply: QueryMeta, args: Consistency): object {
   const { Index, LastContact, KnownLeader, ResultsFilteredByACLs } = reply
   const freshness = { Index: Math.max(1, Index), LastContact, KnownLeader, ConsistencyLevel: levelOf(args) }

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Metrics } from '#base'
 import { MAX_CACHED_REQUESTS, MAX_REQUEST_CACHE_BYTES, RequestCache } from '#cache'
 import type { CachedRequest } from './read-plan.ts'
-import { RequestLatencyMetric } from './request-times.ts'
+import { RequestLatencyMetric } from './request-latency.ts'
 import { errorResponse } from './response.ts'
 
 const times = new RequestLatencyMetric(new Metrics(), { method: 'GET', path: 'x' })

@@ -1,5 +1,5 @@
 /**
- * Batching of concurrent writes. See direct.test.ts for the behavior on connections.
+ * Batching of concurrent writes. See fast-path-exchange.test.ts for the behavior on connections.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -7,14 +7,14 @@
  * caches. A lone write is not delayed.
  */
 import type { Socket } from 'node:net'
-import type { FastPathExchange } from './direct.ts'
+import type { FastPathExchange } from './fast-path-exchange.ts'
 import { getDeferredHalfClose } from './half-close.ts'
 
 /** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
 const MAX_QUEUED_BYTES = 64 * 1024
 
 /** Counts of in-flight requests, across all connections. */
-export interface InFlightCounts {
+export interface InFlightRequestCounts {
   requests: number
   /** How many of the in-flight requests are writes. */
   writes: number
@@ -43,7 +43,7 @@ export class WriteBatcher {
 }
 
 export interface RequestQueueOptions {
-  readonly due: InFlightCounts
+  readonly due: InFlightRequestCounts
   readonly gathering: WriteBatcher
   /** Receives data while no request is in flight. */
   readonly read: (chunk: Buffer) => void
@@ -53,7 +53,7 @@ export interface RequestQueueOptions {
 
 export class RequestQueue {
   readonly #socket: Socket
-  readonly #inFlight: InFlightCounts
+  readonly #inFlight: InFlightRequestCounts
   readonly #read: (chunk: Buffer) => void
   #current: FastPathExchange | undefined
   /** Whether the queued data start with a write that is waiting for its batch. */

@@ -55,7 +55,7 @@ export function parseBool(text: string): boolean | undefined {
 }
 
 /** Parses an unsigned 64-bit parameter; 0 if absent. @throws HanseError BAD_NUMBER */
-export function uintParameter(query: URLSearchParams, name: string): number | bigint {
+export function parseUintParam(query: URLSearchParams, name: string): number | bigint {
   const text = query.get(name)
   if (text === null || text === '') return 0
   if (!/^\d{1,20}$/.test(text)) throw apiError('BAD_NUMBER', { value: text })
@@ -72,7 +72,7 @@ export function uintParameter(query: URLSearchParams, name: string): number | bi
  * @param names.refusal - the error prefix, if it is not `Request decode failed`
  * @throws HanseError 400 `Request decode failed: …` with Go's wording
  */
-export function decodeBody<T>(
+export function decodeJsonBody<T>(
   kind: Kind<T>,
   body: Buffer,
   names: { readonly type: string; readonly path: string; readonly refusal?: string },

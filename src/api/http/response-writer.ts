@@ -3,9 +3,14 @@
  */
 import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-response.ts'
-import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './response.ts'
+import {
+  type ApiResponse,
+  DEFAULT_ACL_POLICY_HEADER,
+  type HeaderList,
+  type SerializedResponseHead,
+} from './response.ts'
 
 /**
  * Header that a secondary datacenter adds to every response while the primary datacenter is unreachable, to signal that
@@ -79,7 +84,7 @@ export class ResponseWriter {
       const whole = degraded === undefined ? head : head + headerLines([DEGRADED_HEADER, degraded])
       this.#raw.write(socket, whole, response.body, keepAlive)
     } catch (thrown) {
-      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
+      this.#options.log.error('failed to write an HTTP response', { error: errorMessageOf(thrown) })
       socket.destroy()
       return false
     }
@@ -103,7 +108,7 @@ export class ResponseWriter {
       response.writeHead(answer.status, degraded === undefined ? headers : [...headers, DEGRADED_HEADER, degraded])
     } catch (thrown) {
       // node:http rejected a header. The connection is unusable, but the server keeps running.
-      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
+      this.#options.log.error('failed to write an HTTP response', { error: errorMessageOf(thrown) })
       response.destroy()
       return
     }
@@ -114,7 +119,7 @@ export class ResponseWriter {
     if (response.writableLength > 0) this.#options.onPending(response)
   }
 
-  #wireOf(response: ApiResponse): SerializedHead {
+  #wireOf(response: ApiResponse): SerializedResponseHead {
     if (response.wire?.by === this) return response.wire
     response.wire = { by: this, headers: this.#headersOf(response), head: undefined }
     return response.wire
@@ -123,7 +128,7 @@ export class ResponseWriter {
   #headersOf({ headers, body }: ApiResponse): string[] {
     const { extraHeaders, defaultPolicy } = this.#options
     const wire = [...headers, ...extraHeaders, 'Content-Length', String(body.length)]
-    const policy = wire.indexOf(DEFAULT_POLICY_HEADER)
+    const policy = wire.indexOf(DEFAULT_ACL_POLICY_HEADER)
     if (policy !== -1 && defaultPolicy !== undefined) wire[policy + 1] = defaultPolicy
     return wire
   }

@@ -1,8 +1,8 @@
 /**
  * An HTTP response as a plain value: status, flat header list and body. The server writes all of them the same way.
  */
-import { HanseError, messageOf } from '#base'
-import { jsonBytes } from './json-bytes.ts'
+import { errorMessageOf, HanseError } from '#base'
+import { encodeJsonBytes } from './json-bytes.ts'
 
 /** Alternating names and values, which node:http accepts without conversion. */
 export type HeaderList = readonly string[]
@@ -11,11 +11,11 @@ export interface ApiResponse {
   readonly status: number
   readonly headers: HeaderList
   readonly body: Buffer
-  wire?: SerializedHead
+  wire?: SerializedResponseHead
 }
 
 /** A response's serialized headers, memoized on the first write. */
-export interface SerializedHead {
+export interface SerializedResponseHead {
   readonly by: object
   /** The full header list, including Content-Length. */
   readonly headers: string[]
@@ -25,15 +25,15 @@ export interface SerializedHead {
 
 export const NO_BODY = Buffer.alloc(0)
 const JSON_TYPE: HeaderList = ['Content-Type', 'application/json']
-export const TEXT_TYPE: HeaderList = ['Content-Type', 'text/plain; charset=utf-8']
+export const TEXT_CONTENT_TYPE_HEADER: HeaderList = ['Content-Type', 'text/plain; charset=utf-8']
 
 /**
  * The header that reports the default ACL policy. If ACLs are enabled, the HTTP server replaces its value with the
  * configured policy.
  */
-export const DEFAULT_POLICY_HEADER = 'X-Consul-Default-Acl-Policy'
+export const DEFAULT_ACL_POLICY_HEADER = 'X-Consul-Default-Acl-Policy'
 /** Headers on every response from a known endpoint. */
-export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLICY_HEADER, 'allow']
+export const COMMON_RESPONSE_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_ACL_POLICY_HEADER, 'allow']
 
 const NO_HEADERS: HeaderList = []
 
@@ -42,23 +42,35 @@ export function jsonResponse(value: unknown, pretty: boolean, headers = NO_HEADE
 }
 
 function buildJsonResponse(value: unknown, pretty: boolean, headers: HeaderList): ApiResponse {
-  return { status: 200, headers: [...API_HEADERS, ...JSON_TYPE, ...headers], body: jsonBytes(value, pretty) }
+  return {
+    status: 200,
+    headers: [...COMMON_RESPONSE_HEADERS, ...JSON_TYPE, ...headers],
+    body: encodeJsonBytes(value, pretty),
+  }
 }
 
 /** The response of most writes. It is a singleton, so that its head is serialized once. */
 const TRUE_RESPONSE = buildJsonResponse(true, false, NO_HEADERS)
 
 /** 200 without a body, the response to agent writes. */
-export const EMPTY_RESPONSE: ApiResponse = { status: 200, headers: [...API_HEADERS, ...JSON_TYPE], body: NO_BODY }
+export const EMPTY_RESPONSE: ApiResponse = {
+  status: 200,
+  headers: [...COMMON_RESPONSE_HEADERS, ...JSON_TYPE],
+  body: NO_BODY,
+}
 
 export function textResponse(status: number, text: string, headers: HeaderList = []): ApiResponse {
-  return { status, headers: [...API_HEADERS, ...TEXT_TYPE, ...headers], body: Buffer.from(text) }
+  return {
+    status,
+    headers: [...COMMON_RESPONSE_HEADERS, ...TEXT_CONTENT_TYPE_HEADER, ...headers],
+    body: Buffer.from(text),
+  }
 }
 
 export function bodylessResponse(status: number, headers: HeaderList = []): ApiResponse {
-  return { status, headers: [...API_HEADERS, ...headers], body: NO_BODY }
+  return { status, headers: [...COMMON_RESPONSE_HEADERS, ...headers], body: NO_BODY }
 }
 
 export function errorResponse(thrown: unknown, headers: HeaderList = []): ApiResponse {
-  return textResponse(thrown instanceof HanseError ? thrown.status : 500, messageOf(thrown), headers)
+  return textResponse(thrown instanceof HanseError ? thrown.status : 500, errorMessageOf(thrown), headers)
 }

@@ -7,14 +7,14 @@ import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
 
 /** Handler for a read operation: planned once per URL and served from cached bytes. */
-export interface ReadHandler {
+export interface CachedReadHandler {
   readonly kind: 'read'
   /** Parses a request into a reusable read plan. @throws HanseError for invalid parameters */
-  plan(request: PlanRequest): ReadPlan
+  plan(request: ReadPlanRequest): ReadPlan
 }
 
 /** Handler that runs on every request and returns one complete response. */
-export interface CallHandler {
+export interface UncachedHandler {
   readonly kind: 'call'
   run(request: ApiRequest): ApiResponse | Promise<ApiResponse>
 }
@@ -26,10 +26,10 @@ export interface StreamHandler {
   run(request: ApiRequest, response: ServerResponse): void | Promise<void>
 }
 
-export type Handler = ReadHandler | CallHandler | StreamHandler
+export type RouteHandler = CachedReadHandler | UncachedHandler | StreamHandler
 
 /** The inputs of a read plan, which are the same for all requests to a URL. */
-export interface PlanRequest {
+export interface ReadPlanRequest {
   readonly rest: string
   readonly query: URLSearchParams
   readonly datacenter: string
@@ -46,7 +46,7 @@ export interface PlanRequest {
 /** A path pattern with a handler for each method. "/" matches only the root. */
 export interface Route {
   readonly pattern: string
-  readonly methods: Readonly<Record<string, Handler>>
+  readonly methods: Readonly<Record<string, RouteHandler>>
   /** Which of the `ns` and `partition` parameters to reject, matching Consul for this endpoint; both by default. */
   readonly rejectsParams?: 'namespace and partition' | 'partition' | 'nothing'
   /**
@@ -56,7 +56,7 @@ export interface Route {
   readonly readsNamespace?: true
 }
 
-export const requestHandler = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })
+export const uncachedHandler = (run: UncachedHandler['run']): UncachedHandler => ({ kind: 'call', run })
 
 /** The route that matched a path, and the path after its prefix. */
 export interface RouteMatch {
@@ -86,6 +86,6 @@ export class RouteTable {
 }
 
 /** The `Allow` header of a route. */
-export function allowHeaderOf(route: Route): string {
+export function formatAllowHeader(route: Route): string {
   return ['OPTIONS', ...Object.keys(route.methods)].join(',')
 }

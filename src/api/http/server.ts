@@ -11,39 +11,45 @@ import {
   type CidrMatcher,
   type Clock,
   createCidrMatcher,
+  errorMessageOf,
   HanseError,
   type Logger,
   type Metrics,
-  messageOf,
   type Random,
 } from '#base'
 import { endpointError } from '#endpoints'
 import { rateLimitedLogger } from '#net'
 import { apiError } from '../errors.ts'
 import { ConnectionLimiter, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
-import type { FastPathExchange } from './direct.ts'
-import type { Exchange } from './exchange.ts'
-import { FastPath } from './fast-path.ts'
-import { configuredHeaders } from './header-text.ts'
+import type { HttpExchange } from './exchange.ts'
+import { HttpFastPath } from './fast-path.ts'
+import type { FastPathExchange } from './fast-path-exchange.ts'
+import { MAX_FAST_PATH_HEAD_BYTES } from './fast-path-parser.ts'
+import { sanitizeConfiguredHeaders } from './header-text.ts'
 import { NodeHttpExchange, type NodeHttpExchangeOptions } from './incoming.ts'
 import { ParsedRequest, rejectEnterpriseParams } from './parsed-request.ts'
 import { type PathParseResult, parseRequestTarget } from './path.ts'
 import type { HttpsOptions } from './port-tls.ts'
-import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
+import { type HttpListener, HttpListeners, type ListenAddress } from './ports.ts'
 import type { CachedRequest } from './read-plan.ts'
 import { extractRequestToken, hasQueryFlag, parseDatacenterParam } from './request.ts'
-import { RequestLatencyMetric } from './request-times.ts'
-import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './response.ts'
+import { RequestLatencyMetric } from './request-latency.ts'
+import {
+  type ApiResponse,
+  COMMON_RESPONSE_HEADERS,
+  errorResponse,
+  NO_BODY,
+  TEXT_CONTENT_TYPE_HEADER,
+} from './response.ts'
 import { ResponseWriter } from './response-writer.ts'
 import {
-  allowHeaderOf,
-  type CallHandler,
+  formatAllowHeader,
   type Route,
   type RouteMatch,
   RouteTable,
   type StreamHandler,
+  type UncachedHandler,
 } from './route.ts'
-import { MAX_FAST_PATH_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
 type Target = Extract<PathParseResult, { readonly kind: 'path' }>
@@ -80,12 +86,12 @@ export interface HttpServerOptions {
   /** Returns a description of the server's degraded state, which is sent as a header on every response. */
   readonly degraded?: () => string | undefined
   /** ACL settings. If unset, tokens are ignored. */
-  readonly acl?: HttpAcl
+  readonly acl?: HttpAclOptions
   /** While this returns false, requests fail with "No cluster leader", which clients retry. */
   readonly isServing?: () => boolean
 }
 
-export interface HttpAcl {
+export interface HttpAclOptions {
   readonly defaultPolicy: 'allow' | 'deny'
   /** Returns the token for requests without one. */
   readonly defaultToken: () => string
@@ -94,7 +100,7 @@ export interface HttpAcl {
 }
 
 /** A response that worker threads may serve for the same request until it is invalidated. */
-export interface ShareableResponse {
+export interface WorkerCacheableResponse {
   /** An object that identifies the response: the same response always has the same object. */
   readonly answer: object
   /** The status line and headers, except those that node:http adds. */
@@ -111,9 +117,9 @@ export class HttpServer {
   readonly #options: HttpServerOptions
   readonly #table: RouteTable
   readonly #times = new Map<Route, Map<string, RequestLatencyMetric>>()
-  readonly #fastPath: FastPath
+  readonly #fastPath: HttpFastPath
   readonly #connections: ConnectionLimiter
-  readonly #ports: HttpPorts
+  readonly #ports: HttpListeners
   readonly #writer: ResponseWriter
   readonly #writers: CidrMatcher | undefined
   readonly #incoming: NodeHttpExchangeOptions
@@ -131,7 +137,7 @@ export class HttpServer {
     const { hasFastPath = true, isShared = false } = options
     this.#options = options
     this.#table = new RouteTable(options.routes)
-    this.#fastPath = new FastPath({
+    this.#fastPath = new HttpFastPath({
       ...options,
       maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_FAST_PATH_HEAD_BYTES, MAX_FAST_PATH_HEAD_BYTES),
       answer: (request, socket) => this.#serveCached(request, socket),
@@ -142,7 +148,7 @@ export class HttpServer {
     this.limits = limits
     const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
     this.#connections = new ConnectionLimiter({ ...given, perClient, limits })
-    this.#ports = new HttpPorts({
+    this.#ports = new HttpListeners({
       ...options,
       isShared: isShared && hasFastPath,
       headersTimeoutMs: limits.headersTimeoutMs,
@@ -156,7 +162,7 @@ export class HttpServer {
     this.#writer = new ResponseWriter({
       clock: options.clock,
       log: options.log,
-      extraHeaders: configuredHeaders(options.responseHeaders ?? {}),
+      extraHeaders: sanitizeConfiguredHeaders(options.responseHeaders ?? {}),
       defaultPolicy: options.acl?.defaultPolicy,
       degraded: options.degraded,
       ending: () => this.#ports.ending,
@@ -171,7 +177,7 @@ export class HttpServer {
   }
 
   /** Opens a port. @throws HanseError LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
-  listen(address: ListenAddress): Promise<Listener> {
+  listen(address: ListenAddress): Promise<HttpListener> {
     return this.#ports.listen(address)
   }
 
@@ -190,7 +196,7 @@ export class HttpServer {
   }
 
   /** The ports that worker threads may listen on. */
-  get sharedPorts(): HttpPorts['shared'] {
+  get sharedPorts(): HttpListeners['shared'] {
     return this.#ports.shared
   }
 
@@ -225,11 +231,11 @@ export class HttpServer {
    * @param onAnswered - called whenever all of the connection's requests have been served, with the last response if it
    *   is shareable
    */
-  take(socket: Socket, port: number, onAnswered: (response: ShareableResponse | undefined) => void): void {
+  take(socket: Socket, port: number, onAnswered: (response: WorkerCacheableResponse | undefined) => void): void {
     this.#ports.take(socket, port, (last) => onAnswered(last && this.#share(last)))
   }
 
-  #share(cached: CachedRequest): ShareableResponse | undefined {
+  #share(cached: CachedRequest): WorkerCacheableResponse | undefined {
     const shared = this.isPlain && this.#isForCaller(cached) ? cached.plan.share(cached.gzip) : undefined
     if (shared === undefined) return undefined
     const { answer: response, onInvalidated } = shared
@@ -279,7 +285,7 @@ export class HttpServer {
     return new NodeHttpExchange(request, response, this.#incoming)
   }
 
-  #handle(exchange: Exchange, cached?: CachedRequest): void {
+  #handle(exchange: HttpExchange, cached?: CachedRequest): void {
     if (this.#options.isServing?.() === false) {
       exchange.deliver(errorResponse(endpointError('NO_CLUSTER_LEADER', {})))
     } else if (cached !== undefined && this.#isForCaller(cached)) this.#serve(cached, exchange)
@@ -302,14 +308,14 @@ export class HttpServer {
     return true
   }
 
-  #serve(request: CachedRequest, exchange: Exchange): void {
+  #serve(request: CachedRequest, exchange: HttpExchange): void {
     exchange.times = request.times
     exchange.cacheAs(request)
     const response = request.plan.serve(request.gzip, exchange)
     if (response !== undefined) exchange.deliver(response)
   }
 
-  #route(exchange: Exchange): void {
+  #route(exchange: HttpExchange): void {
     const reading = parseRequestTarget(exchange.target)
     const match = reading.kind === 'path' ? this.#table.match(reading.path) : undefined
     if (reading.kind === 'bad') exchange.deliver({ status: 400, headers: [], body: NO_BODY })
@@ -318,7 +324,7 @@ export class HttpServer {
     else this.#respond(match, reading, exchange)
   }
 
-  #respond(match: RouteMatch, target: Target, exchange: Exchange): void {
+  #respond(match: RouteMatch, target: Target, exchange: HttpExchange): void {
     exchange.times = this.#timesOf(match.route, exchange.method)
     try {
       this.#dispatch(match, target, exchange)
@@ -327,7 +333,7 @@ export class HttpServer {
     }
   }
 
-  #dispatch({ route, rest }: RouteMatch, target: Target, exchange: Exchange): void {
+  #dispatch({ route, rest }: RouteMatch, target: Target, exchange: HttpExchange): void {
     const rejection = this.#precheck(route, target.path, exchange)
     if (rejection !== undefined) {
       exchange.deliver(rejection)
@@ -367,7 +373,7 @@ export class HttpServer {
    * Applies the access restrictions, and returns the response for a method without a handler. @throws HanseError
    * ENDPOINT_BLOCKED, WRITE_REFUSED
    */
-  #precheck(route: Route, path: string, exchange: Exchange): ApiResponse | undefined {
+  #precheck(route: Route, path: string, exchange: HttpExchange): ApiResponse | undefined {
     const { method } = exchange
     if (this.#options.blockEndpoints?.some((prefix) => path.startsWith(prefix))) {
       throw apiError('ENDPOINT_BLOCKED', {})
@@ -381,24 +387,28 @@ export class HttpServer {
       throw apiError('WRITE_REFUSED', {})
     }
     if (Object.hasOwn(route.methods, method)) return undefined
-    const allow = ['Allow', allowHeaderOf(route)]
+    const allow = ['Allow', formatAllowHeader(route)]
     if (method === 'OPTIONS') {
-      return { status: 200, headers: [...allow, 'Content-Type', 'application/json', ...API_HEADERS], body: NO_BODY }
+      return {
+        status: 200,
+        headers: [...allow, 'Content-Type', 'application/json', ...COMMON_RESPONSE_HEADERS],
+        body: NO_BODY,
+      }
     }
     const body = Buffer.from(`method ${method} not allowed`)
-    return { status: 405, headers: [...allow, ...TEXT_TYPE, ...API_HEADERS], body }
+    return { status: 405, headers: [...allow, ...TEXT_CONTENT_TYPE_HEADER, ...COMMON_RESPONSE_HEADERS], body }
   }
 
-  #fail(thrown: unknown, exchange: Exchange): void {
+  #fail(thrown: unknown, exchange: HttpExchange): void {
     if (!(thrown instanceof HanseError)) {
-      this.#options.log.error('request failed', { method: exchange.method, error: messageOf(thrown) })
+      this.#options.log.error('request failed', { method: exchange.method, error: errorMessageOf(thrown) })
     }
     // After TOO_MANY_CHUNKS, close the connection, because discarding the remaining chunks would be as expensive as
     // reading the earlier ones.
     exchange.deliver(errorResponse(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
   }
 
-  #deliverLater(response: Promise<ApiResponse>, exchange: Exchange): void {
+  #deliverLater(response: Promise<ApiResponse>, exchange: HttpExchange): void {
     response.then(
       (made) => exchange.deliver(made),
       (thrown) => this.#fail(thrown, exchange),
@@ -425,7 +435,7 @@ export class HttpServer {
  * Runs a handler, always asynchronously: responding while node:http is still parsing the request would close the
  * connection.
  */
-function runHandler(handler: CallHandler, request: ParsedRequest): Promise<ApiResponse> {
+function runHandler(handler: UncachedHandler, request: ParsedRequest): Promise<ApiResponse> {
   try {
     return Promise.resolve(handler.run(request))
   } catch (thrown) {
@@ -440,5 +450,5 @@ function redirect(location: string): ApiResponse {
 }
 
 function notFound(): ApiResponse {
-  return { status: 404, headers: TEXT_TYPE, body: Buffer.from(NOT_FOUND_TEXT) }
+  return { status: 404, headers: TEXT_CONTENT_TYPE_HEADER, body: Buffer.from(NOT_FOUND_TEXT) }
 }

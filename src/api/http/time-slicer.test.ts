@@ -11,8 +11,8 @@ import { gunzipSync } from 'node:zlib'
 import { type Clock, ManualClock, seededRandom, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority, DirEntry } from '#codec'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
-import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
-import { JSON_ITEMS_PER_STEP, jsonBytes, jsonListBytes } from './json-bytes.ts'
+import { GZIP_STEP_BYTES, gzipIncrementally } from './gzip.ts'
+import { encodeJsonBytes, encodeJsonListIncrementally, JSON_ITEMS_PER_STEP } from './json-bytes.ts'
 import { get } from './testing/raw-client-fixture.ts'
 import { MAX_PAUSED_TASKS, type PausableWork, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 
@@ -77,8 +77,8 @@ test('a list rendered in steps has the same bytes as when rendered at once, for 
     const items = Array.from({ length }, () => values[random.int(values.length)])
     for (const pretty of [false, true]) {
       assert.equal(
-        String(await work.run(jsonListBytes(items, (item) => item, pretty))),
-        String(jsonBytes(items, pretty)),
+        String(await work.run(encodeJsonListIncrementally(items, (item) => item, pretty))),
+        String(encodeJsonBytes(items, pretty)),
       )
     }
   }
@@ -93,7 +93,7 @@ test('a body gzipped in steps decompresses to the same bytes', async () => {
   )
   for (const length of [1, 2, 3].flatMap((steps) => [-1, 0, 1].map((more) => steps * GZIP_STEP_BYTES + more))) {
     const body = text.subarray(0, length)
-    assert.ok(gunzipSync(await work.run(gzipInSteps(body))).equals(body), `${length} bytes`)
+    assert.ok(gunzipSync(await work.run(gzipIncrementally(body))).equals(body), `${length} bytes`)
   }
 })
 

@@ -79,6 +79,6 @@ export class TimeSlicer {
 }
 
 /** Chains a function onto a value or a promise, staying synchronous for a value. */
-export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
+export function chainMaybePromise<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value)
 }

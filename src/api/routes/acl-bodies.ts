@@ -41,7 +41,7 @@ export async function readAclBody<T>(
  *
  * @throws HanseError BAD_PARAMETER, CREATE_WITH_ID
  */
-export function requireMatchingId(request: ApiRequest, given: string, field: string, kind: string): string {
+export function requireMatchingPathAndBodyId(request: ApiRequest, given: string, field: string, kind: string): string {
   const { rest } = request
   if (rest === '') {
     if (given !== '') throw aclError('CREATE_WITH_ID', { kind })

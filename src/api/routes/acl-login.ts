@@ -20,12 +20,12 @@ import {
   ACLToken,
 } from '#codec'
 import { acl } from '#endpoints'
-import { asJson, asJsonList } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type ReadHandler, type Route, requestHandler } from '../http/route.ts'
-import { readAclBody, requireMatchingId } from './acl-bodies.ts'
+import { type CachedReadHandler, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { readAclBody, requireMatchingPathAndBodyId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const META = { metaOnError: true }
 
@@ -48,35 +48,37 @@ export function aclLoginRoutes(context: RouteContext): Route[] {
   ]
 }
 
-function methodsHandler(context: RouteContext): ReadHandler {
+function methodsHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.authMethodList,
     format: 'acl auth-methods',
     args: (_, target) => ACLAuthMethodListRequest.of(target),
-    present: ({ AuthMethods }) => asJsonList(() => AuthMethods, ACLAuthMethodListStub.toJson),
+    present: ({ AuthMethods }) => lazyJsonListContent(() => AuthMethods, ACLAuthMethodListStub.toJson),
   })
 }
 
-function methodHandler(context: RouteContext): ReadHandler {
+function methodHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.authMethodRead,
     format: 'acl auth-method',
     args: (request, target) =>
-      ACLAuthMethodGetRequest.of({ ...target, AuthMethodName: requirePathName(request, 'Missing auth method name') }),
+      ACLAuthMethodGetRequest.of({ ...target, AuthMethodName: requireNameInPath(request, 'Missing auth method name') }),
     present: ({ AuthMethod }) => {
       if (AuthMethod === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'auth method' })
-      return asJson(() => ACLAuthMethod.toJson(AuthMethod))
+      return lazyJsonContent(() => ACLAuthMethod.toJson(AuthMethod))
     },
   })
 }
 
-function setMethodHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function setMethodHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const body = await readAclBody(request, ACLAuthMethod, 'AuthMethod')
     const Name =
-      request.rest === '' ? body.Name : requireMatchingId(request, body.Name, 'AuthMethod Name', 'auth method')
+      request.rest === ''
+        ? body.Name
+        : requireMatchingPathAndBodyId(request, body.Name, 'AuthMethod Name', 'auth method')
     const Datacenter = request.datacenter
     const { CAS, object: AuthMethod } = await withCasParameter(
       request,
@@ -95,44 +97,44 @@ function setMethodHandler(context: RouteContext): Handler {
   })
 }
 
-function deleteMethodHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
-    const AuthMethodName = requirePathName(request, 'Missing auth method name')
+function deleteMethodHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const AuthMethodName = requireNameInPath(request, 'Missing auth method name')
     const args = ACLAuthMethodDeleteRequest.of({ Datacenter: request.datacenter, AuthMethodName })
     await context.endpoints.call(acl.authMethodDelete, args, request)
     return jsonResponse(true, request.pretty)
   })
 }
 
-function rulesHandler(context: RouteContext): ReadHandler {
+function rulesHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.bindingRuleList,
     format: 'acl binding-rules',
     args: ({ query }, target) => ACLBindingRuleListRequest.of({ ...target, AuthMethod: query.get('authmethod') ?? '' }),
-    present: ({ BindingRules }) => asJsonList(() => BindingRules, ACLBindingRule.toJson),
+    present: ({ BindingRules }) => lazyJsonListContent(() => BindingRules, ACLBindingRule.toJson),
   })
 }
 
-function ruleHandler(context: RouteContext): ReadHandler {
+function ruleHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.bindingRuleRead,
     format: 'acl binding-rule',
     args: (request, target) =>
-      ACLBindingRuleGetRequest.of({ ...target, BindingRuleID: requirePathName(request, 'Missing binding rule ID') }),
+      ACLBindingRuleGetRequest.of({ ...target, BindingRuleID: requireNameInPath(request, 'Missing binding rule ID') }),
     present: ({ BindingRule }) => {
       if (BindingRule === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'binding rule' })
-      return asJson(() => ACLBindingRule.toJson(BindingRule))
+      return lazyJsonContent(() => ACLBindingRule.toJson(BindingRule))
     },
   })
 }
 
-function setRuleHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function setRuleHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const body = await readAclBody(request, ACLBindingRule, 'BindingRule')
     const Datacenter = request.datacenter
-    const BindingRuleID = requireMatchingId(request, body.ID, 'BindingRule ID', 'binding rule')
+    const BindingRuleID = requireMatchingPathAndBodyId(request, body.ID, 'BindingRule ID', 'binding rule')
     const { CAS, object: BindingRule } = await withCasParameter(
       request,
       { ...body, ID: BindingRuleID },
@@ -151,9 +153,9 @@ function setRuleHandler(context: RouteContext): Handler {
   })
 }
 
-function deleteRuleHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
-    const BindingRuleID = requirePathName(request, 'Missing binding rule ID')
+function deleteRuleHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const BindingRuleID = requireNameInPath(request, 'Missing binding rule ID')
     const args = ACLBindingRuleDeleteRequest.of({ Datacenter: request.datacenter, BindingRuleID })
     await context.endpoints.call(acl.bindingRuleDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -161,8 +163,8 @@ function deleteRuleHandler(context: RouteContext): Handler {
 }
 
 /** Handles a login. Any token on the request is ignored, because a client that logs in has none yet. */
-function loginHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function loginHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const Auth = await readAclBody(request, ACLLoginParams, 'Login')
     const args = ACLLoginRequest.of({ Datacenter: request.datacenter, Auth })
     const { signal, remoteAddress } = request
@@ -175,8 +177,8 @@ function loginHandler(context: RouteContext): Handler {
  * Deletes the token that the client sent. It never deletes the agent's default token, which the client may use but does
  * not own.
  */
-function logoutHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function logoutHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const Token = request.bringsToken ? request.token : ''
     const { signal, remoteAddress } = request
     const args = ACLLogoutRequest.of({ Datacenter: request.datacenter, Token })

@@ -5,11 +5,11 @@
  */
 import {
   aclError,
+  builtinPolicyTemplates,
   checkTemplateVariables,
+  getPolicyTemplate,
   HIDDEN_SECRET,
-  syntheticPolicy,
-  templatedPolicies,
-  templatedPolicy,
+  renderSyntheticPolicy,
 } from '#acl'
 import {
   ACLAuthorizationRequest,
@@ -46,11 +46,17 @@ import {
 } from '#codec'
 import { acl } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { type ApiRequest, hasQueryFlag } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { type Handler, type PlanRequest, type ReadHandler, type Route, requestHandler } from '../http/route.ts'
-import { readAclBody, readJsonBody, requireMatchingId } from './acl-bodies.ts'
+import {
+  type CachedReadHandler,
+  type ReadPlanRequest,
+  type Route,
+  type RouteHandler,
+  uncachedHandler,
+} from '../http/route.ts'
+import { readAclBody, readJsonBody, requireMatchingPathAndBodyId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -99,8 +105,8 @@ export function aclRoutes(context: RouteContext): Route[] {
 
 const BootstrapBody = struct('BootstrapBody', { BootstrapSecret: string })
 
-function bootstrapHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function bootstrapHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { BootstrapSecret } = await readAclBody(request, BootstrapBody, 'Request', { optional: true })
     const args = ACLInitialTokenBootstrapRequest.of({ Datacenter: request.datacenter, BootstrapSecret })
     try {
@@ -113,27 +119,27 @@ function bootstrapHandler(context: RouteContext): Handler {
   })
 }
 
-function replicationHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function replicationHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const status = await context.endpoints.call(acl.replicationStatus, args, request)
     return jsonResponse(ACLReplicationStatus.toJson(status), request.pretty)
   })
 }
 
-function policiesHandler(context: RouteContext): ReadHandler {
+function policiesHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.policyList,
     format: 'acl policies',
     args: (_, target) => ACLPolicyListRequest.of(target),
-    present: ({ Policies }) => asJsonList(() => Policies, ACLPolicyListStub.toJson),
+    present: ({ Policies }) => lazyJsonListContent(() => Policies, ACLPolicyListStub.toJson),
   })
 }
 
 type PolicyName = Partial<Pick<ACLPolicyGetRequest, 'PolicyID' | 'PolicyName'>>
 
-function policyHandler(context: RouteContext, named: (rest: string) => PolicyName): ReadHandler {
+function policyHandler(context: RouteContext, named: (rest: string) => PolicyName): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.policyRead,
@@ -141,7 +147,7 @@ function policyHandler(context: RouteContext, named: (rest: string) => PolicyNam
     args: (request, target) => ACLPolicyGetRequest.of({ ...target, ...named(nameIn(request, 'policy')) }),
     present: ({ Policy }) => {
       if (Policy === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'policy' })
-      return asJson(() => ACLPolicy.toJson(Policy))
+      return lazyJsonContent(() => ACLPolicy.toJson(Policy))
     },
   })
 }
@@ -160,10 +166,10 @@ function inPrimary({ endpoints }: RouteContext) {
   return { Datacenter: endpoints.primaryDatacenter, RequireConsistent: true }
 }
 
-function setPolicyHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function setPolicyHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const body = await readAclBody(request, ACLPolicy, 'Policy')
-    const PolicyID = requireMatchingId(request, body.ID, 'Policy ID', 'policy')
+    const PolicyID = requireMatchingPathAndBodyId(request, body.ID, 'Policy ID', 'policy')
     const { CAS, object: Policy } = await withCasParameter(
       request,
       { ...body, ID: PolicyID },
@@ -181,27 +187,27 @@ function setPolicyHandler(context: RouteContext): Handler {
   })
 }
 
-function deletePolicyHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deletePolicyHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = ACLPolicyDeleteRequest.of({ Datacenter: request.datacenter, PolicyID: nameIn(request, 'policy') })
     await context.endpoints.call(acl.policyDelete, args, request)
     return jsonResponse(true, request.pretty)
   })
 }
 
-function rolesHandler(context: RouteContext): ReadHandler {
+function rolesHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.roleList,
     format: 'acl roles',
     args: ({ query }, target) => ACLRoleListRequest.of({ ...target, Policy: query.get('policy') ?? '' }),
-    present: ({ Roles }) => asJsonList(() => Roles, ACLRole.toJson),
+    present: ({ Roles }) => lazyJsonListContent(() => Roles, ACLRole.toJson),
   })
 }
 
 type RoleName = Partial<Pick<ACLRoleGetRequest, 'RoleID' | 'RoleName'>>
 
-function roleHandler(context: RouteContext, named: (rest: string) => RoleName): ReadHandler {
+function roleHandler(context: RouteContext, named: (rest: string) => RoleName): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.roleRead,
@@ -209,15 +215,15 @@ function roleHandler(context: RouteContext, named: (rest: string) => RoleName): 
     args: (request, target) => ACLRoleGetRequest.of({ ...target, ...named(nameIn(request, 'role')) }),
     present: ({ Role }) => {
       if (Role === null) throw aclError('ACL_REQUESTED_NOT_FOUND', { kind: 'role' })
-      return asJson(() => ACLRole.toJson(Role))
+      return lazyJsonContent(() => ACLRole.toJson(Role))
     },
   })
 }
 
-function setRoleHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function setRoleHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const body = await readAclBody(request, ACLRole, 'Role')
-    const RoleID = requireMatchingId(request, body.ID, 'Role ID', 'role')
+    const RoleID = requireMatchingPathAndBodyId(request, body.ID, 'Role ID', 'role')
     const { CAS, object: Role } = await withCasParameter(
       request,
       { ...body, ID: RoleID },
@@ -235,15 +241,15 @@ function setRoleHandler(context: RouteContext): Handler {
   })
 }
 
-function deleteRoleHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteRoleHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = ACLRoleDeleteRequest.of({ Datacenter: request.datacenter, RoleID: nameIn(request, 'role') })
     await context.endpoints.call(acl.roleDelete, args, request)
     return jsonResponse(true, request.pretty)
   })
 }
 
-function tokensHandler(context: RouteContext): ReadHandler {
+function tokensHandler(context: RouteContext): CachedReadHandler {
   return createReadHandler(context, {
     ...META,
     operation: acl.tokenList,
@@ -258,11 +264,11 @@ function tokensHandler(context: RouteContext): ReadHandler {
         AuthMethod: query.get('authmethod') ?? '',
         ServiceName: query.get('servicename') ?? '',
       }),
-    present: ({ Tokens }) => asJsonList(() => Tokens, ACLTokenListStub.toJson),
+    present: ({ Tokens }) => lazyJsonListContent(() => Tokens, ACLTokenListStub.toJson),
   })
 }
 
-function tokenHandler(context: RouteContext): ReadHandler {
+function tokenHandler(context: RouteContext): CachedReadHandler {
   return readToken(context, (request) => ({ TokenID: nameIn(request, 'token'), TokenIDType: 'accessor' }))
 }
 
@@ -270,7 +276,7 @@ function tokenHandler(context: RouteContext): ReadHandler {
  * Returns the token that the request was made with. If that is the agent's default token, its secret is redacted,
  * because the client could otherwise use the secret on other agents.
  */
-function selfHandler(context: RouteContext): ReadHandler {
+function selfHandler(context: RouteContext): CachedReadHandler {
   return readToken(context, ({ token }) => ({ TokenID: token, TokenIDType: 'secret' }), {
     hidesSecret: ({ token, bringsToken }) => token !== '' && !bringsToken,
   })
@@ -281,8 +287,8 @@ type TokenLookup = Pick<ACLTokenGetRequest, 'TokenID' | 'TokenIDType'>
 function readToken(
   context: RouteContext,
   which: (request: { rest: string; token: string }) => TokenLookup,
-  { hidesSecret = () => false }: { readonly hidesSecret?: (request: PlanRequest) => boolean } = {},
-): ReadHandler {
+  { hidesSecret = () => false }: { readonly hidesSecret?: (request: ReadPlanRequest) => boolean } = {},
+): CachedReadHandler {
   const { acl: settings } = context.endpoints
   return createReadHandler(context, {
     ...META,
@@ -294,31 +300,31 @@ function readToken(
     present: (reply, request) => {
       if (reply.Token === null) throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
       const Token = hidesSecret(request) ? { ...reply.Token, SecretID: HIDDEN_SECRET } : reply.Token
-      if (!hasQueryFlag(request.query, 'expanded')) return asJson(() => ACLToken.toJson(Token))
+      if (!hasQueryFlag(request.query, 'expanded')) return lazyJsonContent(() => ACLToken.toJson(Token))
       const decided = {
         AgentACLDefaultPolicy: settings.defaultPolicy,
         AgentACLDownPolicy: settings.downPolicy,
         ResolvedByAgent: context.agentNode,
       }
-      return asJson(() => ACLTokenExpanded.toJson(ACLTokenExpanded.of({ ...reply, ...Token, ...decided })))
+      return lazyJsonContent(() => ACLTokenExpanded.toJson(ACLTokenExpanded.of({ ...reply, ...Token, ...decided })))
     },
   })
 }
 
-function createTokenHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) =>
+function createTokenHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) =>
     setToken(context, request, await readAclBody(request, ACLToken, 'Token'), true),
   )
 }
 
 const CLONE_SUFFIX = '/clone'
 
-function changeTokenHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function changeTokenHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     if (request.rest.endsWith(CLONE_SUFFIX))
       return cloneToken(context, request, request.rest.slice(0, -CLONE_SUFFIX.length))
     const body = await readAclBody(request, ACLToken, 'Token')
-    const AccessorID = requireMatchingId(request, body.AccessorID, 'Token Accessor ID', 'token')
+    const AccessorID = requireMatchingPathAndBodyId(request, body.AccessorID, 'Token Accessor ID', 'token')
     return setToken(context, request, { ...body, AccessorID }, false)
   })
 }
@@ -350,8 +356,8 @@ async function cloneToken(context: RouteContext, request: ApiRequest, AccessorID
   return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenClone, args, request)), request.pretty)
 }
 
-function deleteTokenHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteTokenHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = ACLTokenDeleteRequest.of({ Datacenter: request.datacenter, TokenID: nameIn(request, 'token') })
     await context.endpoints.call(acl.tokenDelete, args, request)
     return jsonResponse(true, request.pretty)
@@ -365,41 +371,41 @@ async function requireRead({ endpoints }: RouteContext, request: ApiRequest): Pr
   permissions.need(permissions.allows.aclRead(), 'acl:read')
 }
 
-function templatesHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function templatesHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     await requireRead(context, request)
-    return jsonResponse(templatedPolicies(), request.pretty)
+    return jsonResponse(builtinPolicyTemplates(), request.pretty)
   })
 }
 
-function templateHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function templateHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     await requireRead(context, request)
-    if (!Object.hasOwn(templatedPolicies(), request.rest)) {
+    if (!Object.hasOwn(builtinPolicyTemplates(), request.rest)) {
       throw apiError('BAD_PARAMETER', { text: `Invalid templated policy Name: ${request.rest}` })
     }
-    return jsonResponse(templatedPolicy(request.rest), request.pretty)
+    return jsonResponse(getPolicyTemplate(request.rest), request.pretty)
   })
 }
 
 /** Renders a templated policy with the given variables. */
-function previewHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function previewHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     await requireRead(context, request)
     const { Name } = await readJsonBody(request, ACLTemplatedPolicyVariables, 'Failed to decode request body')
-    if (!Object.hasOwn(templatedPolicies(), request.rest)) {
+    if (!Object.hasOwn(builtinPolicyTemplates(), request.rest)) {
       throw apiError('BAD_PARAMETER', { text: `templated policy ${JSON.stringify(request.rest)} does not exist` })
     }
     checkTemplateVariables(request.rest, Name)
-    return jsonResponse(ACLPolicy.toJson(syntheticPolicy(request.rest, Name, null)), request.pretty)
+    return jsonResponse(ACLPolicy.toJson(renderSyntheticPolicy(request.rest, Name, null)), request.pretty)
   })
 }
 
 const authorizationRequests = list(ACLAuthorizationRequest)
 const authorizationResponses = list(ACLAuthorizationResponse)
 
-function authorizeHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function authorizeHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const Requests = await readJsonBody(request, authorizationRequests, 'Failed to decode request body')
     const args = RemoteACLAuthorizationRequest.of({ Datacenter: request.datacenter, Requests })
     return jsonResponse(
@@ -410,8 +416,8 @@ function authorizeHandler(context: RouteContext): Handler {
 }
 
 /** Previews what a policy, role or token would allow, before it is written. */
-function changePreviewHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function changePreviewHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { Rules, Holder, Requests } = await readJsonBody(request, ACLPreviewRequest, 'Failed to decode request body')
     const args = ACLPreviewRequest.of({ Datacenter: request.datacenter, Rules, Holder, Requests })
     return jsonResponse(ACLPreview.toJson(await context.endpoints.call(acl.preview, args, request)), request.pretty)

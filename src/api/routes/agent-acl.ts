@@ -3,12 +3,12 @@
  * so they are authorized here instead of in an RPC operation.
  */
 import type { ServerResponse } from 'node:http'
-import { type AclPermissions, type CallOptions, recoveryPermissions, requireServiceWrite } from '#endpoints'
-import type { AgentPort } from '../agent-port.ts'
+import { type AclPermissions, type CallOptions, recoveryTokenPermissions, requireServiceWrite } from '#endpoints'
+import type { AgentBackend } from '../agent-backend.ts'
 import { ACL_FILTERED_HEADER } from '../http/read-plan.ts'
 import type { ApiRequest } from '../http/request.ts'
 import type { HeaderList } from '../http/response.ts'
-import { type CallHandler, type Handler, requestHandler, type StreamHandler } from '../http/route.ts'
+import { type RouteHandler, type StreamHandler, type UncachedHandler, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** An ACL check for a request. @throws HanseError PERMISSION_DENIED */
@@ -20,7 +20,8 @@ export function resolveRequestPermissions(
   request: ApiRequest,
 ): AclPermissions | Promise<AclPermissions> {
   return (
-    recoveryPermissions(endpoints.acl, request.token) ?? endpoints.permissionsOf(request.token, request.remoteAddress)
+    recoveryTokenPermissions(endpoints.acl, request.token) ??
+    endpoints.permissionsOf(request.token, request.remoteAddress)
   )
 }
 
@@ -31,14 +32,14 @@ export function resolveRequestPermissions(
  *
  * @param among - `ofFiles` accepts only recovery tokens from configuration files, not one set through the HTTP API
  */
-export function callOptionsAcceptingRecoveryToken(
+export function recoveryTokenAwareCallOptions(
   { endpoints }: RouteContext,
   request: ApiRequest,
   among?: 'ofFiles',
 ): CallOptions {
   const { datacenter, token, signal, remoteAddress } = request
   const isHere = datacenter === '' || datacenter === endpoints.datacenter
-  if (!isHere || recoveryPermissions(endpoints.acl, token, among) === undefined) return request
+  if (!isHere || recoveryTokenPermissions(endpoints.acl, token, among) === undefined) return request
   return { signal, remoteAddress, internal: true }
 }
 
@@ -49,7 +50,7 @@ export function callOptionsAcceptingRecoveryToken(
  * handler therefore find the same service for the ID in the path. If there is no such service, the handler rejects the
  * request.
  */
-export function withAclCheck(context: RouteContext, need: AclCheck, handler: Handler): Handler {
+export function withAclCheck(context: RouteContext, need: AclCheck, handler: RouteHandler): RouteHandler {
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
@@ -62,7 +63,7 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
     }
     return { kind: 'stream', run }
   }
-  const run: CallHandler['run'] = async (request) => {
+  const run: UncachedHandler['run'] = async (request) => {
     need(await resolveRequestPermissions(context, request), request)
     return handler.run(request)
   }
@@ -74,10 +75,10 @@ export function withAclCheck(context: RouteContext, need: AclCheck, handler: Han
  * changes to the agent or its gossip pools, because such changes run no store transaction that would detect a recently
  * revoked token.
  */
-export function withConsistentAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
-  const done = requestHandler(async (request) => {
+export function withConsistentAclCheck(context: RouteContext, need: AclCheck, handler: UncachedHandler): RouteHandler {
+  const done = uncachedHandler(async (request) => {
     const { acl } = context.endpoints
-    const isRecovery = recoveryPermissions(acl, request.token) !== undefined
+    const isRecovery = recoveryTokenPermissions(acl, request.token) !== undefined
     if (acl.enabled && !isRecovery) need(await context.endpoints.latestPermissionsOf(request.token), request)
     return handler.run(request)
   })
@@ -103,8 +104,12 @@ function closeOnRevocation(context: RouteContext, need: AclCheck, request: ApiRe
 }
 
 /** Like `withAclCheck()`, for blocking queries: the permission is checked again after the wait. */
-export function withBlockingQueryAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
-  const answered = requestHandler(async (request) => {
+export function withBlockingQueryAclCheck(
+  context: RouteContext,
+  need: AclCheck,
+  handler: UncachedHandler,
+): RouteHandler {
+  const answered = uncachedHandler(async (request) => {
     const response = await handler.run(request)
     need(await resolveRequestPermissions(context, request), request)
     return response
@@ -132,7 +137,7 @@ export interface AgentAclChecks {
   readonly checkWrite: AclCheck
 }
 
-export function agentAclChecks(agent: AgentPort): AgentAclChecks {
+export function agentAclChecks(agent: AgentBackend): AgentAclChecks {
   const node = agent.nodeName
   const nodeWrite: AclCheck = (permissions) => permissions.need(permissions.allows.nodeWrite(node), 'node:write', node)
   return {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectProxyConfig, NodeService, Upstream } from '#codec'
-import { agentServiceJson, contentHashOf } from './agent-json.ts'
+import { agentServiceJson, jsonContentHash } from './agent-json.ts'
 
 test('agentServiceJson() shows a plain service without proxy and with empty tags and metadata', () => {
   const service = NodeService.of({ ID: 'w', Service: 'w', TaggedAddresses: { x: { Address: '', Port: -1 } } })
@@ -33,8 +33,8 @@ test('agentServiceJson() omits an empty upstream datacenter', () => {
   )
 })
 
-test('contentHashOf() is equal for equal content and differs otherwise', () => {
-  const of = (Port: number) => contentHashOf(agentServiceJson(NodeService.of({ ID: 'a', Service: 'a', Port }), 'dc1'))
+test('jsonContentHash() is equal for equal content and differs otherwise', () => {
+  const of = (Port: number) => jsonContentHash(agentServiceJson(NodeService.of({ ID: 'a', Service: 'a', Port }), 'dc1'))
   assert.equal(of(1), of(1))
   assert.notEqual(of(1), of(2))
   assert.match(of(1), /^[1-9a-f][0-9a-f]{0,15}$/)

@@ -69,7 +69,7 @@ function proxyJson(proxy: ConnectProxyConfig): unknown {
 const HASH_HEX_DIGITS = 16
 
 /** Returns a hash of the JSON, in hexadecimal without leading zeros. */
-export function contentHashOf(json: unknown): string {
+export function jsonContentHash(json: unknown): string {
   const digest = createHash('sha256').update(JSON.stringify(json)).digest('hex')
   return digest.slice(0, HASH_HEX_DIGITS).replace(/^0+(?=.)/, '')
 }
@@ -116,7 +116,7 @@ export function healthCheckJson(check: HealthCheck): Record<string, unknown> {
 const serviceAddresses: FilterFields = { '*': { Address: 'string', Port: 'number' } }
 
 /** The fields of local services that `?filter=` can select. */
-export const agentServiceFields: FilterFields = {
+export const agentServiceFilterFields: FilterFields = {
   Address: 'string',
   Connect: { Native: 'bool' },
   ContentHash: 'string',
@@ -142,7 +142,7 @@ export const agentServiceFields: FilterFields = {
 }
 
 /** The fields of members that `?filter=` can select. */
-export const memberFields: FilterFields = {
+export const memberFilterFields: FilterFields = {
   Addr: 'string',
   DelegateCur: 'number',
   DelegateMax: 'number',

@@ -5,18 +5,18 @@
  * configuration from this route.
  */
 import type { Watch } from '#state'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { parseReadOptions } from '../http/read-options.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { agentServiceJson, contentHashOf } from './agent-json.ts'
+import { agentServiceJson, jsonContentHash } from './agent-json.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Responds immediately, or blocks until the hash differs from `?hash=` or the wait times out. */
 export async function waitForServiceHashChange(
   context: RouteContext,
-  agent: AgentPort,
+  agent: AgentBackend,
   request: ApiRequest,
 ): Promise<ApiResponse> {
   const { MaxQueryTime } = parseReadOptions(request.query)
@@ -57,11 +57,11 @@ interface Current {
   readonly watch: Watch
 }
 
-function current(agent: AgentPort, request: ApiRequest): Current {
+function current(agent: AgentBackend, request: ApiRequest): Current {
   const found = agent.local.configured(request.rest)
   if (found === undefined) throw apiError('AGENT_SERVICE_UNKNOWN', { id: request.rest })
   const { service, watch } = found
-  const hash = contentHashOf(agentServiceJson(service, agent.datacenter))
+  const hash = jsonContentHash(agentServiceJson(service, agent.datacenter))
   const json = agentServiceJson(service, agent.datacenter, hash)
   return { hash, answer: jsonResponse(json, request.pretty, ['X-Consul-Contenthash', hash]), watch }
 }

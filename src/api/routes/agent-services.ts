@@ -12,15 +12,15 @@ import {
   string,
   struct,
 } from '#codec'
-import { type AclPermissions, authorizeRegistration, healthCheckFields } from '#endpoints'
-import type { AgentPort, AuthorizeRegistration, CheckStatus } from '../agent-port.ts'
+import { type AclPermissions, authorizeRegistration, healthCheckFilterFields } from '#endpoints'
+import type { AgentBackend, AuthorizeRegistration, CheckStatus } from '../agent-backend.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
 import { sanitizeHeaderValue } from '../http/header-text.ts'
-import { jsonBytes } from '../http/json-bytes.ts'
-import { type ApiRequest, decodeBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
-import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { encodeJsonBytes } from '../http/json-bytes.ts'
+import { type ApiRequest, decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
+import { type ApiResponse, COMMON_RESPONSE_HEADERS, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { rejectInvalidProxies, validateServiceChange } from '../registration-problems.ts'
 import {
   type AclCheck,
@@ -30,13 +30,13 @@ import {
   withAclCheck,
   withBlockingQueryAclCheck,
 } from './agent-acl.ts'
-import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
+import { agentServiceFilterFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { waitForServiceHashChange } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 
-export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function agentServiceRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   const needs = agentAclChecks(agent)
-  const guard = (need: AclCheck, handler: Handler) => withAclCheck(context, need, handler)
+  const guard = (need: AclCheck, handler: RouteHandler) => withAclCheck(context, need, handler)
   return [
     { pattern: '/v1/agent/services', methods: { GET: servicesHandler(context, agent) } },
     {
@@ -45,7 +45,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
         GET: withBlockingQueryAclCheck(
           context,
           needs.serviceRead,
-          requestHandler((request) => waitForServiceHashChange(context, agent, request)),
+          uncachedHandler((request) => waitForServiceHashChange(context, agent, request)),
         ),
       },
     },
@@ -91,8 +91,8 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
 }
 
 /** Returns a handler for a write with an empty response. */
-function put(run: (rest: string, request: ApiRequest) => Promise<void>): Handler {
-  return requestHandler(async (request) => {
+function put(run: (rest: string, request: ApiRequest) => Promise<void>): RouteHandler {
+  return uncachedHandler(async (request) => {
     await run(request.rest, request)
     return EMPTY_RESPONSE
   })
@@ -110,13 +110,13 @@ function byId<T>(
   return kept.sort(([left], [right]) => (left < right ? -1 : 1))
 }
 
-function servicesHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function servicesHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const permissions = await resolveRequestPermissions(context, request)
     const all = agent.local.services()
     const seen = all.filter(({ Service }) => permissions.allows.serviceRead(Service))
     const records = seen.map((service) => ({ ...service, Datacenter: agent.datacenter }))
-    const found = byId(request, records, ({ ID }) => ID, agentServiceFields)
+    const found = byId(request, records, ({ ID }) => ID, agentServiceFilterFields)
     const shown = found.map(([id, service]) => [id, agentServiceJson(service, agent.datacenter)])
     return jsonResponse(
       Object.fromEntries(shown),
@@ -126,15 +126,15 @@ function servicesHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-function checksHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function checksHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const permissions = await resolveRequestPermissions(context, request)
     const { allows } = permissions
     const all = agent.local.checks()
     const seen = all.filter(({ ServiceName }) =>
       ServiceName === '' ? allows.nodeRead(agent.nodeName) : allows.serviceRead(ServiceName),
     )
-    const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFields)
+    const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFilterFields)
     const shown = Object.fromEntries(found.map(([id, check]) => [id, HealthCheck.toJson(check)]))
     return jsonResponse(shown, request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))
   })
@@ -153,10 +153,10 @@ const registrationAuthorizer =
   (registration) =>
     authorizeRegistration(permissions, registration)
 
-function registerServiceHandler(context: RouteContext, agent: AgentPort): Handler {
+function registerServiceHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
-    const definition = decodeBody(AgentServiceDefinition, body, SERVICE_BODY, normalizeDefinitionKeys)
+    const definition = decodeJsonBody(AgentServiceDefinition, body, SERVICE_BODY, normalizeDefinitionKeys)
     validateServiceDefinition(definition, { scripts: agent.remoteScriptChecks })
     validateServiceChange(definition, agent.local.service(definition.ID || definition.Name))
     const permissions = await resolveRequestPermissions(context, request)
@@ -169,27 +169,27 @@ function registerServiceHandler(context: RouteContext, agent: AgentPort): Handle
   })
 }
 
-function registerCheckHandler(context: RouteContext, agent: AgentPort): Handler {
+function registerCheckHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
-    const definition = decodeBody(AgentCheckDefinition, body, CHECK_BODY, normalizeDefinitionKeys)
+    const definition = decodeJsonBody(AgentCheckDefinition, body, CHECK_BODY, normalizeDefinitionKeys)
     validateCheckDefinition(definition, { scripts: agent.remoteScriptChecks })
     const permissions = await resolveRequestPermissions(context, request)
     await agent.local.registerCheck(definition, registrationAuthorizer(permissions))
   })
 }
 
-function ttlHandler(agent: AgentPort, status: CheckStatus): Handler {
+function ttlHandler(agent: AgentBackend, status: CheckStatus): RouteHandler {
   return put((id, request) => agent.local.updateTtl(id, status, request.query.get('note') ?? ''))
 }
 
 const UpdateBody = struct('checkUpdate', { Status: string, Output: string })
 const STATUSES: readonly CheckStatus[] = ['passing', 'warning', 'critical']
 
-function updateHandler(context: RouteContext, agent: AgentPort, need: AclCheck): Handler {
+function updateHandler(context: RouteContext, agent: AgentBackend, need: AclCheck): RouteHandler {
   return put(async (id, request) => {
     const names = { type: 'agent.checkUpdate', path: 'checkUpdate' }
-    const { Status, Output } = decodeBody(UpdateBody, await request.body(MAX_JSON_BODY_BYTES), names)
+    const { Status, Output } = decodeJsonBody(UpdateBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const status = STATUSES.find((known) => known === Status)
     if (status === undefined) throw apiError('BAD_PARAMETER', { text: `Invalid check status: '${Status}'` })
     // Authorize again, because the health check may have moved to another service while the body was being read.
@@ -209,14 +209,14 @@ function enableOf(request: ApiRequest): boolean {
   return value
 }
 
-function serviceMaintenanceHandler(agent: AgentPort): Handler {
+function serviceMaintenanceHandler(agent: AgentBackend): RouteHandler {
   return put(async (id, request) => {
     if (id === '') throw apiError('BAD_PARAMETER', { text: 'Missing service ID' })
     await agent.local.serviceMaintenance(id, enableOf(request), request.query.get('reason') ?? '')
   })
 }
 
-function nodeMaintenanceHandler(agent: AgentPort): Handler {
+function nodeMaintenanceHandler(agent: AgentBackend): RouteHandler {
   return put((_, request) => agent.local.nodeMaintenance(enableOf(request), request.query.get('reason') ?? ''))
 }
 
@@ -232,7 +232,7 @@ const SEVERITY: readonly Aggregate[] = ['maintenance', 'critical', 'warning', 'p
 const SERVICE_NOT_FOUND = 404
 
 /** Returns the service's checks and the node's checks. */
-function checksFor(agent: AgentPort, service: NodeService): HealthCheck[] {
+function checksFor(agent: AgentBackend, service: NodeService): HealthCheck[] {
   return agent.local
     .checks()
     .filter((check) => check.ServiceID === service.ID || check.ServiceID === '')
@@ -248,7 +248,7 @@ function aggregate(checks: readonly HealthCheck[]): Aggregate {
   return SEVERITY.find((status) => found.has(status)) ?? 'passing'
 }
 
-function healthJson(agent: AgentPort, service: NodeService, checks: readonly HealthCheck[]) {
+function healthJson(agent: AgentBackend, service: NodeService, checks: readonly HealthCheck[]) {
   return {
     AggregatedStatus: aggregate(checks),
     Service: agentServiceJson(service, agent.datacenter),
@@ -260,12 +260,12 @@ function healthJson(agent: AgentPort, service: NodeService, checks: readonly Hea
 function healthResponse(request: ApiRequest, status: number, reason: string, json: unknown): ApiResponse {
   const text = request.query.get('format') === 'text'
   const type = text ? 'text/plain' : 'application/json'
-  const headers = [...API_HEADERS, 'Content-Type', type, 'X-Consul-Reason', sanitizeHeaderValue(reason)]
-  return { status, headers, body: text ? Buffer.from(reason) : jsonBytes(json, request.pretty) }
+  const headers = [...COMMON_RESPONSE_HEADERS, 'Content-Type', type, 'X-Consul-Reason', sanitizeHeaderValue(reason)]
+  return { status, headers, body: text ? Buffer.from(reason) : encodeJsonBytes(json, request.pretty) }
 }
 
-function healthByIdHandler(agent: AgentPort): Handler {
-  return requestHandler((request) => {
+function healthByIdHandler(agent: AgentBackend): RouteHandler {
+  return uncachedHandler((request) => {
     const service = agent.local.service(request.rest)
     if (service === undefined) {
       const json = { AggregatedStatus: 'critical', Service: null, Checks: null }
@@ -277,8 +277,8 @@ function healthByIdHandler(agent: AgentPort): Handler {
   })
 }
 
-function healthByNameHandler(agent: AgentPort): Handler {
-  return requestHandler((request) => {
+function healthByNameHandler(agent: AgentBackend): RouteHandler {
+  return uncachedHandler((request) => {
     const services = agent.local.services().filter(({ Service }) => Service === request.rest)
     if (services.length === 0) {
       return healthResponse(request, SERVICE_NOT_FOUND, `ServiceName ${request.rest} Not Found`, [])

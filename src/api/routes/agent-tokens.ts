@@ -3,10 +3,10 @@
  */
 import { aclError } from '#acl'
 import { string, struct } from '#codec'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { EMPTY_RESPONSE } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import { readAclBody } from './acl-bodies.ts'
 import { agentAclChecks, withConsistentAclCheck } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
@@ -28,10 +28,10 @@ const OLD_NAMES: ReadonlyMap<string, string> = new Map([
  */
 export function agentTokenRoutes(
   context: RouteContext,
-  agent: AgentPort,
+  agent: AgentBackend,
   set: (kind: string, token: string) => boolean,
 ): Route[] {
-  const handler = requestHandler(async (request) => {
+  const handler = uncachedHandler(async (request) => {
     if (!context.endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
     const { Token } = await readAclBody(request, TokenBody, 'Request')
     const kind = OLD_NAMES.get(request.rest) ?? request.rest

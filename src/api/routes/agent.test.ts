@@ -8,7 +8,7 @@ import { LogSink, Metrics } from '#base'
 import { NodeService } from '#codec'
 import type { Watch } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import type { HttpServer } from '../http/server.ts'
 import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
@@ -24,7 +24,7 @@ after(async () => {
   await federation.close()
 })
 
-async function serve(agent: Partial<AgentPort>): Promise<number> {
+async function serve(agent: Partial<AgentBackend>): Promise<number> {
   const { server, port } = await serveApi(federation.dc1.endpoints, { agent: { ...emptyAgent(), ...agent } })
   servers.push(server)
   return port

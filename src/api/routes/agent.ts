@@ -4,18 +4,24 @@
 import type { ServerResponse } from 'node:http'
 import { parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
-import type { AgentMember, AgentPort } from '../agent-port.ts'
+import type { AgentBackend, AgentMember } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { type ApiRequest, hasQueryFlag } from '../http/request.ts'
 import {
-  API_HEADERS,
   type ApiResponse,
+  COMMON_RESPONSE_HEADERS,
   EMPTY_RESPONSE,
   errorResponse,
   jsonResponse,
   NO_BODY,
 } from '../http/response.ts'
-import { type CallHandler, type Handler, type Route, requestHandler, type StreamHandler } from '../http/route.ts'
+import {
+  type Route,
+  type RouteHandler,
+  type StreamHandler,
+  type UncachedHandler,
+  uncachedHandler,
+} from '../http/route.ts'
 import {
   type AclCheck,
   aclFilteredHeaders,
@@ -24,20 +30,20 @@ import {
   withAclCheck,
   withConsistentAclCheck,
 } from './agent-acl.ts'
-import { memberFields } from './agent-json.ts'
+import { memberFilterFields } from './agent-json.ts'
 import { agentServiceRoutes } from './agent-services.ts'
-import { metricsJson, prometheusText } from './metrics.ts'
+import { formatPrometheusMetrics, metricsJson } from './metrics.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Log lines for a slow `monitor` client are dropped once this many bytes are unsent. */
 const MAX_STREAM_BACKLOG_BYTES = 1024 * 1024
 const METRICS_INTERVAL_MS = 10_000
 
-export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function agentRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   const startedMs = context.clock.nowMs()
   const snapshot = () => metricsJson(agent.metrics, context.clock.wallMs(), context.clock.nowMs() - startedMs)
   const needs = agentAclChecks(agent)
-  const guard = (need: AclCheck, handler: Handler) => withAclCheck(context, need, handler)
+  const guard = (need: AclCheck, handler: RouteHandler) => withAclCheck(context, need, handler)
   const self: Route[] = [
     {
       pattern: '/v1/agent/self',
@@ -129,12 +135,12 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
   return [...self, ...agentServiceRoutes(context, agent)]
 }
 
-function get(value: () => unknown): Handler {
-  return requestHandler(async (request) => jsonResponse(await value(), request.pretty))
+function get(value: () => unknown): RouteHandler {
+  return uncachedHandler(async (request) => jsonResponse(await value(), request.pretty))
 }
 
-function put(run: (request: ApiRequest) => Promise<void>): CallHandler {
-  return requestHandler(async (request) => {
+function put(run: (request: ApiRequest) => Promise<void>): UncachedHandler {
+  return uncachedHandler(async (request) => {
     await run(request)
     return EMPTY_RESPONSE
   })
@@ -144,7 +150,7 @@ function isWan(request: ApiRequest): boolean {
   return (request.query.get('wan') ?? '') !== ''
 }
 
-function forceLeave(agent: AgentPort, request: ApiRequest): Promise<void> {
+function forceLeave(agent: AgentBackend, request: ApiRequest): Promise<void> {
   return agent.forceLeave(request.rest, {
     prune: hasQueryFlag(request.query, 'prune'),
     wan: hasQueryFlag(request.query, 'wan'),
@@ -153,11 +159,11 @@ function forceLeave(agent: AgentPort, request: ApiRequest): Promise<void> {
 
 const ALL_SEGMENTS = '_all'
 
-function membersHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function membersHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const segment = request.query.get('segment') ?? ''
     if (segment !== '' && segment !== ALL_SEGMENTS) throw apiError('SEGMENTS_UNSUPPORTED', {})
-    const wanted = compileFilter(request.query.get('filter') ?? '', memberFields)
+    const wanted = compileFilter(request.query.get('filter') ?? '', memberFilterFields)
     const permissions = await resolveRequestPermissions(context, request)
     const all = agent.members({ wan: isWan(request) })
     // In the WAN pool a member's name ends in its datacenter.
@@ -167,14 +173,14 @@ function membersHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-function metricsHandler(context: RouteContext, agent: AgentPort, snapshot: () => unknown): Handler {
-  return requestHandler(async (request) => {
+function metricsHandler(context: RouteContext, agent: AgentBackend, snapshot: () => unknown): RouteHandler {
+  return uncachedHandler(async (request) => {
     if (!isForPrometheus(request)) return jsonResponse(snapshot(), request.pretty)
     if (agent.prometheusRetentionMs <= 0) return PROMETHEUS_OFF
     // Filter the traffic metrics by the token's permissions. Their labels contain service names, and `agent:read` alone
     // does not grant access to service names.
     const { allows } = await resolveRequestPermissions(context, request)
-    return prometheusResponse(prometheusText(agent.metrics) + agent.trafficMetrics(allows))
+    return prometheusResponse(formatPrometheusMetrics(agent.metrics) + agent.trafficMetrics(allows))
   })
 }
 
@@ -190,7 +196,7 @@ function isForPrometheus(request: ApiRequest): boolean {
 const PROMETHEUS_OFF: ApiResponse = {
   status: 200,
   headers: [
-    ...API_HEADERS,
+    ...COMMON_RESPONSE_HEADERS,
     'Content-Type',
     'application/json',
     'X-Consul-Reason',
@@ -200,13 +206,13 @@ const PROMETHEUS_OFF: ApiResponse = {
 }
 
 function prometheusResponse(text: string): ApiResponse {
-  const headers = [...API_HEADERS, 'Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
+  const headers = [...COMMON_RESPONSE_HEADERS, 'Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
   return { status: 200, headers, body: Buffer.from(text) }
 }
 
 /** Starts a streaming response. */
 function open(response: ServerResponse, contentType: string): void {
-  response.writeHead(200, [...API_HEADERS, 'Content-Type', contentType])
+  response.writeHead(200, [...COMMON_RESPONSE_HEADERS, 'Content-Type', contentType])
   response.flushHeaders()
 }
 
@@ -225,7 +231,7 @@ function metricsStreamHandler(context: RouteContext, snapshot: () => unknown): S
   }
 }
 
-function monitorHandler(agent: AgentPort): StreamHandler {
+function monitorHandler(agent: AgentBackend): StreamHandler {
   return {
     kind: 'stream',
     run: ({ query }, response) => {

@@ -7,7 +7,7 @@
  */
 import { HanseError } from '#base'
 import { checkCasIndex } from '#endpoints'
-import { type ApiRequest, uintParameter } from '../http/request.ts'
+import { type ApiRequest, parseUintParam } from '../http/request.ts'
 
 interface Versioned {
   readonly ModifyIndex: number
@@ -42,7 +42,7 @@ export async function withCasParameter<T extends Versioned>(
   { what, stored }: { readonly what: string; readonly stored: () => Promise<Versioned | null> },
 ): Promise<CasWrite<T>> {
   if (!query.has('cas')) return { CAS: false, object }
-  const ModifyIndex = Number(uintParameter(query, 'cas'))
+  const ModifyIndex = Number(parseUintParam(query, 'cas'))
   checkCasIndex(what, await stored().catch(nullIfNotFound), ModifyIndex)
   return { CAS: true, object: { ...object, ModifyIndex } }
 }

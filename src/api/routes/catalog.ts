@@ -23,15 +23,15 @@ import {
 } from '#codec'
 import { catalog, internal } from '#endpoints'
 import { parseNearParam, parseNodeMetaParams } from '../http/read-options.ts'
-import { asJson, asJsonList } from '../http/read-plan.ts'
-import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import {
   nodeWithWanAddress,
   serviceNodeWithWanAddress,
   serviceWithWanAddress,
-  translatesWanAddresses,
+  shouldTranslateWanAddresses,
 } from '../wan-addresses.ts'
 import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
@@ -41,7 +41,7 @@ import {
   type CommonReadArgs,
   createReadHandler,
   type RouteContext,
-  requirePathName,
+  requireNameInPath,
   requireServiceName,
 } from './read-route.ts'
 
@@ -69,7 +69,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
   ]
 }
 
-export function parseServiceQueryArgs(context: RouteContext, request: PlanRequest, target: CommonReadArgs) {
+export function parseServiceQueryArgs(context: RouteContext, request: ReadPlanRequest, target: CommonReadArgs) {
   const { query } = request
   const tags = query.getAll('tag')
   return ServiceSpecificRequest.of({
@@ -86,19 +86,19 @@ export function parseServiceQueryArgs(context: RouteContext, request: PlanReques
 
 const BODY = { type: 'structs.RegisterRequest', path: 'RegisterRequest' }
 
-function registerHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
-    const body = decodeBody(RegisterRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
+function registerHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const body = decodeJsonBody(RegisterRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.register, args, request)
     return jsonResponse(true, request.pretty)
   })
 }
 
-function deregisterHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deregisterHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const names = { type: 'structs.DeregisterRequest', path: 'DeregisterRequest' }
-    const body = decodeBody(DeregisterRequest, await request.body(MAX_JSON_BODY_BYTES), names)
+    const body = decodeJsonBody(DeregisterRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.deregister, args, request)
     return jsonResponse(true, request.pretty)
@@ -106,25 +106,25 @@ function deregisterHandler(context: RouteContext): Handler {
 }
 
 /** Assigns manual virtual IPs to a service. */
-function virtualIpHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function virtualIpHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const names = { type: 'structs.AssignServiceManualVIPsRequest', path: 'AssignServiceManualVIPsRequest' }
-    const body = decodeBody(AssignServiceManualVIPsRequest, await request.body(MAX_JSON_BODY_BYTES), names)
+    const body = decodeJsonBody(AssignServiceManualVIPsRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     const reply = await context.endpoints.call(internal.assignManualServiceVips, args, request)
     return jsonResponse(AssignServiceManualVIPsResponse.toJson(reply), request.pretty)
   })
 }
 
-function datacentersHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function datacentersHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DatacentersRequest.of()
     const names = await context.endpoints.call(catalog.listDatacenters, args, request)
     return jsonResponse(names ?? [], request.pretty)
   })
 }
 
-function nodesHandler(context: RouteContext): Handler {
+function nodesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.listNodes,
@@ -137,14 +137,14 @@ function nodesHandler(context: RouteContext): Handler {
         Source: parseNearParam(query, target.Datacenter, context.agentNode),
       }),
     present: ({ Nodes }, { datacenter }) =>
-      asJsonList(
+      lazyJsonListContent(
         () => Nodes,
-        (node) => Node.toJson(translatesWanAddresses(context, datacenter) ? nodeWithWanAddress(node) : node),
+        (node) => Node.toJson(shouldTranslateWanAddresses(context, datacenter) ? nodeWithWanAddress(node) : node),
       ),
   })
 }
 
-function servicesHandler(context: RouteContext): Handler {
+function servicesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.listServices,
@@ -156,7 +156,7 @@ function servicesHandler(context: RouteContext): Handler {
         PeerName: query.get('peer') ?? '',
       }),
     present: (reply) =>
-      asJson(() =>
+      lazyJsonContent(() =>
         tagLists.toJson(
           Object.fromEntries(Object.entries(reply.Services ?? {}).map(([name, tags]) => [name, tags ?? []])),
         ),
@@ -164,25 +164,25 @@ function servicesHandler(context: RouteContext): Handler {
   })
 }
 
-function serviceHandler(context: RouteContext, connect: boolean): Handler {
+function serviceHandler(context: RouteContext, connect: boolean): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.serviceNodes,
     format: 'catalog service',
     args: (request, target) => ({ ...parseServiceQueryArgs(context, request, target), Connect: connect }),
     present: ({ ServiceNodes }, { datacenter }) =>
-      asJsonList(
+      lazyJsonListContent(
         () => ServiceNodes,
         (each) =>
-          ServiceNode.toJson(translatesWanAddresses(context, datacenter) ? serviceNodeWithWanAddress(each) : each),
+          ServiceNode.toJson(shouldTranslateWanAddresses(context, datacenter) ? serviceNodeWithWanAddress(each) : each),
       ),
   })
 }
 
-function nodeArgs(request: PlanRequest, target: CommonReadArgs) {
+function nodeArgs(request: ReadPlanRequest, target: CommonReadArgs) {
   return NodeSpecificRequest.of({
     ...target,
-    Node: requirePathName(request, 'Missing node name'),
+    Node: requireNameInPath(request, 'Missing node name'),
     PeerName: request.query.get('peer') ?? '',
     MergeCentralConfig: request.query.has('merge-central-config'),
   })
@@ -190,7 +190,7 @@ function nodeArgs(request: PlanRequest, target: CommonReadArgs) {
 
 /** Returns the converters for a node and its services, which apply WAN address translation if enabled. */
 function jsonConvertersFor(context: RouteContext, datacenter: string) {
-  const translates = translatesWanAddresses(context, datacenter)
+  const translates = shouldTranslateWanAddresses(context, datacenter)
   return {
     node: (node: Node | null) => (translates ? node && nodeWithWanAddress(node) : node),
     service: (service: NodeService) => withNonNullTags(translates ? serviceWithWanAddress(service) : service),
@@ -202,14 +202,14 @@ export function withNonNullTags(service: NodeService): NodeService {
   return service.Tags === null ? { ...service, Tags: [] } : service
 }
 
-function nodeHandler(context: RouteContext): Handler {
+function nodeHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.nodeServices,
     format: 'catalog node',
     args: nodeArgs,
     present: ({ NodeServices: found }, { datacenter }) =>
-      asJson(() => {
+      lazyJsonContent(() => {
         if (found === null) return null
         const shown = jsonConvertersFor(context, datacenter)
         const entries = Object.entries(found.Services ?? {}).map(([id, service]) => [id, shown.service(service)])
@@ -218,14 +218,14 @@ function nodeHandler(context: RouteContext): Handler {
   })
 }
 
-function nodeServicesHandler(context: RouteContext): Handler {
+function nodeServicesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.nodeServiceList,
     format: 'catalog node-services',
     args: nodeArgs,
     present: ({ NodeServices: found }, { datacenter }) =>
-      asJson(() => {
+      lazyJsonContent(() => {
         const shown = jsonConvertersFor(context, datacenter)
         const Services = found.Services?.map(shown.service) ?? null
         return NodeServiceList.toJson({ Node: shown.node(found.Node), Services })
@@ -233,13 +233,13 @@ function nodeServicesHandler(context: RouteContext): Handler {
   })
 }
 
-function gatewayServicesHandler(context: RouteContext): Handler {
+function gatewayServicesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...CATALOG,
     operation: catalog.gatewayServices,
     format: 'catalog gateway-services',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing gateway name') }),
-    present: (reply) => asJsonList(() => reply.Services, GatewayService.toJson),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requireNameInPath(request, 'Missing gateway name') }),
+    present: (reply) => lazyJsonListContent(() => reply.Services, GatewayService.toJson),
   })
 }

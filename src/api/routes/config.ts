@@ -13,13 +13,13 @@ import {
 import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
-import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
-import { jsonResponse, TEXT_TYPE } from '../http/response.ts'
-import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
+import { MAX_JSON_BODY_BYTES, parseUintParam } from '../http/request.ts'
+import { jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
-export function configRoutes(context: RouteContext): Route[] {
+export function configEntryRoutes(context: RouteContext): Route[] {
   return [
     { pattern: '/v1/config', methods: { PUT: putHandler(context) }, rejectsParams: 'partition' },
     {
@@ -36,10 +36,10 @@ function kindAndName({ rest }: { readonly rest: string }): { readonly kind: stri
   return slash === -1 ? { kind: rest, name: '' } : { kind: rest.slice(0, slash), name: rest.slice(slash + 1) }
 }
 
-function putHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function putHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const conditional = request.query.has('cas')
-    const ModifyIndex = Number(uintParameter(request.query, 'cas'))
+    const ModifyIndex = Number(parseUintParam(request.query, 'cas'))
     const entry = decodeEntryJson((await request.body(MAX_JSON_BODY_BYTES)).toString())
     const written = await context.endpoints.call(
       configEntry.apply,
@@ -55,9 +55,9 @@ function putHandler(context: RouteContext): Handler {
 }
 
 /** Reads one entry, all entries of a kind, or all entries. */
-function getHandler(context: RouteContext): Handler {
+function getHandler(context: RouteContext): RouteHandler {
   const [one, ofKind, all] = [oneEntry(context), entriesOfKind(context), allEntries(context)]
-  const choose = (request: PlanRequest) => {
+  const choose = (request: ReadPlanRequest) => {
     const { kind, name } = kindAndName(request)
     return name !== '' ? one : kind === '' ? all : ofKind
   }
@@ -73,7 +73,7 @@ function oneEntry(context: RouteContext) {
       return ConfigEntryQuery.of({ ...target, Kind, Name })
     },
     present: ({ Entry }, request) => {
-      if (Entry !== null) return asJson(() => configEntryToJson(Entry))
+      if (Entry !== null) return lazyJsonContent(() => configEntryToJson(Entry))
       const { kind, name } = kindAndName(request)
       return missing(`Config entry not found for ${JSON.stringify(kind)} / ${JSON.stringify(name)}`)
     },
@@ -85,7 +85,7 @@ function oneEntry(context: RouteContext) {
  * the last deletion.
  */
 function missing(text: string): ReadResponseContent {
-  return { kind: 'bytes', status: 404, headers: TEXT_TYPE, body: Buffer.from(text) }
+  return { kind: 'bytes', status: 404, headers: TEXT_CONTENT_TYPE_HEADER, body: Buffer.from(text) }
 }
 
 function entriesOfKind(context: RouteContext) {
@@ -93,7 +93,7 @@ function entriesOfKind(context: RouteContext) {
     operation: configEntry.list,
     format: 'config entries',
     args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: kindAndName(request).kind }),
-    present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
+    present: ({ Entries }) => lazyJsonListContent(() => Entries, configEntryToJson),
   })
 }
 
@@ -103,16 +103,16 @@ function allEntries(context: RouteContext) {
     format: 'config entries',
     args: (_, target) =>
       ConfigEntryListAllRequest.of({ ...target, Kinds: CONFIG_ENTRY_KINDS, NamespaceWildcards: true }),
-    present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
+    present: ({ Entries }) => lazyJsonListContent(() => Entries, configEntryToJson),
   })
 }
 
-function deleteHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { kind, name } = kindAndName(request)
     if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
     const conditional = request.query.has('cas')
-    const ModifyIndex = Number(uintParameter(request.query, 'cas'))
+    const ModifyIndex = Number(parseUintParam(request.query, 'cas'))
     if (!isConfigEntryKind(kind)) throw meshError('ENTRY_KIND', { kind })
     const { entry } = configEntryFromJson(kind, { Name: name })
     const reply = await context.endpoints.call(

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { CAConfiguration, FederationMember } from '#codec'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
@@ -46,7 +46,7 @@ test('an intention applies to callers from all datacenters or from its source da
     { Name: 'ops', Datacenter: 'dc2', Action: 'allow', Precedence: 9, Type: 'consul' },
     { Name: 'shop', Permissions: [permission], Precedence: 9, Type: 'consul' },
   ]
-  const entry = entryFromValue({ Kind: 'service-intentions', Name: 'payroll', Sources })
+  const entry = decodeEntryValue({ Kind: 'service-intentions', Name: 'payroll', Sources })
   await all.dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(entry)))
   const answers = async (identity: string) => {
     const body = JSON.stringify({ Target: 'payroll', ClientCertURI: `spiffe://x.consul/${identity}` })

@@ -9,12 +9,12 @@
 import { foldCase } from '#base'
 import { parseSpiffeId, type SpiffeId } from '#ca'
 import { ConnectAuthorizeRequest, DCSpecificRequest, type Intention, IntentionQueryRequest } from '#codec'
-import { allowsWithoutIntention, connectCa, intention, requireServiceWrite } from '#endpoints'
+import { connectCa, intention, isDefaultIntentionAllow, requireServiceWrite } from '#endpoints'
 import { evaluateIntentions } from '#mesh'
 import { apiError } from '../errors.ts'
-import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import { resolveRequestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
@@ -22,8 +22,12 @@ const BODY = { type: 'structs.ConnectAuthorizeRequest', path: 'ConnectAuthorizeR
 
 export function connectAuthorizeRoutes(context: RouteContext): Route[] {
   const { endpoints } = context
-  const authorize = requestHandler(async (request) => {
-    const { Target, ClientCertURI } = decodeBody(ConnectAuthorizeRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
+  const authorize = uncachedHandler(async (request) => {
+    const { Target, ClientCertURI } = decodeJsonBody(
+      ConnectAuthorizeRequest,
+      await request.body(MAX_JSON_BODY_BYTES),
+      BODY,
+    )
     requireServiceWrite(await resolveRequestPermissions(context, request), Target)
     const caller = parseClientIdentity(ClientCertURI)
     const shown = (Authorized: boolean, Reason: string) => jsonResponse({ Authorized, Reason }, request.pretty)
@@ -38,7 +42,7 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
     const found = evaluateIntentions(await intentionsAbout(Target), {
       source: caller.service,
       datacenter: caller.datacenter,
-      defaultAllow: allowsWithoutIntention(endpoints.acl),
+      defaultAllow: isDefaultIntentionAllow(endpoints.acl),
     })
     return shown(found.allowed, found.intention ? reasonOf(found.intention) : 'Default behavior configured by ACLs')
   })

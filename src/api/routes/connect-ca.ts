@@ -2,7 +2,7 @@
  * /v1/connect/ca and /v1/agent/connect/ca: CA roots, CA configuration and this agent's leaf certificates.
  */
 
-import { clientKeyOf } from '#cache'
+import { blockingQueryClientKey } from '#cache'
 import {
   CAConfiguration,
   CARequest,
@@ -14,17 +14,17 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import { connectCa, internal, requireServiceWrite } from '#endpoints'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { parseReadOptions } from '../http/read-options.ts'
-import { asJson, asJsonList } from '../http/read-plan.ts'
-import { decodeBody, hasQueryFlag, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
+import { decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type CallHandler, type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, type UncachedHandler, uncachedHandler } from '../http/route.ts'
 import { type AclCheck, resolveRequestPermissions, withBlockingQueryAclCheck } from './agent-acl.ts'
-import { proxyTrafficRoute } from './proxy-traffic.ts'
+import { proxyTrafficReportRoute } from './proxy-traffic.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
-export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function connectCaRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   const configuration = { GET: configurationHandler(context), PUT: configureHandler(context) }
   return [
     { pattern: '/v1/connect/ca/roots', methods: { GET: rootsHandler(context) } },
@@ -39,7 +39,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
       pattern: '/v1/internal/proxy-snapshot/',
       methods: { GET: proxyConfigHandler(context, agent), DELETE: proxyStoppingHandler(agent) },
     },
-    proxyTrafficRoute(agent),
+    proxyTrafficReportRoute(agent),
     { pattern: '/v1/internal/service-dump', methods: { GET: dumpHandler(context) } },
   ]
 }
@@ -48,39 +48,42 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
  * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of the first Hanse version build their routes
  * from this list.
  */
-function dumpHandler(context: RouteContext): Handler {
+function dumpHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: internal.serviceDump,
     format: ({ query }) => `service dump ${query.get('kind') ?? ''}`,
     args: ({ query }, target) =>
       ServiceDumpRequest.of({ ...target, ServiceKind: query.get('kind') ?? '', UseServiceKind: true, NodesOnly: true }),
-    present: (reply) => asJsonList(() => reply.Nodes, CheckServiceNode.toJson),
+    present: (reply) => lazyJsonListContent(() => reply.Nodes, CheckServiceNode.toJson),
   })
 }
 
 /** Serves the CA roots. The response is JSON, with or without `?pem`. */
-function rootsHandler(context: RouteContext): Handler {
+function rootsHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: connectCa.roots,
     format: ({ query }) => (hasQueryFlag(query, 'pem') ? 'ca roots pem' : 'ca roots'),
     args: (_, target) => DCSpecificRequest.of(target),
     present: (reply) =>
-      asJson(() => ({ ...(IndexedCARoots.toJson(reply) as object), Roots: (reply.Roots ?? []).map(CARoot.toJson) })),
+      lazyJsonContent(() => ({
+        ...(IndexedCARoots.toJson(reply) as object),
+        Roots: (reply.Roots ?? []).map(CARoot.toJson),
+      })),
   })
 }
 
-function configurationHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function configurationHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const configuration = await context.endpoints.call(connectCa.configurationGet, args, request)
     return jsonResponse(CAConfiguration.toJson(configuration), request.pretty)
   })
 }
 
-function configureHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function configureHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const names = { type: 'structs.CAConfiguration', path: 'CAConfiguration' }
-    const Config = decodeBody(CAConfiguration, await request.body(MAX_JSON_BODY_BYTES), names)
+    const Config = decodeJsonBody(CAConfiguration, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = CARequest.of({ Datacenter: request.datacenter, Config })
     await context.endpoints.call(connectCa.configurationSet, args, request)
     return EMPTY_RESPONSE
@@ -97,8 +100,8 @@ const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(pe
  * With `?kind=mesh-gateway` the path contains the service name of a mesh gateway instead, because a gateway gets its
  * config before it is registered.
  */
-function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async ({ query, rest, token, signal, pretty }) => {
+function proxyConfigHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async ({ query, rest, token, signal, pretty }) => {
     const { MaxQueryTime } = parseReadOptions(query)
     const isGateway = query.get('kind') === 'mesh-gateway'
     const { json, hash } = await agent.proxyConfig(
@@ -117,16 +120,16 @@ function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
 }
 
 /** Handles a sidecar's notice that it is stopping. */
-function proxyStoppingHandler(agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function proxyStoppingHandler(agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     await agent.reportProxyStopping(request.rest, request.token)
     return EMPTY_RESPONSE
   })
 }
 
 /** Serves a leaf certificate as a blocking query, which returns when the certificate is renewed. */
-function leafHandler(context: RouteContext, agent: AgentPort): CallHandler {
-  return requestHandler(async (request) => {
+function leafHandler(context: RouteContext, agent: AgentBackend): UncachedHandler {
+  return uncachedHandler(async (request) => {
     const { MinQueryIndex, MaxQueryTime } = parseReadOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const { accessor } = await resolveRequestPermissions(context, request)
@@ -134,7 +137,7 @@ function leafHandler(context: RouteContext, agent: AgentPort): CallHandler {
       minIndex: MinQueryIndex,
       waitMs,
       signal: request.signal,
-      client: clientKeyOf(request.remoteAddress, accessor),
+      client: blockingQueryClientKey(request.remoteAddress, accessor),
     })
     if (request.signal.aborted) return bodylessResponse(200)
     return jsonResponse(IssuedCert.toJson(certificate), request.pretty, ['X-Consul-Index', String(index)])

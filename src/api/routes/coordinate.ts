@@ -10,11 +10,11 @@ import {
   QuerySource,
 } from '#codec'
 import { coordinate } from '#endpoints'
-import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
-import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const UNKNOWN_NODE: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 
@@ -27,46 +27,46 @@ export function coordinateRoutes(context: RouteContext): Route[] {
   ]
 }
 
-function datacentersHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function datacentersHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const maps = await context.endpoints.call(coordinate.listDatacenters, {}, request)
     return jsonResponse((maps ?? []).map(DatacenterMap.toJson), request.pretty)
   })
 }
 
-function inSegment(request: PlanRequest) {
+function inSegment(request: ReadPlanRequest) {
   const segment = request.query.get('segment')
   return (entry: { readonly Segment: string }) => segment === null || entry.Segment === segment
 }
 
-function nodesHandler(context: RouteContext): Handler {
+function nodesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: coordinate.listNodes,
     format: (request) => `coordinate nodes ${JSON.stringify(request.query.get('segment'))}`,
     args: ({ query }, target) =>
       DCSpecificRequest.of({ ...target, Source: QuerySource.of({ Segment: query.get('segment') ?? '' }) }),
     present: (reply, request) =>
-      asJsonList(() => (reply.Coordinates ?? []).filter(inSegment(request)), NodeCoordinate.toJson),
+      lazyJsonListContent(() => (reply.Coordinates ?? []).filter(inSegment(request)), NodeCoordinate.toJson),
   })
 }
 
-function nodeHandler(context: RouteContext): Handler {
+function nodeHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: coordinate.node,
     format: (request) => `coordinate node ${JSON.stringify(request.query.get('segment'))}`,
     args: (request, target) =>
-      NodeSpecificRequest.of({ ...target, Node: requirePathName(request, 'Missing node name') }),
+      NodeSpecificRequest.of({ ...target, Node: requireNameInPath(request, 'Missing node name') }),
     present: (reply, request) => {
       const found = (reply.Coordinates ?? []).filter(inSegment(request))
-      return found.length === 0 ? UNKNOWN_NODE : asJson(() => found.map(NodeCoordinate.toJson))
+      return found.length === 0 ? UNKNOWN_NODE : lazyJsonContent(() => found.map(NodeCoordinate.toJson))
     },
   })
 }
 
-function updateHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function updateHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const names = { type: 'structs.CoordinateUpdateRequest', path: 'CoordinateUpdateRequest' }
-    const body = decodeBody(CoordinateUpdateRequest, await request.body(MAX_JSON_BODY_BYTES), names)
+    const body = decodeJsonBody(CoordinateUpdateRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(coordinate.update, args, request)
     return EMPTY_RESPONSE

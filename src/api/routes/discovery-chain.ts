@@ -6,11 +6,11 @@ import { CompiledDiscoveryChain, DiscoveryChainRequest, parseGoJson, pointer } f
 import { discoveryChain } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { parseReadOptions } from '../http/read-options.ts'
-import { asJson, metaHeaders } from '../http/read-plan.ts'
+import { lazyJsonContent, queryMetaAndConsistencyHeaders } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const Chain = pointer(CompiledDiscoveryChain)
 const NO_NAME = 'Missing chain name'
@@ -26,7 +26,7 @@ export function discoveryChainRoutes(context: RouteContext): Route[] {
   ]
 }
 
-function getHandler(context: RouteContext): Handler {
+function getHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: discoveryChain.get,
     showsConsistency: true,
@@ -35,10 +35,10 @@ function getHandler(context: RouteContext): Handler {
     args: (request, target) =>
       DiscoveryChainRequest.of({
         ...target,
-        Name: requirePathName(request, NO_NAME),
+        Name: requireNameInPath(request, NO_NAME),
         EvaluateInDatacenter: request.query.get('compile-dc') ?? '',
       }),
-    present: (reply) => asJson(() => ({ Chain: Chain.toJson(reply.Chain) })),
+    present: (reply) => lazyJsonContent(() => ({ Chain: Chain.toJson(reply.Chain) })),
   })
 }
 
@@ -46,10 +46,10 @@ function getHandler(context: RouteContext): Handler {
  * Compiles a discovery chain with the overrides in the request body. This request is rarely used, so the response is
  * not cached.
  */
-function postHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function postHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { query, pretty } = request
-    const Name = requirePathName(request, NO_NAME)
+    const Name = requireNameInPath(request, NO_NAME)
     const args = DiscoveryChainRequest.of({
       ...parseReadOptions(query),
       Datacenter: request.datacenter,
@@ -58,7 +58,7 @@ function postHandler(context: RouteContext): Handler {
       ...overridesIn((await request.body(MAX_JSON_BODY_BYTES)).toString()),
     })
     const reply = await context.endpoints.call(discoveryChain.get, args, request)
-    return jsonResponse({ Chain: Chain.toJson(reply.Chain) }, pretty, metaHeaders(reply, args))
+    return jsonResponse({ Chain: Chain.toJson(reply.Chain) }, pretty, queryMetaAndConsistencyHeaders(reply, args))
   })
 }
 

@@ -5,7 +5,7 @@
  * whenever the index differs.
  */
 import { uuid } from '#base'
-import { clientKeyOf } from '#cache'
+import { blockingQueryClientKey } from '#cache'
 import {
   compileRegex,
   EventFireRequest,
@@ -15,11 +15,11 @@ import {
   UserEvent,
 } from '#codec'
 import { type AclPermissions, internal } from '#endpoints'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { parseReadOptions } from '../http/read-options.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { aclFilteredHeaders, resolveRequestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
@@ -31,15 +31,15 @@ const MAX_PAYLOAD_BYTES = 4_096
 /** The index of a list without events. */
 const NO_EVENT_INDEX = '1'
 
-export function eventRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function eventRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   return [
     { pattern: '/v1/event/fire/', methods: { PUT: fireHandler(context) } },
     { pattern: '/v1/event/list', methods: { GET: listHandler(context, agent) } },
   ]
 }
 
-function fireHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function fireHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const Name = request.rest
     if (Name === '') throw apiError('BAD_PARAMETER', { text: 'Missing name' })
     const filters = checkedFilters(request.query)
@@ -73,8 +73,8 @@ function checkedFilters(query: URLSearchParams) {
 }
 
 /** Lists events. `?name=` filters by name, and `?index=` blocks until the newest matching event changes. */
-function listHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function listHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { MaxQueryTime } = parseReadOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const name = request.query.get('name') ?? ''
@@ -87,7 +87,12 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
     if (known !== '' && BigInt(known) !== 0n) {
       const same = () => BigInt(indexOf(listed(before))) === BigInt(known)
       const wait = (signal: AbortSignal) => nextEvent(context, agent, signal, waitMs, () => !same())
-      if (same()) await context.endpoints.waiterSlots.withSlot(clientKeyOf(request.remoteAddress), request.signal, wait)
+      if (same())
+        await context.endpoints.waiterSlots.withSlot(
+          blockingQueryClientKey(request.remoteAddress),
+          request.signal,
+          wait,
+        )
     }
     // Resolve the token again, because it may have lost permissions while the query was blocked.
     const permissions = await resolveRequestPermissions(context, request)
@@ -100,7 +105,7 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
 /** Resolves when `happened` returns true, on timeout, or when the signal is aborted. */
 function nextEvent(
   { clock }: RouteContext,
-  agent: AgentPort,
+  agent: AgentBackend,
   signal: AbortSignal,
   waitMs: number,
   happened: () => boolean,

@@ -2,13 +2,13 @@
  * /v1/federation/members, /v1/federation/evict and /v1/federation/leave: routes that list the federation's datacenters
  * and remove a datacenter from the federation.
  */
-import { DCSpecificRequest, FederationMembers, RemovedMember, RemoveMemberBody, RemoveMemberRequest } from '#codec'
+import { DCSpecificRequest, FederationMembers, RemoveMemberBody, RemoveMemberReply, RemoveMemberRequest } from '#codec'
 import { listMembers } from '#federation'
 import { apiError } from '../errors.ts'
-import { asJson } from '../http/read-plan.ts'
-import { decodeBody } from '../http/request.ts'
+import { lazyJsonContent } from '../http/read-plan.ts'
+import { decodeJsonBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 /** Maximum size of the request body, which contains only a datacenter name. */
@@ -19,7 +19,7 @@ export function federationMemberRoutes(context: RouteContext): Route[] {
     operation: listMembers,
     format: 'federation-members',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJson(() => FederationMembers.toJson(reply)),
+    present: (reply) => lazyJsonContent(() => FederationMembers.toJson(reply)),
   })
   const leave = removeHandler(context, 'Federation.Leave', context.endpoints.datacenter)
   return [
@@ -37,11 +37,11 @@ export function federationMemberRoutes(context: RouteContext): Route[] {
  * Returns a handler that removes a datacenter from the federation.
  * @param byDefault - the datacenter to remove if the request body does not specify one
  */
-function removeHandler({ endpoints }: RouteContext, name: string, byDefault: string): Handler {
-  return requestHandler(async (request) => {
+function removeHandler({ endpoints }: RouteContext, name: string, byDefault: string): RouteHandler {
+  return uncachedHandler(async (request) => {
     const body = await request.body(MAX_BODY_BYTES)
     const names = { type: 'structs.RemoveMemberBody', path: '' }
-    const Member = (body.length === 0 ? '' : decodeBody(RemoveMemberBody, body, names).Datacenter) || byDefault
+    const Member = (body.length === 0 ? '' : decodeJsonBody(RemoveMemberBody, body, names).Datacenter) || byDefault
     if (Member === '') throw apiError('BAD_PARAMETER', { text: 'Missing Datacenter in the request body' })
     // `?dc=` does not select the datacenter to remove. Without this check, a leave request with `?dc=dc3` would remove
     // the local datacenter instead of dc3.
@@ -52,7 +52,7 @@ function removeHandler({ endpoints }: RouteContext, name: string, byDefault: str
     }
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
-    const removed = (await endpoints.call(operation, RemoveMemberRequest.of({ Member }), request)) as RemovedMember
-    return jsonResponse(RemovedMember.toJson(removed), request.pretty)
+    const removed = (await endpoints.call(operation, RemoveMemberRequest.of({ Member }), request)) as RemoveMemberReply
+    return jsonResponse(RemoveMemberReply.toJson(removed), request.pretty)
   })
 }

@@ -10,36 +10,32 @@ import {
   DCSpecificRequest,
   ReplicationTokenBody,
 } from '#codec'
-import {
-  listExposedCredentialsOperation,
-  replicationTokenOperation,
-  reviewExposedCredentialsOperation,
-} from '#federation'
-import { decodeBody } from '../http/request.ts'
+import { getReplicationTokenOperation, listCompromisedCredentials, reviewCompromisedCredentials } from '#federation'
+import { decodeJsonBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_DECISION_BYTES = 1024
 
 export function federationTokenRoutes({ endpoints }: RouteContext): Route[] {
-  const replicationToken = requestHandler(async (request) => {
-    const token = await endpoints.call(replicationTokenOperation, DCSpecificRequest.of(), request)
+  const replicationToken = uncachedHandler(async (request) => {
+    const token = await endpoints.call(getReplicationTokenOperation, DCSpecificRequest.of(), request)
     return jsonResponse(ReplicationTokenBody.toJson(token), request.pretty)
   })
-  const list = requestHandler(async (request) => {
+  const list = uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     return jsonResponse(
-      CompromisedCredentials.toJson(await endpoints.call(listExposedCredentialsOperation, args, request)),
+      CompromisedCredentials.toJson(await endpoints.call(listCompromisedCredentials, args, request)),
       request.pretty,
     )
   })
-  const decide = requestHandler(async (request) => {
+  const decide = uncachedHandler(async (request) => {
     const names = { type: 'structs.ExposureDecision', path: '' }
-    const decision = decodeBody(CredentialCleanupBody, await request.body(MAX_DECISION_BYTES), names)
+    const decision = decodeJsonBody(CredentialCleanupBody, await request.body(MAX_DECISION_BYTES), names)
     const args = CredentialCleanupRequest.of({ ...decision, Datacenter: request.datacenter })
     return jsonResponse(
-      CompromisedCredentials.toJson(await endpoints.call(reviewExposedCredentialsOperation, args, request)),
+      CompromisedCredentials.toJson(await endpoints.call(reviewCompromisedCredentials, args, request)),
       request.pretty,
     )
   })

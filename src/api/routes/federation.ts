@@ -15,15 +15,15 @@ import {
   pointer,
 } from '#codec'
 import { federationState, followPrimary, status } from '#endpoints'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
-import { decodeBody } from '../http/request.ts'
+import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
+import { decodeJsonBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
-import { callOptionsAcceptingRecoveryToken } from './agent-acl.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { recoveryTokenAwareCallOptions } from './agent-acl.ts'
 import { federationTokenRoutes } from './federation-tokens.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
 /**
@@ -36,7 +36,7 @@ const MAX_FOLLOW_BYTES = 4 * 1024
 const gateways = map(list(CheckServiceNode))
 const state = pointer(FederationState)
 
-export function federationRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function federationRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   const methods = { GET: stateHandler(context) }
   return [
     { pattern: '/v1/status/leader', methods: { GET: leaderHandler(context) }, rejectsParams: 'nothing' },
@@ -57,9 +57,9 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
     {
       pattern: '/v1/internal/federation-status',
       methods: {
-        GET: requestHandler(async (request) =>
+        GET: uncachedHandler(async (request) =>
           jsonResponse(
-            await agent.federationStatus(request.datacenter, callOptionsAcceptingRecoveryToken(context, request)),
+            await agent.federationStatus(request.datacenter, recoveryTokenAwareCallOptions(context, request)),
             request.pretty,
           ),
         ),
@@ -72,10 +72,10 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
 }
 
 /** Receives a mesh gateway's traffic report. */
-function trafficHandler(agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function trafficHandler(agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const names = { type: 'structs.GatewayTrafficRequest', path: '' }
-    const report = decodeBody(GatewayTrafficRequest, await request.body(MAX_TRAFFIC_BYTES), names)
+    const report = decodeJsonBody(GatewayTrafficRequest, await request.body(MAX_TRAFFIC_BYTES), names)
     await agent.gatewayTraffic(report, request)
     return EMPTY_RESPONSE
   })
@@ -86,27 +86,27 @@ function trafficHandler(agent: AgentPort): Handler {
  * recovery token from this server's configuration or data directory is accepted, because its holder controls the
  * server. A recovery token set over HTTP is rejected, because setting one requires only `agent:write`.
  */
-function followHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function followHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const ClusterID = request.query.get('cluster') ?? ''
     const Keep = request.query.has('keep')
     const body = await request.body(MAX_FOLLOW_BYTES)
     const { PrimaryToken } =
       body.length === 0
         ? FollowPrimaryBody.of()
-        : decodeBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
+        : decodeJsonBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
     const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
     const followed = await context.endpoints.call(
       followPrimary,
       args,
-      callOptionsAcceptingRecoveryToken(context, request, 'ofFiles'),
+      recoveryTokenAwareCallOptions(context, request, 'ofFiles'),
     )
     return jsonResponse(FollowedPrimary.toJson(followed), request.pretty)
   })
 }
 
-function leaderHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function leaderHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const leader = await context.endpoints.call(status.leader, args, request)
     return jsonResponse(leader, request.pretty)
@@ -114,46 +114,46 @@ function leaderHandler(context: RouteContext): Handler {
 }
 
 /** Readiness probe: succeeds if this server knows a leader. Probes check only the status code. */
-function readyHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function readyHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const leader = await context.endpoints.call(status.leader, DCSpecificRequest.of(), request)
     if (leader === '') throw apiError('NOT_READY', {})
     return jsonResponse({ Leader: leader }, request.pretty)
   })
 }
 
-function peersHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function peersHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const peers = await context.endpoints.call(status.peers, args, request)
     return jsonResponse(peers ?? [], request.pretty)
   })
 }
 
-function statesHandler(context: RouteContext): Handler {
+function statesHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.list,
     format: 'federation-states',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJsonList(() => reply.States, FederationState.toJson),
+    present: (reply) => lazyJsonListContent(() => reply.States, FederationState.toJson),
   })
 }
 
-function gatewaysHandler(context: RouteContext): Handler {
+function gatewaysHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.listMeshGateways,
     format: 'federation-states mesh-gateways',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJson(() => gateways.toJson(reply.DatacenterNodes ?? {})),
+    present: (reply) => lazyJsonContent(() => gateways.toJson(reply.DatacenterNodes ?? {})),
   })
 }
 
 /**
  * Reads one federation state. As in Consul, the body includes the query metadata that other responses send in headers.
  */
-function stateHandler(context: RouteContext): Handler {
+function stateHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     metaOnError: true,
     operation: federationState.get,
@@ -162,12 +162,12 @@ function stateHandler(context: RouteContext): Handler {
     args: (request, target) =>
       FederationStateQuery.of({
         ...target,
-        Datacenter: requirePathName(request, 'Missing datacenter name'),
+        Datacenter: requireNameInPath(request, 'Missing datacenter name'),
         TargetDatacenter: target.Datacenter,
       }),
     present: (reply) => {
       if (reply.State === null) return UNKNOWN_DATACENTER
-      return asJson(() => ({
+      return lazyJsonContent(() => ({
         State: state.toJson(reply.State),
         Index: reply.Index,
         LastContact: reply.LastContact,

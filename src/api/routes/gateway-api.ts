@@ -3,10 +3,10 @@
  */
 import { DCSpecificRequest, GatewayApiRequest, KubernetesGateway, KubernetesRoute } from '#codec'
 import { catalog } from '#endpoints'
-import { asJson } from '../http/read-plan.ts'
-import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.GatewayApiRequest', path: 'GatewayApiRequest' }
@@ -17,13 +17,13 @@ export function gatewayApiRoute(context: RouteContext): Route {
     format: 'gateway api',
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Gateways, Routes }) =>
-      asJson(() => ({
+      lazyJsonContent(() => ({
         Gateways: (Gateways ?? []).map((gateway) => KubernetesGateway.toJson(gateway)),
         Routes: (Routes ?? []).map((route) => KubernetesRoute.toJson(route)),
       })),
   })
-  const PUT = requestHandler(async (request) => {
-    const body = decodeBody(GatewayApiRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
+  const PUT = uncachedHandler(async (request) => {
+    const body = decodeJsonBody(GatewayApiRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyGatewayApi, args, request)
     return jsonResponse(true, request.pretty)

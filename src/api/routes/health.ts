@@ -11,12 +11,12 @@ import {
 import { health } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { parseNearParam, parseNodeMetaParams } from '../http/read-options.ts'
-import { asJsonList } from '../http/read-plan.ts'
+import { lazyJsonListContent } from '../http/read-plan.ts'
 import { parseBool } from '../http/request.ts'
-import type { Handler, PlanRequest, Route } from '../http/route.ts'
-import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
+import type { ReadPlanRequest, Route, RouteHandler } from '../http/route.ts'
+import { instanceWithWanAddress, shouldTranslateWanAddresses } from '../wan-addresses.ts'
 import { parseServiceQueryArgs, withNonNullTags } from './catalog.ts'
-import { createReadHandler, type RouteContext, requirePathName, requireServiceName } from './read-route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath, requireServiceName } from './read-route.ts'
 
 const HEALTH = { showsConsistency: true }
 
@@ -40,10 +40,10 @@ export function healthRoutes(context: RouteContext): Route[] {
 }
 
 function checkList(checks: readonly ReturnType<typeof HealthCheck.of>[] | null) {
-  return asJsonList(() => checks, HealthCheck.toJson)
+  return lazyJsonListContent(() => checks, HealthCheck.toJson)
 }
 
-function nodeHandler(context: RouteContext): Handler {
+function nodeHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...HEALTH,
     operation: health.nodeChecks,
@@ -51,14 +51,14 @@ function nodeHandler(context: RouteContext): Handler {
     args: (request, target) =>
       NodeSpecificRequest.of({
         ...target,
-        Node: requirePathName(request, 'Missing node name'),
+        Node: requireNameInPath(request, 'Missing node name'),
         PeerName: request.query.get('peer') ?? '',
       }),
     present: (reply) => checkList(reply.HealthChecks),
   })
 }
 
-function checksHandler(context: RouteContext): Handler {
+function checksHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...HEALTH,
     operation: health.serviceChecks,
@@ -75,7 +75,7 @@ function checksHandler(context: RouteContext): Handler {
   })
 }
 
-function stateHandler(context: RouteContext): Handler {
+function stateHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...HEALTH,
     operation: health.checksInState,
@@ -83,7 +83,7 @@ function stateHandler(context: RouteContext): Handler {
     args: (request, target) =>
       ChecksInStateRequest.of({
         ...target,
-        State: requirePathName(request, 'Missing check state'),
+        State: requireNameInPath(request, 'Missing check state'),
         NodeMetaFilters: parseNodeMetaParams(request.query),
         PeerName: request.query.get('peer') ?? '',
         Source: parseNearParam(request.query, target.Datacenter, context.agentNode),
@@ -93,7 +93,7 @@ function stateHandler(context: RouteContext): Handler {
 }
 
 /** Parses `?passing`, which is true if it has no value. @throws HanseError BAD_PARAMETER */
-function onlyPassing(request: PlanRequest): boolean {
+function onlyPassing(request: ReadPlanRequest): boolean {
   const text = request.query.get('passing')
   if (text === null) return false
   const value = text === '' ? true : parseBool(text)
@@ -113,7 +113,7 @@ export function withEmptyListsForNull(instance: CheckServiceNode): CheckServiceN
  * Lists a service's instances with their checks. The `?passing` filter is applied here instead of in the RPC operation,
  * because the servers of other datacenters may not support the filter.
  */
-function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingress?: boolean }): Handler {
+function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingress?: boolean }): RouteHandler {
   return createReadHandler(context, {
     ...HEALTH,
     operation: health.serviceNodes,
@@ -124,10 +124,10 @@ function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingr
     },
     present: (reply, request) => {
       const passing = onlyPassing(request)
-      const translates = translatesWanAddresses(context, request.datacenter)
+      const translates = shouldTranslateWanAddresses(context, request.datacenter)
       const wanted = (nodes: readonly CheckServiceNode[]) =>
         passing ? nodes.filter((node) => node.Checks?.every((check) => check.Status === 'passing') ?? true) : nodes
-      return asJsonList(
+      return lazyJsonListContent(
         () => wanted(reply.Nodes ?? []),
         (instance) =>
           CheckServiceNode.toJson(withEmptyListsForNull(translates ? instanceWithWanAddress(instance) : instance)),

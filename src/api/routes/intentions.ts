@@ -12,12 +12,12 @@ import {
 } from '#codec'
 import { intention as intentions } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList } from '../http/read-plan.ts'
-import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
+import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { withCasParameter } from './cas-parameter.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const BODY = { type: 'structs.Intention', path: 'Intention' }
 const Shown = list(pointer(Intention))
@@ -56,7 +56,7 @@ function pairOf({ query }: { readonly query: URLSearchParams }) {
 }
 
 async function bodyOf(request: ApiRequest): Promise<Intention> {
-  return decodeBody(Intention, await request.body(MAX_JSON_BODY_BYTES), BODY)
+  return decodeJsonBody(Intention, await request.body(MAX_JSON_BODY_BYTES), BODY)
 }
 
 function apply(context: RouteContext, request: ApiRequest, Op: string, given: Intention, CAS = false): Promise<string> {
@@ -82,21 +82,21 @@ async function write(context: RouteContext, request: ApiRequest, Op: string, giv
   return apply(context, request, Op, object, CAS)
 }
 
-function listHandler(context: RouteContext): Handler {
+function listHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: intentions.list,
     format: 'intentions',
     args: (_, target) => IntentionListRequest.of(target),
     present: ({ Intentions }) =>
-      asJsonList(
+      lazyJsonListContent(
         () => Intentions,
         (each) => each && Intention.toJson(each),
       ),
   })
 }
 
-function postHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function postHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const id = await apply(context, request, 'create', await bodyOf(request))
     return jsonResponse({ ID: id }, request.pretty)
   })
@@ -106,10 +106,10 @@ function postHandler(context: RouteContext): Handler {
 const SINGLE_INTENTION_ROUTE = { showsMeta: false, format: 'intention', operation: intentions.get, present: presentOne }
 
 function presentOne({ Intentions }: IndexedIntentions) {
-  return asJson(() => Intention.toJson(Intentions?.[0] ?? Intention.of()))
+  return lazyJsonContent(() => Intention.toJson(Intentions?.[0] ?? Intention.of()))
 }
 
-function getExact(context: RouteContext): Handler {
+function getExact(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...SINGLE_INTENTION_ROUTE,
     args: ({ query }, target) => IntentionQueryRequest.of({ ...target, Exact: exactOf(pairOf({ query })) }),
@@ -121,8 +121,8 @@ function exactOf(pair: ReturnType<typeof pairOf>) {
   return { ...empty, SourceSamenessGroup: '', ...pair }
 }
 
-function putExact(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function putExact(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
     // Reject the request if the body and the query parameter specify different source datacenters. Using either value
@@ -137,37 +137,37 @@ function putExact(context: RouteContext): Handler {
   })
 }
 
-function deleteExact(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteExact(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     await apply(context, request, 'delete', Intention.of(pairOf(request)))
     return jsonResponse(true, request.pretty)
   })
 }
 
-const idOf = (request: { readonly rest: string }): string => requirePathName(request, 'Missing intention ID')
+const idOf = (request: { readonly rest: string }): string => requireNameInPath(request, 'Missing intention ID')
 
-function getById(context: RouteContext): Handler {
+function getById(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     ...SINGLE_INTENTION_ROUTE,
     args: (request, target) => IntentionQueryRequest.of({ ...target, IntentionID: idOf(request) }),
   })
 }
 
-function putById(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function putById(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const id = await write(context, request, 'update', { ...(await bodyOf(request)), ID: idOf(request) })
     return jsonResponse({ ID: id }, request.pretty)
   })
 }
 
-function deleteById(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteById(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     await apply(context, request, 'delete', Intention.of({ ID: idOf(request) }))
     return jsonResponse(true, request.pretty)
   })
 }
 
-function matchHandler(context: RouteContext): Handler {
+function matchHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: intentions.match,
     showsConsistency: true,
@@ -180,15 +180,15 @@ function matchHandler(context: RouteContext): Handler {
       return IntentionQueryRequest.of({ ...target, Match: { Type, Entries, WithSamenessGroups: false } })
     },
     present: ({ Matches }, { query }) =>
-      asJson(() => {
+      lazyJsonContent(() => {
         const names = query.getAll('name')
         return Object.fromEntries(names.map((name, at) => [name, Shown.toJson(Matches?.[at] ?? [])]))
       }),
   })
 }
 
-function checkHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function checkHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { datacenter, query, pretty } = request
     const spaces = { SourceNS: '', DestinationNS: '', SourcePartition: '', DestinationPartition: '' }
     const Check = { ...spaces, ...pairOf(request), SourceType: query.get('source-type') || 'consul' }

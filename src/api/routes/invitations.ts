@@ -3,31 +3,31 @@
  * federation secret.
  */
 import {
+  FederationInviteBody,
+  FederationInviteReply,
+  FederationInviteRequest,
+  FederationJoinBody,
+  FederationJoinReply,
+  FederationJoinRequest,
   GrantConfigWriteBody,
   GrantConfigWriteRequest,
-  InviteBody,
-  InviteReply,
-  InviteRequest,
-  JoinBody,
-  JoinReply,
-  JoinRequest,
   type Kind,
   ServerCAExport,
   ServerCARequest,
 } from '#codec'
-import { type ApiRequest, decodeBody } from '../http/request.ts'
+import { type ApiRequest, decodeJsonBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Maximum request body size. It fits an invitation, or a grant with the longest allowed list of name prefixes. */
 const MAX_BODY_BYTES = 32 * 1024
 
 async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {
-  return decodeBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })
+  return decodeJsonBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })
 }
 
-export function invitationRoutes({ endpoints }: RouteContext): Route[] {
+export function federationInvitationRoutes({ endpoints }: RouteContext): Route[] {
   /** Calls an operation by name. These operations are defined in federation/, which registers them at runtime. */
   const run = (name: string, args: object, request: ApiRequest) => {
     const operation = [...endpoints.operations].find((each) => each.name === name)
@@ -37,20 +37,30 @@ export function invitationRoutes({ endpoints }: RouteContext): Route[] {
   const respond = async <R>(reply: Kind<R>, name: string, args: object, request: ApiRequest) =>
     jsonResponse(reply.toJson((await run(name, args, request)) as R), request.pretty)
 
-  const invite = requestHandler(async (request) => {
-    const { Datacenter: Member, ...rest } = await bodyOf(InviteBody, 'InviteBody', request)
-    return await respond(InviteReply, 'Federation.Invite', InviteRequest.of({ Member, ...rest }), request)
+  const invite = uncachedHandler(async (request) => {
+    const { Datacenter: Member, ...rest } = await bodyOf(FederationInviteBody, 'InviteBody', request)
+    return await respond(
+      FederationInviteReply,
+      'Federation.Invite',
+      FederationInviteRequest.of({ Member, ...rest }),
+      request,
+    )
   })
-  const join = requestHandler(async (request) => {
-    const { Invitation: SecretInvitation } = await bodyOf(JoinBody, 'JoinBody', request)
-    return await respond(JoinReply, 'Federation.Join', JoinRequest.of({ SecretInvitation }), request)
+  const join = uncachedHandler(async (request) => {
+    const { Invitation: SecretInvitation } = await bodyOf(FederationJoinBody, 'JoinBody', request)
+    return await respond(
+      FederationJoinReply,
+      'Federation.Join',
+      FederationJoinRequest.of({ SecretInvitation }),
+      request,
+    )
   })
-  const grant = requestHandler(async (request) => {
+  const grant = uncachedHandler(async (request) => {
     const { Datacenter: Member, ...rest } = await bodyOf(GrantConfigWriteBody, 'GrantBody', request)
     await run('Federation.Grant', GrantConfigWriteRequest.of({ Member, ...rest }), request)
     return EMPTY_RESPONSE
   })
-  const serverCa = requestHandler((request) =>
+  const serverCa = uncachedHandler((request) =>
     respond(ServerCAExport, 'Federation.ExportServerCA', ServerCARequest.of(), request),
   )
   return [

@@ -9,9 +9,9 @@ import { KeyringRequest, KeyringResponse, string, struct } from '#codec'
 import { internal } from '#endpoints'
 import { formatErrorList } from '../error-list.ts'
 import { apiError } from '../errors.ts'
-import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
+import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const MAX_RELAY_FACTOR = 5
@@ -59,8 +59,8 @@ async function runOperation(context: RouteContext, request: ApiRequest, Operatio
   return reply.Responses ?? []
 }
 
-function listHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function listHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const responses = await runOperation(context, request, 'list', '')
     if (responses.length > 0 && responses.every((response) => response.Error !== '')) throw keyringError(responses)
     const shown = responses.map((response) =>
@@ -70,9 +70,9 @@ function listHandler(context: RouteContext): Handler {
   })
 }
 
-function changeHandler(context: RouteContext, operation: string): Handler {
-  return requestHandler(async (request) => {
-    const { Key } = decodeBody(KeyBody, await request.body(MAX_JSON_BODY_BYTES), names)
+function changeHandler(context: RouteContext, operation: string): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const { Key } = decodeJsonBody(KeyBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const responses = await runOperation(context, request, operation, Key)
     if (responses.some((response) => response.Error !== '')) throw keyringError(responses)
     return EMPTY_RESPONSE

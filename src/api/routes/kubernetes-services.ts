@@ -3,10 +3,10 @@
  */
 import { DCSpecificRequest, KubernetesService, KubernetesServicesRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { asJsonList } from '../http/read-plan.ts'
-import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonListContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.KubernetesServicesRequest', path: 'KubernetesServicesRequest' }
@@ -16,10 +16,10 @@ export function kubernetesServicesRoute(context: RouteContext): Route {
     operation: catalog.listKubernetesServices,
     format: 'kubernetes services',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJsonList(() => reply.Services, KubernetesService.toJson),
+    present: (reply) => lazyJsonListContent(() => reply.Services, KubernetesService.toJson),
   })
-  const PUT = requestHandler(async (request) => {
-    const body = decodeBody(KubernetesServicesRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
+  const PUT = uncachedHandler(async (request) => {
+    const body = decodeJsonBody(KubernetesServicesRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyKubernetesServices, args, request)
     return jsonResponse(true, request.pretty)

@@ -4,10 +4,15 @@
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson, asJsonList, type ReadHeaderOptions, type ReadResponseContent } from '../http/read-plan.ts'
-import { type ApiRequest, hasQueryFlag, uintParameter } from '../http/request.ts'
+import {
+  lazyJsonContent,
+  lazyJsonListContent,
+  type ReadHeaderOptions,
+  type ReadResponseContent,
+} from '../http/read-plan.ts'
+import { type ApiRequest, hasQueryFlag, parseUintParam } from '../http/request.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const RAW_HEADERS = [
@@ -35,11 +40,11 @@ function keyOf(request: { readonly rest: string }): string {
 }
 
 /** Dispatches to one of three operations, depending on the query parameters. */
-function getHandler(context: RouteContext): Handler {
+function getHandler(context: RouteContext): RouteHandler {
   const one = getOne(context)
   const recurse = getTree(context)
   const keys = getKeys(context)
-  const choose = ({ query }: PlanRequest) =>
+  const choose = ({ query }: ReadPlanRequest) =>
     hasQueryFlag(query, 'keys') ? keys : hasQueryFlag(query, 'recurse') ? recurse : one
   return { kind: 'read', plan: (request) => choose(request).plan(request) }
 }
@@ -56,7 +61,7 @@ function getOne(context: RouteContext) {
       if (hasQueryFlag(request.query, 'raw')) {
         return { kind: 'bytes', headers: RAW_HEADERS, body: entry.Value ?? Buffer.alloc(0) }
       }
-      return asJson(() => [DirEntry.toJson(shown(entry))])
+      return lazyJsonContent(() => [DirEntry.toJson(shown(entry))])
     },
   })
 }
@@ -74,7 +79,7 @@ function getTree(context: RouteContext) {
     args: (request, target) => KeyRequest.of({ ...target, Key: request.rest }),
     present: ({ Entries }) => {
       if (Entries === null || Entries.length === 0) return NOT_FOUND
-      return asJsonList(
+      return lazyJsonListContent(
         () => Entries,
         (entry) => DirEntry.toJson(shown(entry)),
       )
@@ -92,7 +97,7 @@ function getKeys(context: RouteContext) {
     present: ({ Keys }, { rest }) => {
       // A prefix without keys is a 404, but an empty store is an empty list.
       if ((Keys ?? []).length === 0 && rest !== '') return NOT_FOUND
-      return asJsonList(
+      return lazyJsonListContent(
         () => Keys,
         (key) => key,
       )
@@ -108,9 +113,9 @@ function rejectConflictingFlags(query: URLSearchParams, names: readonly string[]
   throw apiError('BAD_PARAMETER', { text: `Conflicting flags: ${shownPairs.toString()}\n` })
 }
 
-function putHandler(context: RouteContext): Handler {
+function putHandler(context: RouteContext): RouteHandler {
   const { maxValueBytes } = context.endpoints
-  return requestHandler(async (request) => {
+  return uncachedHandler(async (request) => {
     const { query } = request
     const { operation, Flags, ModifyIndex, Session } = query.size === 0 ? PLAIN_PUT : putParameters(query)
     const Key = keyOf(request)
@@ -126,7 +131,7 @@ function putParameters(query: URLSearchParams) {
   rejectConflictingFlags(query, ['cas', 'acquire', 'release'])
   return {
     operation: putOperation(query),
-    Flags: uintParameter(query, 'flags'),
+    Flags: parseUintParam(query, 'flags'),
     ModifyIndex: casOf(query),
     Session: sessionOf(query),
   }
@@ -150,11 +155,11 @@ function sessionOf(query: URLSearchParams): string {
  * value matches no entry either way.
  */
 function casOf(query: URLSearchParams): number {
-  return Number(uintParameter(query, 'cas'))
+  return Number(parseUintParam(query, 'cas'))
 }
 
-function deleteHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function deleteHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { query } = request
     rejectConflictingFlags(query, ['cas', 'recurse'])
     const recurse = hasQueryFlag(query, 'recurse')

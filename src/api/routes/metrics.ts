@@ -3,13 +3,13 @@
  *
  * Counters and samples accumulate from the agent's start, and rates are per second over that period.
  */
-import type { Labels, Metrics } from '#base'
+import type { MetricLabels, Metrics } from '#base'
 
 const MS_PER_S = 1000
 
 interface Series {
   readonly name: string
-  readonly labels: Labels
+  readonly labels: MetricLabels
 }
 
 function byName(left: Series, right: Series): number {
@@ -64,7 +64,7 @@ function deviation(count: number, sum: number, sumOfSquares: number): number {
  * Formats the metrics dump that the agent writes to standard error when it receives a signal: one line per metric, with
  * the label values in its name.
  */
-export function metricsDump(metrics: Metrics, wallMs: number): string {
+export function formatMetricsDump(metrics: Metrics, wallMs: number): string {
   const line = (kind: string, { name, labels }: Series, values: string) =>
     `[${stampOf(wallMs)}][${kind}] '${[name, ...Object.values(labels)].join('.')}': ${values}`
   const number = (value: number) => value.toFixed(3)
@@ -90,7 +90,7 @@ export function metricsDump(metrics: Metrics, wallMs: number): string {
 const QUANTILES = ['0.5', '0.9', '0.99']
 
 /** Formats the metrics in the Prometheus text exposition format, version 0.0.4. */
-export function prometheusText(metrics: Metrics): string {
+export function formatPrometheusMetrics(metrics: Metrics): string {
   const lines: string[] = []
   const typed = new Set<string>()
   const head = (series: Series, type: string) => {
@@ -117,7 +117,7 @@ export function prometheusText(metrics: Metrics): string {
   return `${lines.join('\n')}\n`
 }
 
-function labelText(labels: Labels): string {
+function labelText(labels: MetricLabels): string {
   const pairs = Object.entries(labels).map(([name, value]) => {
     const escaped = value.replace(/[\\"\n]/g, (char) => (char === '\n' ? '\\n' : `\\${char}`))
     return `${name.replace(/[^a-zA-Z0-9_]/g, '_')}="${escaped}"`

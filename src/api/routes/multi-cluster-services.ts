@@ -4,10 +4,10 @@
  */
 import { DCSpecificRequest, MultiClusterServices, ServiceExportsRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { asJson } from '../http/read-plan.ts'
-import { decodeBody } from '../http/request.ts'
+import { lazyJsonContent } from '../http/read-plan.ts'
+import { decodeJsonBody } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.ServiceExportsRequest', path: 'ServiceExportsRequest' }
@@ -22,10 +22,10 @@ export function multiClusterServicesRoute(context: RouteContext): Route {
     operation: catalog.listMultiClusterServices,
     format: 'multi-cluster services',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJson(() => MultiClusterServices.toJson(reply)),
+    present: (reply) => lazyJsonContent(() => MultiClusterServices.toJson(reply)),
   })
-  const PUT = requestHandler(async (request) => {
-    const body = decodeBody(ServiceExportsRequest, await request.body(MAX_BODY_BYTES), BODY)
+  const PUT = uncachedHandler(async (request) => {
+    const body = decodeJsonBody(ServiceExportsRequest, await request.body(MAX_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.applyServiceExports, args, request)
     return jsonResponse(true, request.pretty)

@@ -20,10 +20,10 @@ import {
 import { catalog, operator } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { parseReadOptions } from '../http/read-options.ts'
-import { metaHeaders, queryMetaFields } from '../http/read-plan.ts'
-import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { queryMetaAndConsistencyHeaders, queryMetaFields } from '../http/read-plan.ts'
+import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const SERF_STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
@@ -73,16 +73,16 @@ export function operatorRoutes(context: RouteContext): Route[] {
 
 const requestArgs = (request: ApiRequest) => DCSpecificRequest.of({ Datacenter: request.datacenter })
 
-function raftHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function raftHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const reply = await endpoints.call(operator.raftGetConfiguration, requestArgs(request), request)
     return jsonResponse(RaftConfigurationResponse.toJson(reply), request.pretty)
   })
 }
 
 /** Returns the usage of one datacenter, or of all with `global`. One unreachable datacenter fails the whole request. */
-function usageHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function usageHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const datacenters = request.query.has('global')
       ? await endpoints.call(catalog.listDatacenters, DatacentersRequest.of(), request)
       : [request.datacenter]
@@ -95,12 +95,16 @@ function usageHandler({ endpoints }: RouteContext): Handler {
     const Usage = Object.fromEntries(all.map(([datacenter, each]) => [datacenter, ServiceUsage.toJson(each)]))
     const facts = CountedUsage.of(replies[0])
     const asked = parseReadOptions(request.query)
-    return jsonResponse({ Usage, ...queryMetaFields(facts, asked) }, request.pretty, metaHeaders(facts, asked))
+    return jsonResponse(
+      { Usage, ...queryMetaFields(facts, asked) },
+      request.pretty,
+      queryMetaAndConsistencyHeaders(facts, asked),
+    )
   })
 }
 
-function removeHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function removeHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const ID = request.query.get('id') ?? ''
     const Address = request.query.get('address') ?? ''
     if (ID === '' && Address === '') {
@@ -117,8 +121,8 @@ function removeHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-function transferHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function transferHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const ID = request.query.get('id') ?? ''
     const args = LeadershipTransferRequest.of({ Datacenter: request.datacenter, ID })
     await endpoints.call(operator.transferLeader, args, request)
@@ -126,21 +130,21 @@ function transferHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-function configurationHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function configurationHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const reply = await endpoints.call(operator.autopilotGetConfiguration, requestArgs(request), request)
     return jsonResponse(AutopilotConfig.toJson(reply), request.pretty)
   })
 }
 
-function configureHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function configureHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const cas = request.query.get('cas')
     if (cas !== null && !/^\d{1,16}$/.test(cas)) {
       const problem = `strconv.ParseUint: parsing ${JSON.stringify(cas)}: invalid syntax`
       throw apiError('BAD_PARAMETER', { text: `Error parsing cas value: ${problem}` })
     }
-    const Config = decodeBody(AutopilotConfig, await request.body(MAX_JSON_BODY_BYTES), names, withDefaults)
+    const Config = decodeJsonBody(AutopilotConfig, await request.body(MAX_JSON_BODY_BYTES), names, withDefaults)
     const args = AutopilotSetConfigRequest.of({
       Datacenter: request.datacenter,
       CAS: cas !== null,
@@ -151,8 +155,8 @@ function configureHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-function healthHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function healthHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { Healthy, FailureTolerance, Servers } = await endpoints.call(
       operator.serverHealth,
       requestArgs(request),
@@ -168,8 +172,8 @@ function healthHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-function stateHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function stateHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const reply = await endpoints.call(operator.autopilotState, requestArgs(request), request)
     return jsonResponse(stateJson(reply), request.pretty)
   })

@@ -7,9 +7,9 @@
 import { DCSpecificRequest } from '#codec'
 import { internal } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson } from '../http/read-plan.ts'
-import { type Route, requestHandler } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { lazyJsonContent } from '../http/read-plan.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 /** Exported services by peer name. */
 type Exported = Readonly<Record<string, readonly { readonly Name: string }[] | null>>
@@ -19,20 +19,20 @@ export function peeringRoutes(context: RouteContext): Route[] {
     operation: internal.exportedPeeredServices,
     format: 'exported services',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: ({ Services }) => asJson(() => byService(Services ?? {})),
+    present: ({ Services }) => lazyJsonContent(() => byService(Services ?? {})),
   })
   /** Peerings always refer to the local datacenter, regardless of `dc`. */
   const peerings = createReadHandler(context, {
     operation: internal.exportedPeeredServices,
     format: 'peerings',
     args: (_, target) => DCSpecificRequest.of({ ...target, Datacenter: context.endpoints.datacenter }),
-    present: () => asJson(() => []),
+    present: () => lazyJsonContent(() => []),
   })
-  const one = requestHandler((request) => {
-    const name = requirePathName(request, 'Must specify a name to fetch.')
+  const one = uncachedHandler((request) => {
+    const name = requireNameInPath(request, 'Must specify a name to fetch.')
     throw apiError('PEERING_UNKNOWN', { name })
   })
-  const establish = requestHandler(() => {
+  const establish = uncachedHandler(() => {
     throw apiError('PEERING_UNSUPPORTED', {})
   })
   return [

@@ -14,46 +14,48 @@ import {
 import { preparedQuery } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { parseNearParam, parseReadOptions } from '../http/read-options.ts'
-import { ERROR_META_HEADERS, metaHeaders, queryMetaFields } from '../http/read-plan.ts'
-import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
+import { queryMetaAndConsistencyHeaders, queryMetaFields, READ_ERROR_HEADERS } from '../http/read-plan.ts'
+import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/response.ts'
-import { type CallHandler, type Route, requestHandler } from '../http/route.ts'
-import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
-import { type RouteContext, requirePathName } from './read-route.ts'
+import { type Route, type UncachedHandler, uncachedHandler } from '../http/route.ts'
+import { instanceWithWanAddress, shouldTranslateWanAddresses } from '../wan-addresses.ts'
+import { type RouteContext, requireNameInPath } from './read-route.ts'
 
-export function queryRoutes(context: RouteContext): Route[] {
+export function preparedQueryRoutes(context: RouteContext): Route[] {
   return [
     {
       pattern: '/v1/query',
       methods: {
         GET: readCall((request) => list(context, request)),
-        POST: requestHandler((request) => create(context, request)),
+        POST: uncachedHandler((request) => create(context, request)),
       },
     },
     {
       pattern: '/v1/query/',
       methods: {
         GET: readCall((request) => readOne(context, request)),
-        PUT: requestHandler((request) => update(context, request)),
-        DELETE: requestHandler((request) => remove(context, request)),
+        PUT: uncachedHandler((request) => update(context, request)),
+        DELETE: uncachedHandler((request) => remove(context, request)),
       },
     },
   ]
 }
 
 /** Wraps a read so that its error responses also carry query metadata headers. */
-function readCall(run: (request: ApiRequest) => Promise<ApiResponse>): CallHandler {
-  return requestHandler((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META_HEADERS)))
+function readCall(run: (request: ApiRequest) => Promise<ApiResponse>): UncachedHandler {
+  return uncachedHandler((request) =>
+    run(request).catch((thrown: unknown) => errorResponse(thrown, READ_ERROR_HEADERS)),
+  )
 }
 
-const idOf = (request: ApiRequest): string => requirePathName(request, 'Missing query ID')
+const idOf = (request: ApiRequest): string => requireNameInPath(request, 'Missing query ID')
 
 /** Parses the target datacenter and the query options. @throws HanseError BAD_PARAMETER */
 const target = (request: ApiRequest) => ({ ...parseReadOptions(request.query), Datacenter: request.datacenter })
 
 async function queryIn(request: ApiRequest): Promise<PreparedQuery> {
   const body = await request.body(MAX_JSON_BODY_BYTES)
-  return decodeBody(PreparedQuery, body, { type: 'structs.PreparedQuery', path: 'PreparedQuery' })
+  return decodeJsonBody(PreparedQuery, body, { type: 'structs.PreparedQuery', path: 'PreparedQuery' })
 }
 
 async function create({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
@@ -86,7 +88,11 @@ async function remove({ endpoints }: RouteContext, request: ApiRequest): Promise
 async function list({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const args = DCSpecificRequest.of(target(request))
   const reply = await endpoints.call(preparedQuery.list, args, request)
-  return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
+  return jsonResponse(
+    (reply.Queries ?? []).map(PreparedQuery.toJson),
+    request.pretty,
+    queryMetaAndConsistencyHeaders(reply, args),
+  )
 }
 
 /** Handles GET /v1/query/ followed by `ID`, `ID-or-name/execute` or `ID-or-name/explain`. */
@@ -98,7 +104,11 @@ async function readOne(context: RouteContext, request: ApiRequest): Promise<ApiR
   }
   const args = PreparedQuerySpecificRequest.of({ ...target(request), QueryID: idOf(request) })
   const reply = await context.endpoints.call(preparedQuery.get, args, request)
-  return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
+  return jsonResponse(
+    (reply.Queries ?? []).map(PreparedQuery.toJson),
+    request.pretty,
+    queryMetaAndConsistencyHeaders(reply, args),
+  )
 }
 
 /** Parses the parameters of an execute or explain request. @throws HanseError BAD_PARAMETER */
@@ -139,10 +149,14 @@ async function execute(
 ): Promise<ApiResponse> {
   const reply = await context.endpoints.call(preparedQuery.execute, args, request)
   const nodes = reply.Nodes ?? []
-  const instances = translatesWanAddresses(context, reply.Datacenter) ? nodes.map(instanceWithWanAddress) : nodes
+  const instances = shouldTranslateWanAddresses(context, reply.Datacenter) ? nodes.map(instanceWithWanAddress) : nodes
   const Nodes = instances.map((instance) => CheckServiceNode.toJson(instance))
   const found = { ...Object(PreparedQueryExecuteResponse.toJson({ ...reply, Nodes: null })), Nodes }
-  return jsonResponse({ ...found, ...queryMetaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse(
+    { ...found, ...queryMetaFields(reply, args) },
+    request.pretty,
+    queryMetaAndConsistencyHeaders(reply, args),
+  )
 }
 
 async function explain(
@@ -152,5 +166,9 @@ async function explain(
 ): Promise<ApiResponse> {
   const reply = await endpoints.call(preparedQuery.explain, args, request)
   const Query = PreparedQuery.toJson(reply.Query)
-  return jsonResponse({ Query, ...queryMetaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse(
+    { Query, ...queryMetaFields(reply, args) },
+    request.pretty,
+    queryMetaAndConsistencyHeaders(reply, args),
+  )
 }

@@ -9,15 +9,15 @@ import { apiError } from '../errors.ts'
 import { parseReadOptions, type ReadOptions } from '../http/read-options.ts'
 import {
   createReadPlan,
-  type PlanContext,
   type ReadHeaderOptions,
+  type ReadPlanContext,
   type ReadResponseContent,
 } from '../http/read-plan.ts'
-import type { PlanRequest, ReadHandler } from '../http/route.ts'
+import type { CachedReadHandler, ReadPlanRequest } from '../http/route.ts'
 import type { WanTranslationContext } from '../wan-addresses.ts'
 
 /** The dependencies available to route handlers. */
-export interface RouteContext extends PlanContext, Pick<WanTranslationContext, 'translateWanAddresses'> {
+export interface RouteContext extends ReadPlanContext, Pick<WanTranslationContext, 'translateWanAddresses'> {
   /** The node that `?near=_agent` refers to. */
   readonly agentNode: string
   readonly clock: Clock
@@ -30,16 +30,19 @@ export type CommonReadArgs = ReadOptions & { readonly Datacenter: string; readon
 export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
   /** Builds the operation's arguments from the request. @throws HanseError for invalid parameters */
-  readonly args: (request: PlanRequest, target: CommonReadArgs) => A & QueryOptions & { readonly Datacenter: string }
-  readonly present: (reply: R & QueryMeta, request: PlanRequest) => ReadResponseContent
+  readonly args: (
+    request: ReadPlanRequest,
+    target: CommonReadArgs,
+  ) => A & QueryOptions & { readonly Datacenter: string }
+  readonly present: (reply: R & QueryMeta, request: ReadPlanRequest) => ReadResponseContent
   /**
    * The cache key of the rendered response. It distinguishes routes and parameters that render the same reply
    * differently.
    */
-  readonly format: string | ((request: PlanRequest) => string)
+  readonly format: string | ((request: ReadPlanRequest) => string)
 }
 
-export function createReadHandler<A, R>(context: RouteContext, options: ReadRouteOptions<A, R>): ReadHandler {
+export function createReadHandler<A, R>(context: RouteContext, options: ReadRouteOptions<A, R>): CachedReadHandler {
   return {
     kind: 'read',
     plan: (request) => {
@@ -61,15 +64,15 @@ export function createReadHandler<A, R>(context: RouteContext, options: ReadRout
 }
 
 /** Returns the name after the route's prefix. @throws HanseError BAD_PARAMETER if it is empty */
-export function requirePathName(request: { readonly rest: string }, missing: string): string {
+export function requireNameInPath(request: { readonly rest: string }, missing: string): string {
   if (request.rest === '') throw apiError('BAD_PARAMETER', { text: missing })
   return request.rest
 }
 
 /** Returns the service name after the route's prefix, qualified with `?ns=`. @throws HanseError BAD_PARAMETER */
-export function requireServiceName(request: PlanRequest): string {
+export function requireServiceName(request: ReadPlanRequest): string {
   const namespace = request.query.get('ns') ?? ''
   if (namespace !== '' && !isNamespaceName(namespace))
     throw apiError('BAD_PARAMETER', { text: 'Invalid value for ?ns: it must be the name of one namespace' })
-  return qualifiedName(namespace.toLowerCase(), requirePathName(request, 'Missing service name'))
+  return qualifiedName(namespace.toLowerCase(), requireNameInPath(request, 'Missing service name'))
 }

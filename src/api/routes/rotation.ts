@@ -1,32 +1,35 @@
 /**
  * /v1/federation/rotation: plans, starts and shows a rotation of the federation's trust material.
  */
-import { RotateBody, RotateRequest, RotationStatus, RotationStatusRequest } from '#codec'
+import { RotationStatus, RotationStatusRequest, StartRotationBody, StartRotationRequest } from '#codec'
 import { apiError } from '../errors.ts'
-import { type ApiRequest, decodeBody, parseBool } from '../http/request.ts'
+import { type ApiRequest, decodeJsonBody, parseBool } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Maximum size of the request body, which contains a rotation target, a digest and a token. */
 const MAX_BODY_BYTES = 4 * 1024
 
-export function rotationRoutes({ endpoints }: RouteContext): Route[] {
+export function trustRotationRoutes({ endpoints }: RouteContext): Route[] {
   /** Calls an operation by name. These operations are defined in federation/, which registers them at runtime. */
-  const respond = async (name: string, args: RotationStatusRequest | RotateRequest, request: ApiRequest) => {
+  const respond = async (name: string, args: RotationStatusRequest | StartRotationRequest, request: ApiRequest) => {
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
     const status = (await endpoints.call(operation, args, request)) as RotationStatus
     return jsonResponse(RotationStatus.toJson(status), request.pretty)
   }
   const methods = {
-    GET: requestHandler(async (request) => {
+    GET: uncachedHandler(async (request) => {
       const choice = { Target: request.query.get('target') ?? '', Compromised: isCompromised(request) }
       return await respond('Federation.Rotation', RotationStatusRequest.of(choice), request)
     }),
-    PUT: requestHandler(async (request) => {
-      const body = decodeBody(RotateBody, await request.body(MAX_BODY_BYTES), { type: 'structs.RotateBody', path: '' })
-      return await respond('Federation.Rotate', RotateRequest.of(body), request)
+    PUT: uncachedHandler(async (request) => {
+      const body = decodeJsonBody(StartRotationBody, await request.body(MAX_BODY_BYTES), {
+        type: 'structs.RotateBody',
+        path: '',
+      })
+      return await respond('Federation.Rotate', StartRotationRequest.of(body), request)
     }),
   }
   return [{ pattern: '/v1/federation/rotation', methods, rejectsParams: 'nothing' }]

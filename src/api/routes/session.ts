@@ -4,11 +4,11 @@
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
-import { asJsonList, type ReadResponseContent } from '../http/read-plan.ts'
-import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
+import { type ApiRequest, decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse, textResponse } from '../http/response.ts'
-import { type Handler, type PlanRequest, type Route, requestHandler } from '../http/route.ts'
-import { type CommonReadArgs, createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { type CommonReadArgs, createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 /** The check that a session depends on by default. */
 const SERF_HEALTH = 'serfHealth'
@@ -24,10 +24,10 @@ export function sessionRoutes(context: RouteContext): Route[] {
   ]
 }
 
-const idOf = (request: { readonly rest: string }): string => requirePathName(request, 'Missing session')
+const idOf = (request: { readonly rest: string }): string => requireNameInPath(request, 'Missing session')
 
-function createHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function createHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = SessionRequest.of({
       Datacenter: request.datacenter,
       Op: 'create',
@@ -51,7 +51,7 @@ function decodeSessionWithDefaults(context: RouteContext, body: Buffer): Session
     for (const [name, value] of Object.entries(Object(json))) if (value !== null) provided.add(name.toLowerCase())
     return json
   }
-  const given = decodeBody(Session, body, { type: 'api.SessionEntry', path: 'SessionEntry' }, note)
+  const given = decodeJsonBody(Session, body, { type: 'api.SessionEntry', path: 'SessionEntry' }, note)
   const named = provided.has('nodechecks')
     ? given.NodeChecks
     : provided.has('checks')
@@ -72,16 +72,16 @@ const target = (request: ApiRequest) => ({ Datacenter: request.datacenter, ...bo
 /** Sets the session ID in both `SessionID` and `Session`, because the receiving server may read either field. */
 const both = (id: string) => ({ SessionID: id, Session: id })
 
-function destroyHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function destroyHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = { Datacenter: request.datacenter, Op: 'destroy', Session: Session.of({ ID: idOf(request) }) }
     await context.endpoints.call(session.apply, SessionRequest.of(args), request)
     return jsonResponse(true, request.pretty)
   })
 }
 
-function renewHandler(context: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function renewHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const id = idOf(request)
     const args = SessionSpecificRequest.of(target(request))
     const { Sessions } = await context.endpoints.call(session.renew, args, request)
@@ -90,17 +90,18 @@ function renewHandler(context: RouteContext): Handler {
   })
 }
 
-const presented = ({ Sessions }: IndexedSessions): ReadResponseContent => asJsonList(() => Sessions, Session.toJson)
+const presented = ({ Sessions }: IndexedSessions): ReadResponseContent =>
+  lazyJsonListContent(() => Sessions, Session.toJson)
 
-function infoHandler(context: RouteContext): Handler {
-  const args = (request: PlanRequest, how: CommonReadArgs) =>
+function infoHandler(context: RouteContext): RouteHandler {
+  const args = (request: ReadPlanRequest, how: CommonReadArgs) =>
     SessionSpecificRequest.of({ ...how, ...both(idOf(request)) })
   return createReadHandler(context, { operation: session.get, format: 'session info', args, present: presented })
 }
 
-function nodeHandler(context: RouteContext): Handler {
-  const args = (request: PlanRequest, how: CommonReadArgs) =>
-    NodeSpecificRequest.of({ ...how, Node: requirePathName(request, 'Missing node name') })
+function nodeHandler(context: RouteContext): RouteHandler {
+  const args = (request: ReadPlanRequest, how: CommonReadArgs) =>
+    NodeSpecificRequest.of({ ...how, Node: requireNameInPath(request, 'Missing node name') })
   return createReadHandler(context, {
     operation: session.nodeSessions,
     format: 'session node',
@@ -109,7 +110,7 @@ function nodeHandler(context: RouteContext): Handler {
   })
 }
 
-function listHandler(context: RouteContext): Handler {
-  const args = (_: PlanRequest, how: CommonReadArgs) => SessionSpecificRequest.of(how)
+function listHandler(context: RouteContext): RouteHandler {
+  const args = (_: ReadPlanRequest, how: CommonReadArgs) => SessionSpecificRequest.of(how)
   return createReadHandler(context, { operation: session.list, format: 'session list', args, present: presented })
 }

@@ -2,8 +2,8 @@
  * /v1/snapshot: saves and restores a datacenter's snapshot. Both directions stream, with no size limit on the request.
  */
 import { pipeline } from 'node:stream'
-import { bodylessResponse, DEFAULT_POLICY_HEADER } from '../http/response.ts'
-import { type Route, requestHandler, type StreamHandler } from '../http/route.ts'
+import { bodylessResponse, DEFAULT_ACL_POLICY_HEADER } from '../http/response.ts'
+import { type Route, type StreamHandler, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext): Route[] {
@@ -14,7 +14,7 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
       response.writeHead(200, [
         'Vary',
         'Accept-Encoding',
-        DEFAULT_POLICY_HEADER,
+        DEFAULT_ACL_POLICY_HEADER,
         acl.defaultPolicy,
         'X-Consul-Index',
         String(index),
@@ -32,7 +32,7 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
       pipeline(archive, response, () => {})
     },
   }
-  const restore = requestHandler(async (request) => {
+  const restore = uncachedHandler(async (request) => {
     await snapshots.restore(request, request.stream())
     return bodylessResponse(200)
   })

@@ -17,9 +17,9 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { health, internal } from '#endpoints'
-import { asJson, asJsonList } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import type { Route } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const SIDECAR_KIND = 'connect-proxy'
 /**
@@ -60,31 +60,32 @@ interface ServiceSummary extends CheckCounts {
   readonly Calls: readonly UpstreamRef[]
 }
 
-export function summaryRoutes(context: RouteContext): Route[] {
+export function catalogSummaryRoutes(context: RouteContext): Route[] {
   const services = createReadHandler(context, {
     operation: internal.serviceDump,
     format: ({ query }) => `service summaries ${JSON.stringify(query.getAll('about'))}`,
     args: (_, target) => ServiceDumpRequest.of(target),
-    present: (reply, { query }) => asJson(() => about(query.getAll('about'), summarizeServices(reply.Nodes ?? []))),
+    present: (reply, { query }) =>
+      lazyJsonContent(() => about(query.getAll('about'), summarizeServices(reply.Nodes ?? []))),
   })
   const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
     format: 'node summaries',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJsonList(() => reply.Dump, summarizeNode),
+    present: (reply) => lazyJsonListContent(() => reply.Dump, summarizeNode),
   })
   const instances = createReadHandler(context, {
     operation: health.serviceNodes,
     format: 'instance summaries',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing service name') }),
-    present: (reply) => asJsonList(() => reply.Nodes, summarizeInstance),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requireNameInPath(request, 'Missing service name') }),
+    present: (reply) => lazyJsonListContent(() => reply.Nodes, summarizeInstance),
   })
   const failing = createReadHandler(context, {
     operation: health.checksInState,
     format: 'failing summaries',
     args: (_, target) => ChecksInStateRequest.of({ ...target, State: 'critical' }),
-    present: (reply) => asJson(() => summarizeFailing(reply.HealthChecks ?? [])),
+    present: (reply) => lazyJsonContent(() => summarizeFailing(reply.HealthChecks ?? [])),
   })
   return [
     { pattern: '/v1/internal/summary/failing', methods: { GET: failing } },

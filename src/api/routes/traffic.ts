@@ -5,24 +5,24 @@
  * routing the request.
  */
 import { NAMESPACE_SEPARATOR, parseDuration, qualifiedName } from '#base'
-import { TrafficRequest, TrafficSeries, TrafficSummary } from '#codec'
+import { TrafficQueryRequest, TrafficSeries, TrafficSummary } from '#codec'
 import { traffic } from '#endpoints'
 import { apiError } from '../errors.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const DEFAULT_WINDOW = '1m'
 const NS_PER_MS = 1e6
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
-export function trafficRoutes({ endpoints }: RouteContext): Route[] {
-  const summary = requestHandler(async (request) => {
+export function trafficMetricsRoutes({ endpoints }: RouteContext): Route[] {
+  const summary = uncachedHandler(async (request) => {
     const reply = await endpoints.call(traffic.summary, queryOf(request), request)
     return jsonResponse(TrafficSummary.toJson(reply), request.pretty)
   })
-  const series = requestHandler(async (request) => {
+  const series = uncachedHandler(async (request) => {
     if (!request.query.get('service')) throw apiError('BAD_PARAMETER', { text: 'Missing parameter "service"' })
     const reply = await endpoints.call(traffic.series, queryOf(request), request)
     return jsonResponse(TrafficSeries.toJson(reply), request.pretty)
@@ -34,7 +34,7 @@ export function trafficRoutes({ endpoints }: RouteContext): Route[] {
 }
 
 /** Parses the query parameters of a traffic request. @throws HanseError BAD_PARAMETER */
-function queryOf({ query }: ApiRequest): TrafficRequest {
+function queryOf({ query }: ApiRequest): TrafficQueryRequest {
   const windowNs = parseDuration(query.get('window') || DEFAULT_WINDOW)
   if (windowNs === undefined || windowNs < 0) {
     throw apiError('BAD_PARAMETER', { text: 'Invalid value for ?window: it must be a duration, such as 5m' })
@@ -46,7 +46,7 @@ function queryOf({ query }: ApiRequest): TrafficRequest {
   const Namespace = query.get('namespace') ?? ''
   const service = query.get('service') ?? ''
   const needsNamespace = service !== '' && !service.includes(NAMESPACE_SEPARATOR)
-  return TrafficRequest.of({
+  return TrafficQueryRequest.of({
     Service: needsNamespace ? qualifiedName(Namespace.toLowerCase(), service) : service,
     Namespace,
     InDatacenter: query.get('datacenter') ?? '',

@@ -2,18 +2,18 @@
  * /v1/internal/troubleshoot and /v1/internal/proxies: diagnoses a call between services, explains a service's routing,
  * and lists the connected proxies. Results are filtered by ACLs.
  */
-import { FEDERATION_STATUS, type FederationStatus } from '#client'
+import { FEDERATION_STATUS_RESOURCE, type FederationStatus } from '#client'
 import { ProxiesRequest, ProxyStatus, UnresponsiveServer } from '#codec'
 import type { CallOptions } from '#endpoints'
 import { diagnoseCall, explainChain, gatherCallFacts, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
-import type { AgentPort } from '../agent-port.ts'
+import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
-import { type RouteContext, requirePathName } from './read-route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { type RouteContext, requireNameInPath } from './read-route.ts'
 
-export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Route[] {
+export function troubleshootRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   return [
     { pattern: '/v1/internal/proxies', methods: { GET: proxiesHandler(agent) } },
     { pattern: '/v1/internal/troubleshoot/call', methods: { GET: callHandler(context, agent) } },
@@ -22,8 +22,8 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Rou
 }
 
 /** Lists the connected proxies. `?service=` limits them to one service. */
-function proxiesHandler(agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function proxiesHandler(agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = ProxiesRequest.of({ Datacenter: request.datacenter, Service: request.query.get('service') ?? '' })
     const { Proxies, Servers, Silent } = await agent.connectedProxies(args, request)
     const response = {
@@ -39,8 +39,8 @@ function proxiesHandler(agent: AgentPort): Handler {
  * Diagnoses a call from `?source=` to `?destination=`, optionally in the datacenter `?target=`. `method`, `path` and
  * `header` describe an HTTP request.
  */
-function callHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function callHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const { query } = request
     const subject = {
       source: required(query, 'source'),
@@ -59,11 +59,11 @@ function callHandler(context: RouteContext, agent: AgentPort): Handler {
 }
 
 /** Explains a service's discovery chain as it applies to `?source=`. */
-function chainHandler(context: RouteContext, agent: AgentPort): Handler {
-  return requestHandler(async (request) => {
+function chainHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
     const subject = {
       source: request.query.get('source') ?? '',
-      destination: requirePathName(request, 'Missing service name'),
+      destination: requireNameInPath(request, 'Missing service name'),
       datacenter: request.datacenter || context.endpoints.datacenter,
       target: '',
     }
@@ -93,16 +93,16 @@ function headersIn(texts: readonly string[]): ReadonlyMap<string, readonly strin
   )
 }
 
-function readerFor({ endpoints }: RouteContext, agent: AgentPort, request: ApiRequest): Promise<TroubleshootClient> {
+function readerFor({ endpoints }: RouteContext, agent: AgentBackend, request: ApiRequest): Promise<TroubleshootClient> {
   return TroubleshootClient.for(endpoints, request, {
     proxies: (args, caller) => agent.connectedProxies(args, caller),
     deadGateways: async (datacenter, caller) => deadGateways(await statusOf(agent, datacenter, caller)),
   })
 }
 
-async function statusOf(agent: AgentPort, datacenter: string, caller: CallOptions): Promise<FederationStatus> {
+async function statusOf(agent: AgentBackend, datacenter: string, caller: CallOptions): Promise<FederationStatus> {
   const status = await agent.federationStatus(datacenter, caller)
-  return FEDERATION_STATUS.kind.fromJson(status, '', { unknownKeys: 'skip' })
+  return FEDERATION_STATUS_RESOURCE.kind.fromJson(status, '', { unknownKeys: 'skip' })
 }
 
 function deadGateways({ Datacenters }: FederationStatus): Readonly<Record<string, string>> {

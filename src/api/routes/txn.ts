@@ -4,7 +4,7 @@
  *
  * As in Consul, session operations are available over RPC but not in the HTTP API.
  */
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import {
   DirEntry,
   parseGoJson,
@@ -19,7 +19,7 @@ import { endpointError, txn } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { parseReadOptions } from '../http/read-options.ts'
 import { type ApiResponse, jsonResponse } from '../http/response.ts'
-import { type Route, requestHandler } from '../http/route.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Default of `limits.txn_max_req_len`. */
@@ -28,7 +28,7 @@ const CONFLICT = 409
 const NS_PER_MS = 1e6
 
 export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
-  const put = requestHandler(async (request) => {
+  const put = uncachedHandler(async (request) => {
     const body = await request.body(maxBytes, (size) => apiError('TXN_BODY_TOO_LARGE', { size, limit: maxBytes }))
     const Ops = operationsOf(body.toString())
     const { datacenter: Datacenter, query, pretty } = request
@@ -86,7 +86,7 @@ function operationsOf(body: string): readonly TxnOp[] {
 /** Strips the `Request decode failed` prefix, which transaction errors do not have. */
 function bad(error: unknown): unknown {
   if (!(error instanceof HanseError)) return error
-  return apiError('TXN_BODY', { problem: messageOf(error).replace('Request decode failed: ', '') }, error)
+  return apiError('TXN_BODY', { problem: errorMessageOf(error).replace('Request decode failed: ', '') }, error)
 }
 
 function operation({ KV, ...others }: TxnBodyOp): TxnOp {

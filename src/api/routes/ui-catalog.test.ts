@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequest, ServiceVirtualIp } from '#codec'
 import { internal } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import type { HttpServer } from '../http/server.ts'
 import { createHttpApi } from '../http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
@@ -62,7 +62,7 @@ before(async () => {
       for (const service of info.Services ?? []) tx.putService(name, service)
       for (const check of info.Checks ?? []) tx.putCheck(check)
     }
-    for (const entry of GATEWAYS) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+    for (const entry of GATEWAYS) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
     tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'web', Address: '240.0.0.1' }))
   })
 })
@@ -120,7 +120,7 @@ test('other datacenters can read the services linked to a gateway, and their int
   ]
   const gateway = { Kind: 'terminating-gateway', ID: 'tg1', Service: 'tg', Port: 8444 }
   await state.write((tx) => {
-    for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+    for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
     tx.putService('gwnode', NodeService.of(gateway))
   })
   const { endpoints } = all.dc2

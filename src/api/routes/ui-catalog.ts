@@ -16,10 +16,10 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { internal, logicalServiceName } from '#endpoints'
-import { asJson, asJsonList } from '../http/read-plan.ts'
+import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { jsonResponse } from '../http/response.ts'
-import { type Handler, type Route, requestHandler } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
 
 /**
@@ -31,37 +31,37 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
     operation: internal.serviceDump,
     format: 'ui services',
     args: (_, target) => ServiceDumpRequest.of(target),
-    present: (reply) => asJsonList(() => servicesOf(reply), summaryOf),
+    present: (reply) => lazyJsonListContent(() => servicesOf(reply), summaryOf),
   })
   const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
     format: 'ui nodes',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: ({ Dump }) => asJsonList(() => Dump, nodeJson),
+    present: ({ Dump }) => lazyJsonListContent(() => Dump, nodeJson),
   })
   const node = createReadHandler(context, {
     operation: internal.nodeInfo,
     format: 'ui node',
     args: (request, target) =>
-      NodeSpecificRequest.of({ ...target, Node: requirePathName(request, 'Missing node name') }),
+      NodeSpecificRequest.of({ ...target, Node: requireNameInPath(request, 'Missing node name') }),
     present({ Dump }) {
       const [found] = Dump ?? []
-      return found === undefined ? { kind: 'bare', status: 404, meta: false } : asJson(() => nodeJson(found))
+      return found === undefined ? { kind: 'bare', status: 404, meta: false } : lazyJsonContent(() => nodeJson(found))
     },
   })
   const behindGateway = createReadHandler(context, {
     operation: internal.gatewayServiceDump,
     format: 'ui gateway-services-nodes',
     args: (request, target) =>
-      ServiceSpecificRequest.of({ ...target, ServiceName: requirePathName(request, 'Missing gateway name') }),
-    present: ({ Dump }) => asJson(() => summarizeGatewayServices(Dump ?? [], domain)),
+      ServiceSpecificRequest.of({ ...target, ServiceName: requireNameInPath(request, 'Missing gateway name') }),
+    present: ({ Dump }) => lazyJsonContent(() => summarizeGatewayServices(Dump ?? [], domain)),
   })
   const exported = createReadHandler(context, {
     operation: internal.exportedServicesForPeer,
     format: 'ui exported-services',
     metaOnError: true,
     args: (request, target) => ServiceDumpRequest.of({ ...target, PeerName: request.query.get('peer') ?? '' }),
-    present: ({ Services }) => asJson(() => Services ?? []),
+    present: ({ Services }) => lazyJsonContent(() => Services ?? []),
   })
   return [
     { pattern: '/v1/internal/ui/exported-services', methods: { GET: exported } },
@@ -82,8 +82,8 @@ function nodeJson(info: NodeInfo): object {
   return Object.assign({}, NodeInfo.toJson(info), { Checks: checks ?? null })
 }
 
-function overviewHandler({ endpoints }: RouteContext): Handler {
-  return requestHandler(async (request) => {
+function overviewHandler({ endpoints }: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     return jsonResponse(
       CatalogSummary.toJson(await endpoints.call(internal.catalogOverview, args, request)),

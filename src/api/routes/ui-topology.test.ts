@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, ServiceSpecificRequest, Upstream } from '#codec'
 import { internal } from '#endpoints'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
@@ -49,7 +49,7 @@ before(async () => {
       { Kind: 'service-defaults', Name: 'web', Protocol: 'http' },
       { Kind: 'service-intentions', Name: 'web', Sources },
     ]
-    for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+    for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
   })
 })
 after(async () => {
@@ -79,7 +79,7 @@ test('Internal.ServiceTopology lists local upstreams, and Internal.IntentionUpst
     (await endpoints.call(internal.intentionUpstreams, args)).Services?.map(({ Name }) => Name)
   assert.deepEqual(await callable(), ['api', 'web'])
   const Sources = [{ Name: '*', Action: 'deny', Precedence: 8, Type: 'consul' }]
-  const denied = entryFromValue({ Kind: 'service-intentions', Name: 'web', Sources })
+  const denied = decodeEntryValue({ Kind: 'service-intentions', Name: 'web', Sources })
   await state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(denied)))
   assert.deepEqual(await callable(), ['api'])
 })

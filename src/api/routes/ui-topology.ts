@@ -11,9 +11,9 @@ import {
 } from '#codec'
 import { internal, logicalServiceName } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { asJson } from '../http/read-plan.ts'
-import type { Handler, Route } from '../http/route.ts'
-import { createReadHandler, type RouteContext, requirePathName } from './read-route.ts'
+import { lazyJsonContent } from '../http/read-plan.ts'
+import type { Route, RouteHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
 
 /** The service kinds that have a topology. The empty kind is a typical service. */
@@ -26,12 +26,12 @@ export function uiTopologyRoutes(context: RouteContext): Route[] {
   ]
 }
 
-function topologyHandler(context: RouteContext): Handler {
+function topologyHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: internal.serviceTopology,
     format: 'ui service-topology',
     args(request, target) {
-      const ServiceName = requirePathName(request, 'Missing service name')
+      const ServiceName = requireNameInPath(request, 'Missing service name')
       const ServiceKind = request.query.get('kind')
       if (ServiceKind === null) throw apiError('BAD_PARAMETER', { text: 'Missing service kind' })
       if (!KINDS.includes(ServiceKind)) {
@@ -40,7 +40,7 @@ function topologyHandler(context: RouteContext): Handler {
       return ServiceSpecificRequest.of({ ...target, ServiceName, ServiceKind })
     },
     present: ({ ServiceTopology: found, FilteredByACLs }) =>
-      asJson(() => ({
+      lazyJsonContent(() => ({
         Protocol: found?.MetricsProtocol ?? '',
         TransparentProxy: found?.TransparentProxy ?? false,
         Upstreams: neighbours(found?.Upstreams, found?.UpstreamSources, found?.UpstreamDecisions),
@@ -67,16 +67,16 @@ function neighbours(
   }))
 }
 
-function gatewayIntentionsHandler(context: RouteContext): Handler {
+function gatewayIntentionsHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: internal.gatewayIntentions,
     format: 'ui gateway-intentions',
     args(request, target) {
-      const Entries = [{ Name: requirePathName(request, 'Missing gateway name'), Namespace: '', Partition: '' }]
+      const Entries = [{ Name: requireNameInPath(request, 'Missing gateway name'), Namespace: '', Partition: '' }]
       const Match = { Type: 'destination', Entries, WithSamenessGroups: false }
       return IntentionQueryRequest.of({ ...target, Match })
     },
     present: ({ Intentions }) =>
-      asJson(() => (Intentions ?? []).flatMap((intention) => (intention ? [Shown.toJson(intention)] : []))),
+      lazyJsonContent(() => (Intentions ?? []).flatMap((intention) => (intention ? [Shown.toJson(intention)] : []))),
   })
 }

@@ -3,19 +3,25 @@
  * an HTTP client.
  */
 import { request } from 'node:http'
-import { Metrics, messageOf, seededRandom, silentLogger, systemClock } from '#base'
+import { errorMessageOf, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { NodeService, ProxiesReply } from '#codec'
-import { type AclPort, Endpoints, NO_ACLS, type QueryTimeouts, type Router } from '#endpoints'
+import {
+  ACLS_DISABLED_SETTINGS,
+  type AclSettingsAndTokens,
+  type QueryTimeouts,
+  RpcEndpoints,
+  type RpcRouter,
+} from '#endpoints'
 import { netError } from '#net'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import type { AgentMember, AgentPort } from '../agent-port.ts'
+import type { AgentBackend, AgentMember } from '../agent-backend.ts'
 import type { HttpServer } from '../http/server.ts'
 import { createHttpApi, type HttpApiOptions } from '../http-api.ts'
 
 export interface Datacenter {
   readonly name: string
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly state: State
   /** User events fired in this datacenter. */
   readonly events: { readonly name: string; readonly payload: Buffer }[]
@@ -47,7 +53,11 @@ function keys(nodes: number) {
 
 /** Starts dc1, the primary, and dc2. @param options.waits - applies only to dc1, as does `maxValueBytes` */
 export async function twoDatacenters(
-  options: { readonly acl?: Partial<AclPort>; readonly waits?: QueryTimeouts; readonly maxValueBytes?: number } = {},
+  options: {
+    readonly acl?: Partial<AclSettingsAndTokens>
+    readonly waits?: QueryTimeouts
+    readonly maxValueBytes?: number
+  } = {},
 ): Promise<TwoDatacenters> {
   const members = new Map<string, Datacenter>()
   const failing = new Map<string, 'unreachable' | 'hang'>()
@@ -58,14 +68,14 @@ export async function twoDatacenters(
     const state = await State.open({ ...base, engine, datacenter: name })
     const router = routerOf(name, members, failing)
     const events: Datacenter['events'] = []
-    const endpoints = new Endpoints({
+    const endpoints = new RpcEndpoints({
       ...base,
       datacenter: name,
       primaryDatacenter: 'dc1',
       state,
       router,
       random: seededRandom(name === 'dc1' ? 1 : 2),
-      acl: { ...NO_ACLS, ...options.acl },
+      acl: { ...ACLS_DISABLED_SETTINGS, ...options.acl },
       ...(name === 'dc1' && options.waits && { waits: options.waits }),
       ...(name === 'dc1' && options.maxValueBytes && { maxValueBytes: options.maxValueBytes }),
       ports: {
@@ -99,7 +109,7 @@ function routerOf(
   name: string,
   members: ReadonlyMap<string, Datacenter>,
   failing: ReadonlyMap<string, 'unreachable' | 'hang'>,
-): Router {
+): RpcRouter {
   return {
     datacenter: name,
     primaryDatacenter: 'dc1',
@@ -125,7 +135,7 @@ function routerOf(
           isServerOf: (of) => of === undefined || of === name,
         })
       } catch (thrown) {
-        throw netError('RPC_REMOTE', { text: messageOf(thrown), method, target: datacenter })
+        throw netError('RPC_REMOTE', { text: errorMessageOf(thrown), method, target: datacenter })
       }
     },
     open: ({ datacenter }) => Promise.reject(netError('NO_PATH_TO_DATACENTER', { datacenter })),
@@ -150,7 +160,7 @@ const MEMBER: AgentMember = {
 }
 
 /** Returns a stub agent with no local services, which rejects all writes. */
-export function emptyAgent(metrics = new Metrics()): AgentPort {
+export function emptyAgent(metrics = new Metrics()): AgentBackend {
   const refuse = async () => {
     throw new Error('this agent takes nothing')
   }
@@ -227,7 +237,7 @@ export interface ServedApi {
  * Serves a datacenter's HTTP API on a loopback port. @param options - overrides of the defaults, which use the stub
  * agent
  */
-export async function serveApi(endpoints: Endpoints, options: Partial<HttpApiOptions> = {}): Promise<ServedApi> {
+export async function serveApi(endpoints: RpcEndpoints, options: Partial<HttpApiOptions> = {}): Promise<ServedApi> {
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
   const server = createHttpApi({ ...base, endpoints, agent: emptyAgent(), ...options })
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })

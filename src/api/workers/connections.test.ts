@@ -14,7 +14,7 @@ import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import type { ToWorker } from './messages.ts'
+import type { MessageToWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
 const serve = serversWithWorkers()
@@ -60,7 +60,7 @@ test('a write in progress during shutdown gets its response, on any thread', asy
 test('all threads share one copy of a response body, regardless of client count and request headers', async (context) => {
   const bodies = new Set<number>()
   const original = Worker.prototype.postMessage
-  context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToWorker) {
+  context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: MessageToWorker) {
     if (message.kind === 'answered' && message.shared !== undefined) bodies.add(message.shared.offset)
     original.call(this, message)
   })

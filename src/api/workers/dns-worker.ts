@@ -4,9 +4,9 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
-import { type CacheGenerations, type CacheHandle, MAX_WORKER_STALENESS_MS } from '#cache'
-import { MAX_QUERY_BYTES } from '../dns/message.ts'
-import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
+import { type CacheGenerationCounters, type CacheHandle, MAX_WORKER_CACHE_STALENESS_MS } from '#cache'
+import { MAX_DNS_QUERY_BYTES } from '../dns/message.ts'
+import { type MessageFromWorker, type MessageToWorker, WORKER_DNS_CACHE_TOTAL_BYTES } from './messages.ts'
 
 const ID_BYTES = 2
 const MAX_QUESTION_BYTES = 320
@@ -43,16 +43,16 @@ interface CachedAnswer {
 }
 
 export class DnsWorker {
-  readonly #generations: CacheGenerations
+  readonly #generations: CacheGenerationCounters
   readonly #clock: Clock
-  readonly #post: (message: FromWorker) => void
+  readonly #post: (message: MessageFromWorker) => void
   readonly #answers = new Map<string, CachedAnswer>()
   #bytes = 0
-  #maxBytes = DNS_CACHE_BYTES
+  #maxBytes = WORKER_DNS_CACHE_TOTAL_BYTES
   readonly #pending = new Map<number, PendingQuery>()
   #lastId = 0
 
-  constructor(generations: CacheGenerations, clock: Clock, post: (message: FromWorker) => void) {
+  constructor(generations: CacheGenerationCounters, clock: Clock, post: (message: MessageFromWorker) => void) {
     this.#generations = generations
     this.#clock = clock
     this.#post = post
@@ -71,7 +71,7 @@ export class DnsWorker {
     this.#evict()
   }
 
-  onResponded({ id, answer, shared }: ToWorker & { readonly kind: 'datagram' }): void {
+  onResponded({ id, answer, shared }: MessageToWorker & { readonly kind: 'datagram' }): void {
     const pending = this.#pending.get(id)
     if (pending === undefined) return
     this.#pending.delete(id)
@@ -125,7 +125,7 @@ export class DnsWorker {
     if (from.port === 0 || this.#answer(socket, message, from) || this.#pending.size >= MAX_PENDING) return
     const id = ++this.#lastId
     // One extra byte is enough for the main thread to detect an oversized query.
-    const question = message.subarray(0, MAX_QUERY_BYTES + 1)
+    const question = message.subarray(0, MAX_DNS_QUERY_BYTES + 1)
     this.#pending.set(id, { socket, from, message: Buffer.from(question) })
     this.#post({
       kind: 'datagram',
@@ -138,7 +138,7 @@ export class DnsWorker {
   }
 
   #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {
-    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_WORKER_STALENESS_MS)
+    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_WORKER_CACHE_STALENESS_MS)
       return false
     const known = this.#answers.get(message.toString('latin1', ID_BYTES))
     if (known === undefined || !this.#generations.isValid(known.cacheHandle)) return false

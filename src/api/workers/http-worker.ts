@@ -8,25 +8,25 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, minorGcTrigger } from '#base'
+import { type Clock, createMinorGcTrigger } from '#base'
 import {
-  CachedBodyPins,
-  type CacheGenerations,
+  CachedBodyRefCounts,
+  type CacheGenerationCounters,
   type CacheHandle,
-  MAX_WORKER_STALENESS_MS,
+  MAX_WORKER_CACHE_STALENESS_MS,
   requestCacheKey,
 } from '#cache'
 import { PendingConnections } from '#net'
 import { reloadTlsContext } from '../http/port-tls.ts'
-import type { SharedAddress } from '../http/ports.ts'
+import type { WorkerListenAddress } from '../http/ports.ts'
 import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-response.ts'
 import type { MainThreadConnector } from './main-link.ts'
 import {
-  type Address,
   connectionPreamble,
-  HTTP_CACHE_BYTES,
-  type SharedResponse,
-  type ToWorker,
+  type MessageToWorker,
+  type SocketEndpoint,
+  WORKER_HTTP_CACHE_TOTAL_BYTES,
+  type WorkerCachedResponse,
   type WorkerThreadOptions,
 } from './messages.ts'
 
@@ -38,7 +38,7 @@ const CACHE_TTL_MS = 60_000
 const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
-interface CachedResponse extends Pick<SharedResponse, 'cacheHandle' | 'head'> {
+interface CachedResponse extends Pick<WorkerCachedResponse, 'cacheHandle' | 'head'> {
   /**
    * The response body, as a view of shared memory. The view is valid only while the cache entry is current or pinned.
    */
@@ -52,28 +52,33 @@ const bytesOf = (request: string, { head }: CachedResponse): number =>
 export class HttpWorker {
   readonly #options: WorkerThreadOptions
   readonly #clock: Clock
-  readonly #generations: CacheGenerations
-  readonly #pins: CachedBodyPins
+  readonly #generations: CacheGenerationCounters
+  readonly #pins: CachedBodyRefCounts
   readonly #link: MainThreadConnector
   readonly #raw: RawResponseWriter
   readonly #responses = new Map<string, CachedResponse>()
   #bytes = 0
-  #maxBytes = HTTP_CACHE_BYTES
+  #maxBytes = WORKER_HTTP_CACHE_TOTAL_BYTES
   readonly #connections = new Map<number, ClientConnection>()
   #lastConnection = 0
   readonly #secure: TlsServer[] = []
-  readonly #onForwarded = minorGcTrigger(COLLECT_AFTER_BYTES)
+  readonly #onForwarded = createMinorGcTrigger(COLLECT_AFTER_BYTES)
 
-  constructor(options: WorkerThreadOptions, generations: CacheGenerations, link: MainThreadConnector, clock: Clock) {
+  constructor(
+    options: WorkerThreadOptions,
+    generations: CacheGenerationCounters,
+    link: MainThreadConnector,
+    clock: Clock,
+  ) {
     this.#options = options
     this.#generations = generations
-    this.#pins = new CachedBodyPins(options.pins)
+    this.#pins = new CachedBodyRefCounts(options.pins)
     this.#link = link
     this.#clock = clock
     this.#raw = new RawResponseWriter(clock)
   }
 
-  server({ port, tls }: SharedAddress): Server {
+  server({ port, tls }: WorkerListenAddress): Server {
     if (tls === undefined) {
       return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket, port))
     }
@@ -94,7 +99,7 @@ export class HttpWorker {
     return server
   }
 
-  renewTls(addresses: readonly SharedAddress[]): void {
+  renewTls(addresses: readonly WorkerListenAddress[]): void {
     const tls = addresses.find((address) => address.tls !== undefined)?.tls
     if (tls !== undefined) for (const server of this.#secure) reloadTlsContext(server, tls)
   }
@@ -110,7 +115,7 @@ export class HttpWorker {
     await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
   }
 
-  onResponded(message: ToWorker & { readonly kind: 'answered' }): void {
+  onResponded(message: MessageToWorker & { readonly kind: 'answered' }): void {
     const connection = this.#connections.get(message.connection)
     const request = connection?.onResponded(message)
     if (request !== undefined && message.shared !== undefined) this.#store(request, message.shared)
@@ -121,7 +126,7 @@ export class HttpWorker {
     const known = this.#responses.get(request)
     if (known === undefined) return false
     const ageMs = this.#generations.ageMs(this.#clock)
-    if (ageMs > MAX_WORKER_STALENESS_MS) return false
+    if (ageMs > MAX_WORKER_CACHE_STALENESS_MS) return false
     const { cacheHandle: handle } = known
     this.#pins.pin(handle)
     if (!this.#generations.isValid(handle) || this.#clock.nowMs() > known.untilMs) {
@@ -164,7 +169,7 @@ export class HttpWorker {
     })
   }
 
-  #store(request: string, { cacheHandle: handle, head, offset, length }: SharedResponse): void {
+  #store(request: string, { cacheHandle: handle, head, offset, length }: WorkerCachedResponse): void {
     const before = this.#responses.get(request)
     if (before !== undefined) this.#drop(request, before)
     const body = Buffer.from(this.#options.bodies, offset, length)
@@ -300,6 +305,6 @@ class ClientConnection {
   }
 }
 
-function clientOf({ remoteAddress = '', remotePort = 0 }: Socket): Address {
+function clientOf({ remoteAddress = '', remotePort = 0 }: Socket): SocketEndpoint {
   return { host: remoteAddress, port: remotePort }
 }

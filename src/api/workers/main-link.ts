@@ -9,8 +9,8 @@
  * impersonate the main thread by recreating a socket file that was removed from the temporary directory.
  */
 import { connect, type Socket } from 'node:net'
-import { type Clock, codeOf } from '#base'
-import type { FromWorker, MainSocket } from './messages.ts'
+import { type Clock, errorCodeOf } from '#base'
+import type { MainThreadSocket, MessageFromWorker } from './messages.ts'
 
 const RETRY_MS = 100
 /** Maximum client connections waiting for a retry. */
@@ -35,7 +35,7 @@ interface Attempt {
 
 export class MainThreadConnector {
   readonly #clock: Clock
-  readonly #post: (message: FromWorker) => void
+  readonly #post: (message: MessageFromWorker) => void
   /**
    * Read buffer shared by all connections. Data are passed on as strings, because strings count towards the heap limits
    * and so trigger garbage collection. Buffers do not count, so tens of megabytes of them would pile up in each thread.
@@ -43,9 +43,9 @@ export class MainThreadConnector {
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
   #waiting = 0
   #reportedMs = Number.NEGATIVE_INFINITY
-  socket: MainSocket
+  socket: MainThreadSocket
 
-  constructor(socket: MainSocket, clock: Clock, post: (message: FromWorker) => void) {
+  constructor(socket: MainThreadSocket, clock: Clock, post: (message: MessageFromWorker) => void) {
     this.socket = socket
     this.#clock = clock
     this.#post = post
@@ -79,7 +79,7 @@ export class MainThreadConnector {
     const onFailed = () => this.#failed(attempt, code, secret)
     const main = connect({ path, onread: { buffer: this.#buffer, callback } })
     main.on('error', (error) => {
-      code = codeOf(error) ?? code
+      code = errorCodeOf(error) ?? code
     })
     main.once('close', onFailed)
     main.write(attempt.introduction)

@@ -4,13 +4,13 @@
  */
 
 import type { CacheHandle } from '#cache'
-import type { SharedAddress } from '../http/ports.ts'
+import type { WorkerListenAddress } from '../http/ports.ts'
 
 export interface WorkerThreadOptions {
   /** The worker's ID in the main thread. */
   readonly id: number
   /** The main thread's socket, to which the worker forwards cache misses. */
-  readonly socket: MainSocket
+  readonly socket: MainThreadSocket
   readonly generations: SharedArrayBuffer
   readonly pins: SharedArrayBuffer
   readonly bodies: SharedArrayBuffer
@@ -18,11 +18,11 @@ export interface WorkerThreadOptions {
   readonly unreadTimeoutMs: number
   /** The TLS handshake timeout. */
   readonly handshakeTimeoutMs: number
-  readonly http: readonly SharedAddress[]
-  readonly dns: readonly Address[]
+  readonly http: readonly WorkerListenAddress[]
+  readonly dns: readonly SocketEndpoint[]
 }
 
-export interface MainSocket {
+export interface MainThreadSocket {
   readonly path: string
   /**
    * The secret that the main thread writes first on each connection, to prove its identity. Each new listening socket
@@ -32,16 +32,16 @@ export interface MainSocket {
 }
 
 /** Total memory for the workers' cache entries, divided equally between them. HTTP bodies are stored separately. */
-export const HTTP_CACHE_BYTES = 16 * 1024 * 1024
-export const DNS_CACHE_BYTES = 8 * 1024 * 1024
+export const WORKER_HTTP_CACHE_TOTAL_BYTES = 16 * 1024 * 1024
+export const WORKER_DNS_CACHE_TOTAL_BYTES = 8 * 1024 * 1024
 
-export interface Address {
+export interface SocketEndpoint {
   readonly host: string
   readonly port: number
 }
 
 /** An HTTP response that workers may serve. */
-export interface SharedResponse {
+export interface WorkerCachedResponse {
   readonly cacheHandle: CacheHandle
   /**
    * The status line and headers, except Date and the connection headers. The text is split in two if the worker must
@@ -54,13 +54,13 @@ export interface SharedResponse {
 }
 
 /** A DNS answer that workers may serve for any query that differs only in its ID. */
-export interface SharedDnsAnswer {
+export interface WorkerCachedDnsAnswer {
   readonly cacheHandle: CacheHandle
   /** Whether the answer is one of several differently shuffled variants, to be served round-robin. */
   readonly isBalanced: boolean
 }
 
-export type ToWorker =
+export type MessageToWorker =
   /** All of a connection's requests so far have been served. */
   | {
       readonly kind: 'answered'
@@ -69,21 +69,21 @@ export type ToWorker =
       readonly read: number
       readonly written: number
       /** The response to the last request, if it is cacheable. */
-      readonly shared: SharedResponse | undefined
+      readonly shared: WorkerCachedResponse | undefined
     }
   | {
       readonly kind: 'datagram'
       readonly id: number
       /** The DNS response; undefined if the query gets no response. */
       readonly answer: Uint8Array | undefined
-      readonly shared: SharedDnsAnswer | undefined
+      readonly shared: WorkerCachedDnsAnswer | undefined
     }
   /** The HTTPS certificates have changed. */
-  | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }
+  | { readonly kind: 'tls'; readonly http: readonly WorkerListenAddress[] }
   /** The number of workers that share the cache memory. */
   | { readonly kind: 'share'; readonly workers: number }
   /** The main thread has recreated its socket. */
-  | { readonly kind: 'socket'; readonly socket: MainSocket }
+  | { readonly kind: 'socket'; readonly socket: MainThreadSocket }
   /**
    * Tells the worker to close its ports, forward all requests, and report `drained` when its last connection has
    * closed.
@@ -94,7 +94,7 @@ export type ToWorker =
   /** Tells the worker to flush the main thread's last output to its clients. */
   | { readonly kind: 'finish' }
 
-export type FromWorker =
+export type MessageFromWorker =
   | { readonly kind: 'listening' }
   | { readonly kind: 'failed'; readonly reason: string }
   | {
@@ -116,6 +116,11 @@ export type FromWorker =
   | { readonly kind: 'done' }
 
 /** Returns the preamble line of a connection that a worker forwards. */
-export function connectionPreamble(worker: number, connection: number, server: Address, client: Address): string {
+export function connectionPreamble(
+  worker: number,
+  connection: number,
+  server: SocketEndpoint,
+  client: SocketEndpoint,
+): string {
   return `${worker} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
 }

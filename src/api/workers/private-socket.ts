@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmdirSync } from 'node:fs'
 import type { Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { listenOnSocket } from '#net'
+import { listenOnUnixSocket } from '#net'
 
 const OWNER_ONLY = 0o700
 
@@ -43,7 +43,7 @@ async function listenIn(directory: string, server: Server): Promise<PrivateSocke
     }
   }
   try {
-    await listenOnSocket(server, { path })
+    await listenOnUnixSocket(server, { path })
   } catch (error) {
     remove()
     throw error

@@ -12,11 +12,11 @@ import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
 import { MAIN_THREAD_CONNECT_TIMEOUT_MS, MainThreadConnector } from './main-link.ts'
-import type { FromWorker } from './messages.ts'
+import type { MessageFromWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
 const dnsPacket: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
@@ -78,7 +78,7 @@ test('a slow client gets the body that it requested, although the response chang
   const writer = await openAtWorker(port, readers, NODES)
   const fill = async (letter: string) => {
     for (let at = 0; at < 8; at++) await writer.ask(put(`/v1/kv/slow/${at}`, letter.repeat(510_000)))
-    for (let times = 0; times < ADMISSION_THRESHOLD; times++) await writer.ask(list)
+    for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) await writer.ask(list)
     return (await writer.ask(list)).body
   }
   const slow = await openAtWorker(port, readers, NODES)
@@ -158,7 +158,7 @@ async function linkToFullServer(context: TestContext, isFull: () => boolean) {
     rmSync(directory, { recursive: true, force: true })
   })
   const clock = new ManualClock()
-  const posted: FromWorker['kind'][] = []
+  const posted: MessageFromWorker['kind'][] = []
   new MainThreadConnector(socket, clock, ({ kind }) => posted.push(kind)).open(accepted, 'line\n', () => {
     accepted.end('linked')
     return () => {}

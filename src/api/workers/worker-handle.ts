@@ -3,9 +3,9 @@
  */
 import type { Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
-import { type Logger, messageOf } from '#base'
-import { CachedBodyPins } from '#cache'
-import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
+import { errorMessageOf, type Logger } from '#base'
+import { CachedBodyRefCounts } from '#cache'
+import type { MessageFromWorker, MessageToWorker, WorkerThreadOptions } from './messages.ts'
 
 /**
  * Size limit of the thread's young generation. The thread's objects are few and short-lived, and without a limit V8
@@ -13,12 +13,12 @@ import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
  */
 const YOUNG_GENERATION_MB = 3
 
-export type ForwardedDatagram = FromWorker & { readonly kind: 'datagram' }
+export type ForwardedDatagram = MessageFromWorker & { readonly kind: 'datagram' }
 /** The messages from a worker thread that `WorkerHandle` passes on to the worker pool. */
-export type WorkerEvent = FromWorker & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
+export type WorkerEvent = MessageFromWorker & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
 
 export class WorkerHandle {
-  readonly pins = new CachedBodyPins()
+  readonly pins = new CachedBodyRefCounts()
   /** The main thread's sockets for the connections that this worker forwards. */
   readonly connections = new Set<Socket>()
   #isDraining = false
@@ -35,7 +35,7 @@ export class WorkerHandle {
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
-    this.#worker.on('message', (message: FromWorker) => {
+    this.#worker.on('message', (message: MessageFromWorker) => {
       if (message.kind === 'listening') this.#started.resolve()
       else if (message.kind === 'done') this.#waiting.shift()?.()
       else if (message.kind === 'drained') void this.end()
@@ -46,7 +46,7 @@ export class WorkerHandle {
       }
     })
     this.#worker.on('error', (error) => {
-      log.error('a worker thread crashed', { error: messageOf(error) })
+      log.error('a worker thread crashed', { error: errorMessageOf(error) })
       this.#started.reject(error)
     })
     this.#worker.once('exit', () => {
@@ -76,12 +76,12 @@ export class WorkerHandle {
     this.post({ kind: 'drain' })
   }
 
-  post(message: ToWorker): void {
+  post(message: MessageToWorker): void {
     this.#worker.postMessage(message)
   }
 
   /** Sends a message and waits until the worker acknowledges it or exits. */
-  async sendAndWait(message: ToWorker & { readonly kind: 'tls' | 'close' | 'finish' }): Promise<void> {
+  async sendAndWait(message: MessageToWorker & { readonly kind: 'tls' | 'close' | 'finish' }): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#waiting.push(resolve)
     this.post(message)

@@ -9,11 +9,11 @@ import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { seededRandom, silentLogger, systemClock } from '#base'
-import { ADMISSION_THRESHOLD, CacheGenerations } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD, CacheGenerationCounters } from '#cache'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put, sendFragmentedRequests } from '../http/testing/raw-client-fixture.ts'
 import { DnsWorker } from './dns-worker.ts'
-import type { FromWorker } from './messages.ts'
+import type { MessageFromWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 import { WorkerHandle } from './worker-handle.ts'
 
@@ -59,7 +59,7 @@ test('the tail of a fragmented request is not cached as a request that other cli
   const cut = request.indexOf('Go-http')
   const { socket, ask, next } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   await ask(put('/v1/kv/half', secret))
-  for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask(request)
+  for (let times = 0; times <= CACHE_ADMISSION_THRESHOLD; times++) await ask(request)
   await ask(put('/v1/kv/half', `${secret}!`))
   for (const piece of [request.slice(0, cut), request.slice(cut)]) {
     socket.write(piece)
@@ -77,7 +77,7 @@ test('any thread closes a client that does not read, whether one large or many s
   const { port, readers } = await serve(1, { limits: { unreadTimeoutMs: 200 } })
   const { socket, ask } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   for (let at = 0; at < 16; at++) await ask(put(`/v1/kv/long/${at}`, 'x'.repeat(500_000)))
-  for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask(get('/v1/kv/long/0?raw'))
+  for (let times = 0; times <= CACHE_ADMISSION_THRESHOLD; times++) await ask(get('/v1/kv/long/0?raw'))
   socket.destroy()
   for (const requests of [[get('/v1/kv/long/?recurse')], Array(30).fill(get('/v1/kv/long/0?raw'))]) {
     const deaf = Array.from({ length: 8 }, () => connect(port, '127.0.0.1'))
@@ -154,7 +154,7 @@ test('a worker thread that cannot listen reports the error and closes the ports 
       socket: { path: '', secret: '' },
       bodies: new SharedArrayBuffer(0),
       id: 0,
-      generations: new CacheGenerations().buffer,
+      generations: new CacheGenerationCounters().buffer,
       unreadTimeoutMs: 1,
       handshakeTimeoutMs: 1,
       http: [at(0), at(port)],
@@ -169,8 +169,8 @@ test('a worker thread that cannot listen reports the error and closes the ports 
 })
 
 test('DNS questions are dropped, not queued without limit, while the main thread is busy', () => {
-  const posted: FromWorker[] = []
-  const reader = new DnsWorker(new CacheGenerations(), systemClock, (message) => posted.push(message))
+  const posted: MessageFromWorker[] = []
+  const reader = new DnsWorker(new CacheGenerationCounters(), systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')
   const ask = () =>
     socket.emit('message', Buffer.alloc(17), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 17 })
@@ -183,8 +183,8 @@ test('DNS questions are dropped, not queued without limit, while the main thread
 })
 
 test('an oversized datagram is forwarded truncated to one byte over the limit', () => {
-  const posted: FromWorker[] = []
-  const socket = new DnsWorker(new CacheGenerations(), systemClock, (message) => posted.push(message)).socket(
+  const posted: MessageFromWorker[] = []
+  const socket = new DnsWorker(new CacheGenerationCounters(), systemClock, (message) => posted.push(message)).socket(
     '127.0.0.1',
   )
   socket.emit('message', Buffer.alloc(60_000), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 60_000 })
@@ -196,8 +196,8 @@ test('an oversized datagram is forwarded truncated to one byte over the limit', 
 })
 
 test('a worker thread evicts its oldest DNS answers at the size limit', () => {
-  const posted: FromWorker[] = []
-  const generations = new CacheGenerations()
+  const posted: MessageFromWorker[] = []
+  const generations = new CacheGenerationCounters()
   generations.setAge(0, systemClock)
   const reader = new DnsWorker(generations, systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')

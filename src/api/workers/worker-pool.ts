@@ -3,13 +3,13 @@
  * and publishes cached responses to them.
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
-import { CacheGenerations, SharedCache } from '#cache'
+import { type Clock, errorMessageOf, type Logger, systemRandom, type Timer } from '#base'
+import { CacheGenerationCounters, SharedCache } from '#cache'
 import type { LeaderContact } from '#endpoints'
 import { rateLimitedLogger } from '#net'
 import type { DnsServer } from '../dns/server.ts'
-import type { HttpServer, ShareableResponse } from '../http/server.ts'
-import type { MainSocket, SharedResponse, ToWorker } from './messages.ts'
+import type { HttpServer, WorkerCacheableResponse } from '../http/server.ts'
+import type { MainThreadSocket, MessageToWorker, WorkerCachedResponse } from './messages.ts'
 import { listenOnPrivateSocket, type PrivateSocket } from './private-socket.ts'
 import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './worker-handle.ts'
 
@@ -56,12 +56,12 @@ export interface WorkerPoolOptions {
   readonly staleMs: () => number
 }
 
-type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
+type OpenSocket = MainThreadSocket & PrivateSocket & { readonly server: Server }
 
 /** Starts and stops worker threads, and publishes the responses that they serve. */
 export class WorkerPool {
   readonly #options: WorkerPoolOptions
-  readonly #generations = new CacheGenerations()
+  readonly #generations = new CacheGenerationCounters()
   /**
    * The shared response cache. It exists only while there are worker threads, so that its shared memory is freed when
    * the last thread exits.
@@ -210,11 +210,11 @@ export class WorkerPool {
       const file = await listenOnPrivateSocket(server, directory)
       this.#socket = { ...file, secret, server }
       server.on('error', (error) =>
-        log.warn('failed to accept a connection from a worker thread', { error: messageOf(error) }),
+        log.warn('failed to accept a connection from a worker thread', { error: errorMessageOf(error) }),
       )
       for (const worker of this.#workers.values()) worker.post({ kind: 'socket', socket: { path: file.path, secret } })
     } catch (thrown) {
-      this.#giveUp('cannot create the socket for worker threads', messageOf(thrown))
+      this.#giveUp('cannot create the socket for worker threads', errorMessageOf(thrown))
     }
   }
 
@@ -246,7 +246,7 @@ export class WorkerPool {
     timer.cancel()
   }
 
-  async #broadcast(message: ToWorker & { readonly kind: 'tls' | 'close' }): Promise<void> {
+  async #broadcast(message: MessageToWorker & { readonly kind: 'tls' | 'close' }): Promise<void> {
     await Promise.all([...this.#workers.values()].map((worker) => worker.sendAndWait(message)))
   }
 
@@ -255,7 +255,7 @@ export class WorkerPool {
     this.#generations.setAge(contact().knownLeader && http.isPlain ? staleMs() : Number.POSITIVE_INFINITY, clock)
   }
 
-  async #startWorker({ path, secret }: MainSocket, cache: SharedCache): Promise<void> {
+  async #startWorker({ path, secret }: MainThreadSocket, cache: SharedCache): Promise<void> {
     const { clock, log } = this.#options
     try {
       const id = ++this.#lastWorkerId
@@ -268,7 +268,7 @@ export class WorkerPool {
       })
       void worker.ended.then(() => worker.isDraining || this.#replace())
     } catch (thrown) {
-      log.warn('failed to start a worker thread', { error: messageOf(thrown) })
+      log.warn('failed to start a worker thread', { error: errorMessageOf(thrown) })
       this.#pausedUntilMs = clock.nowMs() + FAILURE_BACKOFF_MS
     }
   }
@@ -278,7 +278,7 @@ export class WorkerPool {
     this.#options.clock.after(REPLACE_MS, () => scalings === this.#scalings && this.#add(1))
   }
 
-  #createWorker(id: number, socket: MainSocket, cache: SharedCache): WorkerHandle {
+  #createWorker(id: number, socket: MainThreadSocket, cache: SharedCache): WorkerHandle {
     const { http, dns, log, handshakeTimeoutMs } = this.#options
     const options = {
       id,
@@ -363,7 +363,13 @@ export class WorkerPool {
     }
   }
 
-  #publish({ answer, head, body, onInvalidated: onOutdated, used }: ShareableResponse): SharedResponse | undefined {
+  #publish({
+    answer,
+    head,
+    body,
+    onInvalidated: onOutdated,
+    used,
+  }: WorkerCacheableResponse): WorkerCachedResponse | undefined {
     if (body.length > MAX_SHARED_BODY_BYTES) return undefined
     const stored = this.#cache?.publish({ answer, body, onInvalidated: onOutdated, used })
     return (
@@ -392,7 +398,7 @@ export class WorkerPool {
 }
 
 /** Splits a response head at the value of `X-Consul-Lastcontact`, so that a worker can insert the current value. */
-function splitAtAge(head: string): SharedResponse['head'] {
+function splitAtAge(head: string): WorkerCachedResponse['head'] {
   const at = head.indexOf(AGE_HEADER)
   if (at === -1) return [head]
   const from = at + AGE_HEADER.length

@@ -5,16 +5,16 @@ import { type EventEmitter, once } from 'node:events'
 import type { Server } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import { currentThreadHeap, messageOf, surviveUncaughtErrors, systemClock } from '#base'
-import { CacheGenerations } from '#cache'
+import { currentThreadHeap, errorMessageOf, surviveUncaughtErrors, systemClock } from '#base'
+import { CacheGenerationCounters } from '#cache'
 import { DnsWorker } from './dns-worker.ts'
 import { HttpWorker } from './http-worker.ts'
 import { MainThreadConnector } from './main-link.ts'
 import {
-  DNS_CACHE_BYTES,
-  type FromWorker,
-  HTTP_CACHE_BYTES,
-  type ToWorker,
+  type MessageFromWorker,
+  type MessageToWorker,
+  WORKER_DNS_CACHE_TOTAL_BYTES,
+  WORKER_HTTP_CACHE_TOTAL_BYTES,
   type WorkerThreadOptions,
 } from './messages.ts'
 
@@ -28,9 +28,9 @@ type Port = EventEmitter & { close(): unknown }
 
 async function run(
   options: WorkerThreadOptions,
-  post: (message: FromWorker) => void,
-): Promise<(message: ToWorker) => void> {
-  const generations = new CacheGenerations(options.generations)
+  post: (message: MessageFromWorker) => void,
+): Promise<(message: MessageToWorker) => void> {
+  const generations = new CacheGenerationCounters(options.generations)
   const link = new MainThreadConnector(options.socket, systemClock, post)
   const http = new HttpWorker(options, generations, link, systemClock)
   const dns = new DnsWorker(generations, systemClock, post)
@@ -54,8 +54,8 @@ async function run(
   // Startup leaves 3 MiB of garbage, which a thread with such a small heap would never collect.
   currentThreadHeap()?.collect()
   const share = (part: number) => {
-    http.limit(HTTP_CACHE_BYTES * part)
-    dns.limit(DNS_CACHE_BYTES * part)
+    http.limit(WORKER_HTTP_CACHE_TOTAL_BYTES * part)
+    dns.limit(WORKER_DNS_CACHE_TOTAL_BYTES * part)
   }
   const close = (port: Port) => {
     if (open.delete(port)) port.close()
@@ -100,8 +100,8 @@ async function whenQuiet(port: Port): Promise<void> {
 
 const port = parentPort
 if (port !== null) {
-  const post = (message: FromWorker) => port.postMessage(message)
-  surviveUncaughtErrors((what, thrown) => post({ kind: 'failed', reason: `${what}: ${messageOf(thrown)}` }), {
+  const post = (message: MessageFromWorker) => port.postMessage(message)
+  surviveUncaughtErrors((what, thrown) => post({ kind: 'failed', reason: `${what}: ${errorMessageOf(thrown)}` }), {
     holdsData: false,
   })
   run(workerData, post).then(
@@ -110,7 +110,7 @@ if (port !== null) {
       post({ kind: 'listening' })
     },
     (thrown) => {
-      post({ kind: 'failed', reason: messageOf(thrown) })
+      post({ kind: 'failed', reason: errorMessageOf(thrown) })
       port.close()
     },
   )

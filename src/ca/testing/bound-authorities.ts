@@ -4,15 +4,15 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { createCertificateRequest, FederationMember, FederationTrust } from '#codec'
-import type { MemberTrustView } from '../authority.ts'
-import { issuersOf } from '../issuers.ts'
-import { trustDomainOf } from '../names.ts'
-import type { RotationRequest } from '../primary-staging.ts'
+import type { DatacenterTrustStatus } from '../authority.ts'
+import { datacenterIssuers } from '../issuers.ts'
+import { trustDomainForClusterId } from '../names.ts'
+import type { RootRotationRequest } from '../primary-staging.ts'
 import { Authorities, makeKey } from './fixture.ts'
 
 export class BoundAuthorities extends Authorities {
-  trusting: ReturnType<MemberTrustView['trustOf']> = 'some'
-  using: ReturnType<MemberTrustView['useOf']> = 'no'
+  trusting: ReturnType<DatacenterTrustStatus['trustOf']> = 'some'
+  using: ReturnType<DatacenterTrustStatus['useOf']> = 'no'
   hasEarlierRelease = false
 
   /** @param others - further members, which have no CA in the fixture */
@@ -42,7 +42,7 @@ export class BoundAuthorities extends Authorities {
     }
   }
 
-  rotate(step: RotationRequest['step'], id = 'r1', compromised = false): void {
+  rotate(step: RootRotationRequest['step'], id = 'r1', compromised = false): void {
     this.inPrimary({ kind: 'rotation', rotation: { step, id, compromised } })
     this.settle()
   }
@@ -64,12 +64,12 @@ export class BoundAuthorities extends Authorities {
   }
 
   subjects(name: string): string[] {
-    return issuersOf(this.federation.trust, name).map(({ Subject }) => Subject)
+    return datacenterIssuers(this.federation.trust, name).map(({ Subject }) => Subject)
   }
 
   /** Requests an intermediate as a server of this datacenter. @returns the intermediate's subject */
   request(datacenter: string | undefined, acceptsName = true): string {
-    const uris = [`spiffe://${trustDomainOf(this.primary.clusterId)}`]
+    const uris = [`spiffe://${trustDomainForClusterId(this.primary.clusterId)}`]
     const csr = createCertificateRequest({ key: makeKey({ type: 'ec', bits: 256 }), uris, authority: true })
     return new X509Certificate(this.intermediate(csr, { datacenter, acceptsName })).subject ?? ''
   }

@@ -12,18 +12,24 @@ import {
   splitPem,
   summarizeCertificate,
 } from '#codec'
-import { type CAEffect, type CAStepContext, rootsResponse, type Step, type StoredCA } from '../authority.ts'
-import { keyPem } from '../certificates.ts'
-import { DEFAULT_CONFIGURATION, type KeySpec } from '../configuration.ts'
-import { formatSpiffeId, serviceId, trustDomainOf } from '../names.ts'
-import { newPrimaryCA, type PrimaryCA, type PrimaryInput, stepPrimary } from '../primary.ts'
-import type { IntermediateCaller } from '../primary-issuers.ts'
-import { newSecondaryCA, type SecondaryCA, type SecondaryInput, stepSecondary } from '../secondary.ts'
+import {
+  buildCARootsResponse,
+  type CAEffect,
+  type CAStepContext,
+  type CAStepResult,
+  type StoredCA,
+} from '../authority.ts'
+import { privateKeyToPem } from '../certificates.ts'
+import { DEFAULT_CA_CONFIGURATION, type PrivateKeySpec } from '../configuration.ts'
+import { buildServiceSpiffeId, formatSpiffeId, trustDomainForClusterId } from '../names.ts'
+import { applyPrimaryCAInput, newPrimaryCA, type PrimaryCA, type PrimaryCAInput } from '../primary.ts'
+import type { IntermediateCertRequester } from '../primary-issuers.ts'
+import { applySecondaryCAInput, newSecondaryCA, type SecondaryCA, type SecondaryCAInput } from '../secondary.ts'
 
 const CLUSTER_ID = '66679aad-6740-68de-6eb4-3b50d0fc5ad2'
 
 /** Generates a private key synchronously, unlike the driver. */
-export function makeKey({ type, bits }: KeySpec): KeyObject {
+export function makeKey({ type, bits }: PrivateKeySpec): KeyObject {
   if (type === 'rsa') return generateKeyPairSync('rsa', { modulusLength: bits }).privateKey
   return generateKeyPairSync('ec', { namedCurve: `P-${bits}` }).privateKey
 }
@@ -31,8 +37,8 @@ export function makeKey({ type, bits }: KeySpec): KeyObject {
 /** A configuration with some settings changed. */
 export function configured(config: Readonly<Record<string, string | number>>, force = false): CAConfiguration {
   return CAConfiguration.of({
-    ...DEFAULT_CONFIGURATION,
-    Config: { ...DEFAULT_CONFIGURATION.Config, ...config },
+    ...DEFAULT_CA_CONFIGURATION,
+    Config: { ...DEFAULT_CA_CONFIGURATION.Config, ...config },
     ForceWithoutCrossSigning: force,
   })
 }
@@ -76,14 +82,14 @@ export class Authorities {
     for (const name of this.secondaries.keys()) this.deliverRoots(name)
   }
 
-  inPrimary(input: PrimaryInput): void {
-    const step = stepPrimary(this.primary, input, this.moment)
+  inPrimary(input: PrimaryCAInput): void {
+    const step = applyPrimaryCAInput(this.primary, input, this.moment)
     this.primary = step.state
     this.#runEffects('dc1', step)
   }
 
-  inSecondary(name: string, input: SecondaryInput): void {
-    const step = stepSecondary(this.secondary(name), input, this.moment)
+  inSecondary(name: string, input: SecondaryCAInput): void {
+    const step = applySecondaryCAInput(this.secondary(name), input, this.moment)
     this.secondaries.set(name, step.state)
     this.#runEffects(name, step)
   }
@@ -100,15 +106,15 @@ export class Authorities {
 
   /** Delivers the primary's roots to a secondary. */
   deliverRoots(name: string): void {
-    this.inSecondary(name, { kind: 'roots', roots: rootsResponse(this.primary) })
+    this.inSecondary(name, { kind: 'roots', roots: buildCARootsResponse(this.primary) })
   }
 
-  #runEffects(name: string, { effects }: Step<unknown>): void {
+  #runEffects(name: string, { effects }: CAStepResult<unknown>): void {
     for (const effect of effects) this.#effect(name, effect)
   }
 
   #effect(name: string, effect: CAEffect): void {
-    const send = (input: PrimaryInput & SecondaryInput) =>
+    const send = (input: PrimaryCAInput & SecondaryCAInput) =>
       name === 'dc1' ? this.inPrimary(input) : this.inSecondary(name, input)
     if (effect.kind === 'log') this.log.push(`${name} ${effect.level}: ${effect.text}`)
     else if (effect.kind === 'store') this.stored.set(name, effect.record)
@@ -138,7 +144,7 @@ export class Authorities {
    *
    * @returns PEM
    */
-  intermediate(csr: string, caller?: IntermediateCaller): string {
+  intermediate(csr: string, caller?: IntermediateCertRequester): string {
     const result = this.#request((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr, caller }))
     if (typeof result !== 'string') throw result
     return result
@@ -175,8 +181,11 @@ export class Authorities {
   /** Issues a service's leaf with a new key. */
   leaf(name: string, service: string): SignedLeaf {
     const key = makeKey({ type: 'ec', bits: 256 })
-    const uri = formatSpiffeId(serviceId(trustDomainOf(this.of(name).clusterId), name, service))
-    return { certificate: this.sign(name, createCertificateRequest({ key, uris: [uri] })), keyPem: keyPem(key) }
+    const uri = formatSpiffeId(buildServiceSpiffeId(trustDomainForClusterId(this.of(name).clusterId), name, service))
+    return {
+      certificate: this.sign(name, createCertificateRequest({ key, uris: [uri] })),
+      keyPem: privateKeyToPem(key),
+    }
   }
 
   /** The roots that proxies of a datacenter trust. */

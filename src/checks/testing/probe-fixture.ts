@@ -5,7 +5,7 @@
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { systemClock } from '#base'
-import { AgentCheckType, createCertificate, createCertificateAuthority, type PemPair } from '#codec'
+import { AgentCheckType, createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import type { Probe, ProbeDependencies } from '../probe.ts'
 import type { ProbeResult } from '../results.ts'
 
@@ -39,7 +39,7 @@ export async function listening<S extends Server>(context: TestContext, server: 
 }
 
 /** Creates a certificate for "web.test" and its CA. */
-export function identity(): PemPair & { readonly caPem: string } {
+export function identity(): PemCertAndKey & { readonly caPem: string } {
   const environment = {}
   const ca = createCertificateAuthority({ days: 2, domain: 'consul' }, environment)
   const made = createCertificate({ ca, commonName: 'web.test', dnsNames: ['web.test'], days: 2 }, environment)

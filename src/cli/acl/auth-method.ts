@@ -1,15 +1,15 @@
 /**
  * `hanse acl auth-method …`: creates, updates, reads, lists and deletes auth methods.
  */
-import { authMethodResource, encodePathSegment, nonNullList, type Query } from '#client'
+import { authMethodResource, encodePathSegment, nonNullList, type QueryParams } from '#client'
 import { ACLAuthMethod, ACLAuthMethodListStub } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readText } from '../input.ts'
-import { FRESH_READ, retryOnCasConflict } from '../read-modify-write.ts'
-import { authMethodLines, authMethodListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
+import { readArgumentText } from '../input.ts'
+import { NON_STALE_READ_PARAMS, retryOnCasConflict } from '../read-modify-write.ts'
+import { FORMAT_FLAGS, formatAuthMethodLines, formatAuthMethodListLines, printFormatted } from './text.ts'
 
 const stubs = nonNullList(ACLAuthMethodListStub)
 const NAME: FlagSpecs = { name: { kind: 'string', value: 'name', help: 'Name of the auth method (required)' } }
@@ -49,13 +49,13 @@ function write(
   errorPrefix: string,
   path: string,
   body: object,
-  query: Query = {},
+  query: QueryParams = {},
 ): Promise<ACLAuthMethod> {
   return agent.write(errorPrefix, 'PUT', { path, kind: ACLAuthMethod }, body, query)
 }
 
 const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
-  printFormatted(context, ACLAuthMethod.toJson(method), () => authMethodLines(method, context.flags))
+  printFormatted(context, ACLAuthMethod.toJson(method), () => formatAuthMethodLines(method, context.flags))
 
 /** A function that applies the command's flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
@@ -68,7 +68,7 @@ async function editFromFlags(context: CommandContext): Promise<Edit> {
     return value === undefined ? {} : { [field]: value }
   }
   const config = flags.string('config')
-  const parsedConfig = config === undefined ? undefined : parseConfigJson(await readText(config, context))
+  const parsedConfig = config === undefined ? undefined : parseConfigJson(await readArgumentText(config, context))
   const kubernetes = {
     ...text('kubernetes-host', 'Host'),
     ...(await fromFile(context, 'kubernetes-ca-cert', 'CACert')),
@@ -92,7 +92,7 @@ async function editFromFlags(context: CommandContext): Promise<Edit> {
 
 async function fromFile(context: CommandContext, flag: string, field: string): Promise<object> {
   const value = context.flags.string(flag)
-  return value === undefined ? {} : { [field]: await readText(value, context) }
+  return value === undefined ? {} : { [field]: await readArgumentText(value, context) }
 }
 
 function parseConfigJson(text: string): unknown {
@@ -117,7 +117,7 @@ export const create: Command = {
     const Type = flags.string('type')
     if (Type === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-type' flag" })
     const body = (await editFromFlags(context))({ Name: nameOf(flags), Type })
-    return withAgent(context, async (agent) =>
+    return withAgentApi(context, async (agent) =>
       printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body)),
     )
   },
@@ -137,9 +137,13 @@ export const update: Command = {
     const { flags } = context
     const name = nameOf(flags)
     const edit = await editFromFlags(context)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const written = await retryOnCasConflict(async () => {
-        const before = await agent.get(`Error reading auth method "${name}"`, authMethodResource(name), FRESH_READ)
+        const before = await agent.get(
+          `Error reading auth method "${name}"`,
+          authMethodResource(name),
+          NON_STALE_READ_PARAMS,
+        )
         const { CreateIndex: _created, ModifyIndex: _modified, ...rest } = Object(ACLAuthMethod.toJson(before))
         const kept = flags.bool('no-merge') ? { Name: name, Type: before.Type } : rest
         const errorPrefix = `Error updating auth method "${name}"`
@@ -154,7 +158,7 @@ export const read: Command = {
   name: 'acl auth-method read',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...NAME },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const name = nameOf(context.flags)
       return printMethod(context, await agent.get(`Error reading auth method "${name}"`, authMethodResource(name)))
     }),
@@ -164,12 +168,12 @@ export const listAll: Command = {
   name: 'acl auth-method list',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const methods = await agent.get('Failed to retrieve the auth method list', {
         path: '/v1/acl/auth-methods',
         kind: stubs,
       })
-      return printFormatted(context, stubs.toJson(methods), () => authMethodListLines(methods, context.flags))
+      return printFormatted(context, stubs.toJson(methods), () => formatAuthMethodListLines(methods, context.flags))
     }),
 }
 
@@ -177,7 +181,7 @@ export const remove: Command = {
   name: 'acl auth-method delete',
   flags: { ...API_FLAGS, ...NAME },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const name = nameOf(context.flags)
       await agent.send(`Error deleting auth method "${name}"`, 'DELETE', pathOf(name))
       context.print(`Auth method "${name}" deleted successfully`)

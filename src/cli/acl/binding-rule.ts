@@ -1,15 +1,15 @@
 /**
  * `hanse acl binding-rule …`: creates, updates, reads, lists and deletes binding rules.
  */
-import { BINDING_RULES, encodePathSegment, type Query } from '#client'
+import { BINDING_RULES_RESOURCE, encodePathSegment, type QueryParams } from '#client'
 import { ACLBindingRule } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { FRESH_READ, retryOnCasConflict } from '../read-modify-write.ts'
+import { NON_STALE_READ_PARAMS, retryOnCasConflict } from '../read-modify-write.ts'
 import { expandIdPrefix } from './ids.ts'
-import { bindingRuleLines, bindingRuleListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
+import { FORMAT_FLAGS, formatBindingRuleLines, formatBindingRuleListLines, printFormatted } from './text.ts'
 
 const ID: FlagSpecs = {
   id: { kind: 'string', value: 'id', help: 'ID or unique ID prefix of the binding rule (required)' },
@@ -62,14 +62,14 @@ function write(
   errorPrefix: string,
   path: string,
   rule: ACLBindingRule,
-  query: Query = {},
+  query: QueryParams = {},
 ): Promise<ACLBindingRule> {
   const { CreateIndex: _created, ModifyIndex: _modified, ...body } = Object(ACLBindingRule.toJson(rule))
   return agent.write(errorPrefix, 'PUT', { path, kind: ACLBindingRule }, body, query)
 }
 
 const printRule = (context: CommandContext, rule: ACLBindingRule) =>
-  printFormatted(context, ACLBindingRule.toJson(rule), () => bindingRuleLines(rule, context.flags))
+  printFormatted(context, ACLBindingRule.toJson(rule), () => formatBindingRuleLines(rule, context.flags))
 
 export const create: Command = {
   name: 'acl binding-rule create',
@@ -84,7 +84,7 @@ export const create: Command = {
     const AuthMethod = flags.string('method')
     if (AuthMethod === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-method' flag" })
     const rule = applyFlags(flags, ACLBindingRule.of({ AuthMethod, BindType: 'service' }))
-    return withAgent(context, async (agent) =>
+    return withAgentApi(context, async (agent) =>
       printRule(context, await write(agent, 'Failed to create new binding rule', '/v1/acl/binding-rule', rule)),
     )
   },
@@ -101,11 +101,11 @@ export const update: Command = {
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const { flags } = context
       const id = await idOf(agent, flags)
       const changed = await retryOnCasConflict(async () => {
-        const before = await agent.get(`Error reading binding rule "${id}"`, ruleOf(id), FRESH_READ)
+        const before = await agent.get(`Error reading binding rule "${id}"`, ruleOf(id), NON_STALE_READ_PARAMS)
         const { ID: known, AuthMethod, ModifyIndex: cas } = before
         const base = flags.bool('no-merge') ? ACLBindingRule.of({ ID: known, AuthMethod }) : before
         return write(agent, `Error updating binding rule "${id}"`, pathOf(id), applyFlags(flags, base), { cas })
@@ -118,7 +118,7 @@ export const read: Command = {
   name: 'acl binding-rule read',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...ID },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const id = await idOf(agent, context.flags)
       return printRule(context, await agent.get(`Error reading binding rule "${id}"`, ruleOf(id)))
     }),
@@ -132,12 +132,14 @@ export const listAll: Command = {
     method: { kind: 'string', value: 'name', help: 'List only the rules of this auth method' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const method = context.flags.string('method')
       const query = method === undefined ? {} : { authmethod: method }
       const errorPrefix = 'Failed to retrieve the binding rule list'
-      const found = await agent.get(errorPrefix, BINDING_RULES, query)
-      return printFormatted(context, BINDING_RULES.kind.toJson(found), () => bindingRuleListLines(found, context.flags))
+      const found = await agent.get(errorPrefix, BINDING_RULES_RESOURCE, query)
+      return printFormatted(context, BINDING_RULES_RESOURCE.kind.toJson(found), () =>
+        formatBindingRuleListLines(found, context.flags),
+      )
     }),
 }
 
@@ -145,7 +147,7 @@ export const remove: Command = {
   name: 'acl binding-rule delete',
   flags: { ...API_FLAGS, ...ID },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const id = await idOf(agent, context.flags)
       await agent.send(`Error deleting binding rule "${id}"`, 'DELETE', pathOf(id))
       context.print(`Binding rule "${id}" deleted successfully`)

@@ -38,7 +38,7 @@ export async function expandIdPrefix(agent: AgentApi, what: keyof typeof LISTS, 
 }
 
 /** Expands the ID prefix in each policy or role link to the full ID. @throws the errors of `expandIdPrefix()` */
-export async function expandLinkIds<T extends { readonly ID: string }>(
+export async function expandAclLinkIdPrefixes<T extends { readonly ID: string }>(
   agent: AgentApi,
   what: 'policy' | 'role',
   links: readonly T[] | null,

@@ -5,9 +5,9 @@ import type { ACLRole, ACLToken } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { expandLinkIds } from './ids.ts'
+import { expandAclLinkIdPrefixes } from './ids.ts'
 
-export const LINK_FLAGS: FlagSpecs = {
+export const ACL_LINK_FLAGS: FlagSpecs = {
   'policy-id': { kind: 'list', value: 'id', help: 'ID of a policy to link; repeatable' },
   'policy-name': { kind: 'list', value: 'name', help: 'Name of a policy to link; repeatable' },
   'service-identity': { kind: 'list', value: 'name[:dc,…]', help: 'Service identity; repeatable' },
@@ -25,10 +25,10 @@ export const ROLE_LINK_FLAGS: FlagSpecs = {
  * Links to policies, service identities, node identities and templated policies. Both tokens and roles have these
  * links.
  */
-export type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
+export type AclLinks = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
 /** Parses the link flags of a token or role. @throws FLAG_VALUE */
-export function parseLinkFlags(flags: Flags, prefix = ''): Links {
+export function parseAclLinkFlags(flags: Flags, prefix = ''): AclLinks {
   const template = flags.string(`${prefix}templated-policy`)
   return {
     Policies: byIdOrName(flags, `${prefix}policy`),
@@ -61,8 +61,8 @@ export function parseLinkFlags(flags: Flags, prefix = ''): Links {
 }
 
 /** Expands policy ID prefixes in the links to full IDs. @throws ARGUMENTS, REQUEST_FAILED */
-export async function withFullPolicyIds(agent: AgentApi, links: Links): Promise<Links> {
-  return { ...links, Policies: await expandLinkIds(agent, 'policy', links.Policies) }
+export async function withFullPolicyIds(agent: AgentApi, links: AclLinks): Promise<AclLinks> {
+  return { ...links, Policies: await expandAclLinkIdPrefixes(agent, 'policy', links.Policies) }
 }
 
 /**
@@ -71,7 +71,11 @@ export async function withFullPolicyIds(agent: AgentApi, links: Links): Promise<
  * @param flags - the flags that grant permissions, listed in the error
  * @throws ARGUMENTS
  */
-export function requireAnyLink(what: string, links: readonly (readonly unknown[] | null)[], flags: FlagSpecs): void {
+export function requireAtLeastOneAclLink(
+  what: string,
+  links: readonly (readonly unknown[] | null)[],
+  flags: FlagSpecs,
+): void {
   if (links.some((each) => each !== null && each.length > 0)) return
   const names = Object.keys(flags).filter((name) => name !== 'var')
   const message = `Cannot create a ${what} without any permissions: specify at least one of ${names.map((name) => `-${name}`).join(', ')}`
@@ -104,7 +108,7 @@ function byIdOrName(flags: Flags, what: string) {
   ]
 }
 
-export function mergeLinks(before: Links, more: Links): Links {
+export function mergeAclLinks(before: AclLinks, more: AclLinks): AclLinks {
   return {
     Policies: [...(before.Policies ?? []), ...(more.Policies ?? [])],
     ServiceIdentities: [...(before.ServiceIdentities ?? []), ...(more.ServiceIdentities ?? [])],
@@ -117,7 +121,7 @@ export function mergeLinks(before: Links, more: Links): Links {
  * Returns a copy of `before` with its lists (policies, service identities, …) overridden by the lists in
  * `replacements`. An empty list in `replacements` overrides nothing.
  */
-export function replaceLinks(before: Links, replacements: Links): Links {
+export function replaceAclLinks(before: AclLinks, replacements: AclLinks): AclLinks {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>
     list === null || list.length === 0 ? old : list
   return {

@@ -2,9 +2,9 @@
  * Code shared by the policy and role commands: lookup by ID, ID prefix or name, and the `read` and `delete`
  * subcommands.
  */
-import { type ApiResource, encodePathSegment, type Query } from '#client'
+import { type ApiResource, encodePathSegment, type QueryParams } from '#client'
 import type { Kind } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -32,11 +32,11 @@ export const idOrNameFlags = (noun: string): FlagSpecs => ({
  * @param query - selects the datacenter and consistency mode of the read
  * @throws ARGUMENTS, REQUEST_FAILED
  */
-export async function findObject<T>(
+export async function fetchAclObjectByIdOrName<T>(
   { noun, kind, named }: NamedAclObjectType<T>,
   agent: AgentApi,
   { flags }: CommandContext,
-  query: Query = {},
+  query: QueryParams = {},
 ): Promise<T> {
   const doing = `Error reading ${noun}`
   const id = flags.string('id')
@@ -49,27 +49,28 @@ export async function findObject<T>(
   return agent.get(`${doing} "${name}"`, named(name), query)
 }
 
-export function readCommand<T>(objects: NamedAclObjectType<T>): Command {
+export function buildAclReadCommand<T>(objects: NamedAclObjectType<T>): Command {
   const { noun, show } = objects
   return {
     name: `acl ${noun} read`,
     flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...idOrNameFlags(noun) },
-    run: (context) => withAgent(context, async (agent) => show(context, await findObject(objects, agent, context))),
+    run: (context) =>
+      withAgentApi(context, async (agent) => show(context, await fetchAclObjectByIdOrName(objects, agent, context))),
   }
 }
 
-export function deleteCommand<T extends { readonly ID: string }>(objects: NamedAclObjectType<T>): Command {
+export function buildAclDeleteCommand<T extends { readonly ID: string }>(objects: NamedAclObjectType<T>): Command {
   const { noun } = objects
   return {
     name: `acl ${noun} delete`,
     flags: { ...API_FLAGS, ...idOrNameFlags(noun) },
     run: (context) =>
-      withAgent(context, async (agent) => {
+      withAgentApi(context, async (agent) => {
         const { flags, print } = context
         const given = flags.string('id')
         const id =
           given === undefined
-            ? (await findObject(objects, agent, context)).ID
+            ? (await fetchAclObjectByIdOrName(objects, agent, context)).ID
             : await expandIdPrefix(agent, noun, given)
         await agent.send(`Error deleting ${noun} "${id}"`, 'DELETE', `/v1/acl/${noun}/${encodePathSegment(id)}`)
         print(`${noun === 'policy' ? 'Policy' : 'Role'} "${id}" deleted successfully`)

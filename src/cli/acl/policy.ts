@@ -1,16 +1,22 @@
 /**
  * `hanse acl policy …`: creates, updates, reads, lists and deletes policies.
  */
-import { aclPolicyResource, nonNullList, type Query } from '#client'
+import { aclPolicyResource, nonNullList, type QueryParams } from '#client'
 import { ACLPolicy, ACLPolicyListStub } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readText } from '../input.ts'
-import { primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
-import { deleteCommand, findObject, idOrNameFlags, type NamedAclObjectType, readCommand } from './named-object.ts'
-import { FORMAT_FLAGS, policyLines, policyListLines, printFormatted } from './text.ts'
+import { readArgumentText } from '../input.ts'
+import { primaryDatacenterReadParams, retryOnCasConflict } from '../read-modify-write.ts'
+import {
+  buildAclDeleteCommand,
+  buildAclReadCommand,
+  fetchAclObjectByIdOrName,
+  idOrNameFlags,
+  type NamedAclObjectType,
+} from './named-object.ts'
+import { FORMAT_FLAGS, formatPolicyLines, formatPolicyListLines, printFormatted } from './text.ts'
 
 const stubs = nonNullList(ACLPolicyListStub)
 const FIELD_FLAGS: FlagSpecs = {
@@ -28,17 +34,23 @@ const FIELD_FLAGS: FlagSpecs = {
 }
 
 async function rulesOf(context: CommandContext): Promise<string> {
-  return await readText(context.flags.string('rules') ?? '', context)
+  return await readArgumentText(context.flags.string('rules') ?? '', context)
 }
 
-function write(agent: AgentApi, doing: string, path: string, policy: ACLPolicy, query: Query = {}): Promise<ACLPolicy> {
+function write(
+  agent: AgentApi,
+  doing: string,
+  path: string,
+  policy: ACLPolicy,
+  query: QueryParams = {},
+): Promise<ACLPolicy> {
   const { ID, Name, Description, Rules, Datacenters } = policy
   const body = { ...(ID === '' ? {} : { ID }), Name, Description, Rules, ...(Datacenters ? { Datacenters } : {}) }
   return agent.write(doing, 'PUT', { path, kind: ACLPolicy }, body, query)
 }
 
 const printPolicy = (context: CommandContext, policy: ACLPolicy) =>
-  printFormatted(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
+  printFormatted(context, ACLPolicy.toJson(policy), () => formatPolicyLines(policy, context.flags))
 
 const OBJECTS: NamedAclObjectType<ACLPolicy> = {
   noun: 'policy',
@@ -66,7 +78,7 @@ export const create: Command = {
       Rules: await rulesOf(context),
       Datacenters: datacenters.length === 0 ? null : datacenters,
     })
-    return withAgent(context, async (agent) =>
+    return withAgentApi(context, async (agent) =>
       printPolicy(context, await write(agent, 'Failed to create new policy', '/v1/acl/policy', policy)),
     )
   },
@@ -83,13 +95,13 @@ export const update: Command = {
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const { flags } = context
-      const where = await primaryReadQuery(agent)
+      const where = await primaryDatacenterReadParams(agent)
       const rules = flags.has('rules') ? await rulesOf(context) : undefined
       const datacenters = flags.list('valid-datacenter')
       const written = await retryOnCasConflict(async () => {
-        const before = await findObject(OBJECTS, agent, context, where)
+        const before = await fetchAclObjectByIdOrName(OBJECTS, agent, context, where)
         const { ID, ModifyIndex: cas } = before
         const base = flags.bool('no-merge') ? ACLPolicy.of({ ID, Name: before.Name }) : before
         const policy = {
@@ -105,16 +117,16 @@ export const update: Command = {
     }),
 }
 
-export const read: Command = readCommand(OBJECTS)
+export const read: Command = buildAclReadCommand(OBJECTS)
 
 export const listAll: Command = {
   name: 'acl policy list',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const policies = await agent.get('Failed to retrieve the policy list', { path: '/v1/acl/policies', kind: stubs })
-      return printFormatted(context, stubs.toJson(policies), () => policyListLines(policies, context.flags))
+      return printFormatted(context, stubs.toJson(policies), () => formatPolicyListLines(policies, context.flags))
     }),
 }
 
-export const remove: Command = deleteCommand(OBJECTS)
+export const remove: Command = buildAclDeleteCommand(OBJECTS)

@@ -1,28 +1,40 @@
 /**
  * `hanse acl role …`: creates, updates, reads, lists and deletes roles.
  */
-import { aclRoleResource, nonNullList, type Query } from '#client'
+import { aclRoleResource, nonNullList, type QueryParams } from '#client'
 import { ACLRole } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
-import { LINK_FLAGS, mergeLinks, parseLinkFlags, requireAnyLink, withFullPolicyIds } from './links.ts'
-import { deleteCommand, findObject, idOrNameFlags, type NamedAclObjectType, readCommand } from './named-object.ts'
-import { FORMAT_FLAGS, printFormatted, roleLines, roleListLines } from './text.ts'
+import { primaryDatacenterReadParams, retryOnCasConflict } from '../read-modify-write.ts'
+import {
+  ACL_LINK_FLAGS,
+  mergeAclLinks,
+  parseAclLinkFlags,
+  requireAtLeastOneAclLink,
+  withFullPolicyIds,
+} from './links.ts'
+import {
+  buildAclDeleteCommand,
+  buildAclReadCommand,
+  fetchAclObjectByIdOrName,
+  idOrNameFlags,
+  type NamedAclObjectType,
+} from './named-object.ts'
+import { FORMAT_FLAGS, formatRoleLines, formatRoleListLines, printFormatted } from './text.ts'
 
 const roles = nonNullList(ACLRole)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
 
-function write(agent: AgentApi, doing: string, path: string, role: ACLRole, query: Query = {}): Promise<ACLRole> {
+function write(agent: AgentApi, doing: string, path: string, role: ACLRole, query: QueryParams = {}): Promise<ACLRole> {
   const { Hash: _hash, CreateIndex: _created, ModifyIndex: _modified, ID, ...rest } = role
   const body = ACLRole.toJson(ACLRole.of({ ...rest, ID }))
   return agent.write(doing, 'PUT', { path, kind: ACLRole }, body, query)
 }
 
 const printRole = (context: CommandContext, role: ACLRole) =>
-  printFormatted(context, ACLRole.toJson(role), () => roleLines(role, context.flags))
+  printFormatted(context, ACLRole.toJson(role), () => formatRoleLines(role, context.flags))
 
 const OBJECTS: NamedAclObjectType<ACLRole> = { noun: 'role', kind: ACLRole, named: aclRoleResource, show: printRole }
 
@@ -31,7 +43,7 @@ export const create: Command = {
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    ...LINK_FLAGS,
+    ...ACL_LINK_FLAGS,
     ...DESCRIPTION,
     name: { kind: 'string', value: 'name', help: 'Name (required)' },
   },
@@ -39,9 +51,9 @@ export const create: Command = {
     const { flags } = context
     const Name = flags.string('name')
     if (Name === undefined) throw cliError('ARGUMENTS', { message: "Missing require '-name' flag" })
-    const links = parseLinkFlags(flags)
-    requireAnyLink('role', Object.values(links), LINK_FLAGS)
-    return withAgent(context, async (agent) => {
+    const links = parseAclLinkFlags(flags)
+    requireAtLeastOneAclLink('role', Object.values(links), ACL_LINK_FLAGS)
+    return withAgentApi(context, async (agent) => {
       const Description = flags.string('description') ?? ''
       const role = ACLRole.of({ ...(await withFullPolicyIds(agent, links)), Name, Description })
       return printRole(context, await write(agent, 'Failed to create new role', '/v1/acl/role', role))
@@ -55,21 +67,21 @@ export const update: Command = {
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    ...LINK_FLAGS,
+    ...ACL_LINK_FLAGS,
     ...DESCRIPTION,
     ...idOrNameFlags('role'),
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const { flags } = context
-      const where = await primaryReadQuery(agent)
+      const where = await primaryDatacenterReadParams(agent)
       const written = await retryOnCasConflict(async () => {
-        const before = await findObject(OBJECTS, agent, context, where)
+        const before = await fetchAclObjectByIdOrName(OBJECTS, agent, context, where)
         const { ID, ModifyIndex: cas } = before
         const Name = flags.has('id') ? (flags.string('name') ?? before.Name) : before.Name
-        const more = await withFullPolicyIds(agent, parseLinkFlags(flags))
-        const links = flags.bool('no-merge') ? more : mergeLinks(before, more)
+        const more = await withFullPolicyIds(agent, parseAclLinkFlags(flags))
+        const links = flags.bool('no-merge') ? more : mergeAclLinks(before, more)
         const Description = flags.string('description') ?? (flags.bool('no-merge') ? '' : before.Description)
         const role = ACLRole.of({ ID, ...links, Name, Description })
         return write(agent, `Error updating role "${ID}"`, `/v1/acl/role/${ID}`, role, { cas })
@@ -78,16 +90,16 @@ export const update: Command = {
     }),
 }
 
-export const read: Command = readCommand(OBJECTS)
+export const read: Command = buildAclReadCommand(OBJECTS)
 
 export const listAll: Command = {
   name: 'acl role list',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const found = await agent.get('Failed to retrieve the role list', { path: '/v1/acl/roles', kind: roles })
-      return printFormatted(context, roles.toJson(found), () => roleListLines(found, context.flags))
+      return printFormatted(context, roles.toJson(found), () => formatRoleListLines(found, context.flags))
     }),
 }
 
-export const remove: Command = deleteCommand(OBJECTS)
+export const remove: Command = buildAclDeleteCommand(OBJECTS)

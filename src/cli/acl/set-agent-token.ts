@@ -1,7 +1,7 @@
 /**
  * `hanse acl set-agent-token`: sets one of the ACL tokens of a running agent.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
@@ -12,7 +12,7 @@ export const command: Command = {
   args: [2, 2],
   flags: API_FLAGS,
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const [kind = '', token = ''] = context.args
       const path = `/v1/agent/token/${kind === 'recovery' ? 'agent_recovery' : encodeURIComponent(kind)}`
       await agent.send(`Failed to set ACL token "${kind}"`, 'PUT', path, { body: { Token: token } })

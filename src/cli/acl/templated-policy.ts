@@ -3,12 +3,12 @@
  */
 import { nonNullMap } from '#client'
 import { ACLPolicy, jsonName, string, struct } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { parseTemplateVariables } from './links.ts'
-import { FORMAT_FLAGS, policyLines, printFormatted } from './text.ts'
+import { FORMAT_FLAGS, formatPolicyLines, printFormatted } from './text.ts'
 
 const Template = struct('TemplatedPolicy', {
   TemplateName: jsonName('TemplateName', string),
@@ -36,7 +36,7 @@ export const listAll: Command = {
   name: 'acl templated-policy list',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const doing = 'Failed to retrieve the templated policies list'
       const found = await agent.get(doing, { path: '/v1/acl/templated-policies', kind: templates })
       return printFormatted(context, templates.toJson(found), () => [...Object.keys(found).sort(), ''])
@@ -47,7 +47,7 @@ export const read: Command = {
   name: 'acl templated-policy read',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...NAME },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const name = nameOf(context.flags)
       const doing = `Error reading templated policy "${name}"`
       const path = `/v1/acl/templated-policy/name/${name}`
@@ -75,12 +75,12 @@ export const preview: Command = {
     var: { kind: 'list', value: 'name:value', help: 'Variable of the templated policy' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const name = nameOf(context.flags)
       const body = { Name: parseTemplateVariables(context.flags)?.Name ?? '' }
       const path = `/v1/acl/templated-policy/preview/${name}`
       const doing = 'Failed to generate the templated policy preview'
       const policy = await agent.write(doing, 'POST', { path, kind: ACLPolicy }, body)
-      return printFormatted(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
+      return printFormatted(context, ACLPolicy.toJson(policy), () => formatPolicyLines(policy, context.flags))
     }),
 }

@@ -38,7 +38,7 @@ const indented = (lines: readonly string[]): string[] => lines.map((line) => `  
 
 type Policy = Pick<ACLPolicy, 'ID' | 'Name' | 'Description' | 'Datacenters'> & Meta & { readonly Rules?: string }
 
-export function policyLines(policy: Policy, flags: Flags): string[] {
+export function formatPolicyLines(policy: Policy, flags: Flags): string[] {
   return [
     `ID:           ${policy.ID}`,
     `Name:         ${policy.Name}`,
@@ -53,16 +53,20 @@ export function policyLines(policy: Policy, flags: Flags): string[] {
  * Formats each item as its name and an indented block of details. The output ends with an empty line, unless there are
  * no items.
  */
-export function listLines<T>(items: readonly T[], name: (item: T) => string, block: (item: T) => readonly string[]) {
+export function formatListLines<T>(
+  items: readonly T[],
+  name: (item: T) => string,
+  block: (item: T) => readonly string[],
+) {
   const lines = items.flatMap((item) => [`${name(item)}:`, ...indented(block(item))])
   return lines.length === 0 ? [] : [...lines, '']
 }
 
-export function policyListLines(policies: readonly Policy[], flags: Flags): string[] {
-  return listLines(
+export function formatPolicyListLines(policies: readonly Policy[], flags: Flags): string[] {
+  return formatListLines(
     policies,
     ({ Name }) => Name,
-    (policy) => policyLines(policy, flags).filter((line) => !line.startsWith('Name:')),
+    (policy) => formatPolicyLines(policy, flags).filter((line) => !line.startsWith('Name:')),
   )
 }
 
@@ -105,7 +109,7 @@ function linkLines(holder: Links): string[] {
   ]
 }
 
-export function roleLines(role: ACLRole, flags: Flags): string[] {
+export function formatRoleLines(role: ACLRole, flags: Flags): string[] {
   return [
     `ID:           ${role.ID}`,
     `Name:         ${role.Name}`,
@@ -116,11 +120,11 @@ export function roleLines(role: ACLRole, flags: Flags): string[] {
   ]
 }
 
-export function roleListLines(roles: readonly ACLRole[], flags: Flags): string[] {
-  return listLines(
+export function formatRoleListLines(roles: readonly ACLRole[], flags: Flags): string[] {
+  return formatListLines(
     roles,
     ({ Name }) => Name,
-    (role) => roleLines(role, flags).filter((line) => line !== '' && !line.startsWith('Name:')),
+    (role) => formatRoleLines(role, flags).filter((line) => line !== '' && !line.startsWith('Name:')),
   )
 }
 
@@ -131,7 +135,7 @@ function timeText(time: string): string {
 
 type Token = Omit<ACLToken, 'ExpirationTTL' | 'Verifier'>
 
-export function tokenLines(token: Token, flags: Flags): string[] {
+export function formatTokenLines(token: Token, flags: Flags): string[] {
   return [
     `AccessorID:       ${token.AccessorID}`,
     `SecretID:         ${token.SecretID}`,
@@ -152,16 +156,16 @@ type Expanded = Token & {
 }
 
 /** Formats a token together with all of its effective policies. */
-export function expandedTokenLines(token: Expanded, flags: Flags): string[] {
+export function formatExpandedTokenLines(token: Expanded, flags: Flags): string[] {
   const policies = (token.ExpandedPolicies ?? []).flatMap((policy) => [
     'Policy:',
-    ...indented(policyLines(policy, flags)),
+    ...indented(formatPolicyLines(policy, flags)),
     '',
   ])
-  return [...tokenLines(token, flags), ...policies, `Default Policy:   ${token.AgentACLDefaultPolicy}`, '']
+  return [...formatTokenLines(token, flags), ...policies, `Default Policy:   ${token.AgentACLDefaultPolicy}`, '']
 }
 
-export function authMethodLines(method: ACLAuthMethod, flags: Flags): string[] {
+export function formatAuthMethodLines(method: ACLAuthMethod, flags: Flags): string[] {
   return [
     `Name:          ${method.Name}`,
     `Type:          ${method.Type}`,
@@ -181,8 +185,8 @@ function sortedKeys(config: ACLAuthMethod['Config']): object {
   return Object.fromEntries(Object.entries(config ?? {}).sort(([left], [right]) => (left < right ? -1 : 1)))
 }
 
-export function authMethodListLines(methods: readonly ACLAuthMethodListStub[], flags: Flags): string[] {
-  return listLines(
+export function formatAuthMethodListLines(methods: readonly ACLAuthMethodListStub[], flags: Flags): string[] {
+  return formatListLines(
     methods,
     ({ Name }) => Name,
     (method) => [
@@ -194,7 +198,7 @@ export function authMethodListLines(methods: readonly ACLAuthMethodListStub[], f
   )
 }
 
-export function bindingRuleLines(rule: ACLBindingRule, flags: Flags): string[] {
+export function formatBindingRuleLines(rule: ACLBindingRule, flags: Flags): string[] {
   return [
     `ID:           ${rule.ID}`,
     `AuthMethod:   ${rule.AuthMethod}`,
@@ -207,10 +211,10 @@ export function bindingRuleLines(rule: ACLBindingRule, flags: Flags): string[] {
   ]
 }
 
-export function bindingRuleListLines(rules: readonly ACLBindingRule[], flags: Flags): string[] {
-  return listLines(
+export function formatBindingRuleListLines(rules: readonly ACLBindingRule[], flags: Flags): string[] {
+  return formatListLines(
     rules,
     ({ ID }) => ID,
-    (rule) => bindingRuleLines(rule, flags).filter((line) => !line.startsWith('ID:')),
+    (rule) => formatBindingRuleLines(rule, flags).filter((line) => !line.startsWith('ID:')),
   )
 }

@@ -1,27 +1,27 @@
 /**
  * `hanse acl token …` and `hanse acl bootstrap`: create, update, clone, read, list and delete tokens.
  */
-import { ACL_TOKEN_SELF, encodePathSegment, nonNullList, type Query } from '#client'
+import { ACL_TOKEN_SELF_RESOURCE, encodePathSegment, nonNullList, type QueryParams } from '#client'
 import { ACLToken, ACLTokenExpanded, ACLTokenListStub } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readText } from '../input.ts'
-import { FRESH_READ, primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
-import { expandIdPrefix, expandLinkIds } from './ids.ts'
+import { readArgumentText } from '../input.ts'
+import { NON_STALE_READ_PARAMS, primaryDatacenterReadParams, retryOnCasConflict } from '../read-modify-write.ts'
+import { expandAclLinkIdPrefixes, expandIdPrefix } from './ids.ts'
 import {
-  LINK_FLAGS,
-  type Links,
-  mergeLinks,
-  parseLinkFlags,
+  ACL_LINK_FLAGS,
+  type AclLinks,
+  mergeAclLinks,
+  parseAclLinkFlags,
   parseRoleFlags,
   ROLE_LINK_FLAGS,
-  replaceLinks,
-  requireAnyLink,
+  replaceAclLinks,
+  requireAtLeastOneAclLink,
   withFullPolicyIds,
 } from './links.ts'
-import { expandedTokenLines, FORMAT_FLAGS, printFormatted, tokenLines } from './text.ts'
+import { FORMAT_FLAGS, formatExpandedTokenLines, formatTokenLines, printFormatted } from './text.ts'
 
 const stubs = nonNullList(ACLTokenListStub)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
@@ -33,7 +33,7 @@ const ACCESSOR: FlagSpecs = {
   },
   id: { kind: 'string', value: 'id', help: 'Older name of -accessor-id' },
 }
-const LINKS: FlagSpecs = { ...LINK_FLAGS, ...ROLE_LINK_FLAGS }
+const LINKS: FlagSpecs = { ...ACL_LINK_FLAGS, ...ROLE_LINK_FLAGS }
 const prefixed = (prefix: string, specs: FlagSpecs): FlagSpecs =>
   Object.fromEntries(Object.entries(specs).map(([name, spec]) => [`${prefix}${name}`, spec]))
 
@@ -46,12 +46,18 @@ async function accessorOf(agent: AgentApi, flags: Flags): Promise<string> {
 
 const pathOf = (accessor: string) => `/v1/acl/token/${encodePathSegment(accessor)}`
 
-function write(agent: AgentApi, doing: string, path: string, body?: object, query: Query = {}): Promise<ACLToken> {
+function write(
+  agent: AgentApi,
+  doing: string,
+  path: string,
+  body?: object,
+  query: QueryParams = {},
+): Promise<ACLToken> {
   return agent.write(doing, 'PUT', { path, kind: ACLToken }, body, query)
 }
 
 const printToken = (context: CommandContext, token: ACLToken) =>
-  printFormatted(context, ACLToken.toJson(token), () => tokenLines(token, context.flags))
+  printFormatted(context, ACLToken.toJson(token), () => formatTokenLines(token, context.flags))
 
 export const bootstrap: Command = {
   name: 'acl bootstrap',
@@ -61,9 +67,9 @@ export const bootstrap: Command = {
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   async run(context) {
     const [file] = context.args
-    const given = file === undefined ? '' : await readText(file === '-' ? file : `@${file}`, context)
+    const given = file === undefined ? '' : await readArgumentText(file === '-' ? file : `@${file}`, context)
     const body = given.trim() === '' ? undefined : { BootstrapSecret: given.trim() }
-    return withAgent(context, async (agent) =>
+    return withAgentApi(context, async (agent) =>
       printToken(context, await write(agent, 'Failed ACL bootstrapping', '/v1/acl/bootstrap', body)),
     )
   },
@@ -82,13 +88,13 @@ export const create: Command = {
     'expires-ttl': { kind: 'string', value: 'duration', help: 'Time after which the token expires' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const { flags } = context
-      const [links, roles] = [parseLinkFlags(flags), parseRoleFlags(flags)]
-      requireAnyLink('token', [...Object.values(links), roles], LINKS)
+      const [links, roles] = [parseAclLinkFlags(flags), parseRoleFlags(flags)]
+      requireAtLeastOneAclLink('token', [...Object.values(links), roles], LINKS)
       const token = ACLToken.of({
         ...(await withFullPolicyIds(agent, links)),
-        Roles: await expandLinkIds(agent, 'role', roles),
+        Roles: await expandAclLinkIdPrefixes(agent, 'role', roles),
         AccessorID: flags.string('accessor') ?? '',
         SecretID: flags.string('secret') ?? '',
         Description: flags.string('description') ?? '',
@@ -124,16 +130,16 @@ const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
 )
 
 /** Computes the policies, roles and identities that a token has after an update. */
-function updatedLinks(before: Links, flags: Flags): Links {
-  const given = parseLinkFlags(flags)
-  const [added, instead] = [mergeLinks(before, given), replaceLinks(before, given)]
+function updatedLinks(before: AclLinks, flags: Flags): AclLinks {
+  const given = parseAclLinkFlags(flags)
+  const [added, instead] = [mergeAclLinks(before, given), replaceAclLinks(before, given)]
   const links = {
     Policies: (flags.bool('merge-policies') ? added : instead).Policies,
     ServiceIdentities: (flags.bool('merge-service-identities') ? added : instead).ServiceIdentities,
     NodeIdentities: (flags.bool('merge-node-identities') ? added : instead).NodeIdentities,
     TemplatedPolicies: instead.TemplatedPolicies,
   }
-  return mergeLinks(links, parseLinkFlags(flags, 'append-'))
+  return mergeAclLinks(links, parseAclLinkFlags(flags, 'append-'))
 }
 
 function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLToken['Roles']> {
@@ -155,20 +161,23 @@ export const update: Command = {
     ...DESCRIPTION,
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const { flags } = context
       const accessor = await accessorOf(agent, flags)
       const path = pathOf(accessor)
-      const read = (where: Query) => agent.get(`Error reading token "${accessor}"`, { path, kind: ACLToken }, where)
+      const read = (where: QueryParams) =>
+        agent.get(`Error reading token "${accessor}"`, { path, kind: ACLToken }, where)
       // A local token exists only in the datacenter that created it, so read it there. Read a global token from the
       // primary datacenter.
-      const where = (await read(FRESH_READ)).Local ? FRESH_READ : await primaryReadQuery(agent)
+      const where = (await read(NON_STALE_READ_PARAMS)).Local
+        ? NON_STALE_READ_PARAMS
+        : await primaryDatacenterReadParams(agent)
       const written = await retryOnCasConflict(async () => {
         const before = await read(where)
         const token = {
           ...before,
           ...(await withFullPolicyIds(agent, updatedLinks(before, flags))),
-          Roles: await expandLinkIds(agent, 'role', changedRoles(before.Roles, flags)),
+          Roles: await expandAclLinkIdPrefixes(agent, 'role', changedRoles(before.Roles, flags)),
           Description: flags.string('description') ?? before.Description,
         }
         const doing = `Failed to update token ${accessor}`
@@ -182,7 +191,7 @@ export const clone: Command = {
   name: 'acl token clone',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...ACCESSOR, ...DESCRIPTION },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const accessor = await accessorOf(agent, context.flags)
       const body = { Description: context.flags.string('description') ?? '' }
       return printToken(context, await write(agent, 'Error cloning token', `${pathOf(accessor)}/clone`, body))
@@ -204,16 +213,16 @@ export const read: Command = {
       const message = 'Cannot use both -expanded and -self. Instead, use -expanded and -accessor-id=<accessor id>.'
       throw cliError('ARGUMENTS', { message })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       if (flags.bool('self')) {
-        return printToken(context, await agent.get('Error reading token', ACL_TOKEN_SELF))
+        return printToken(context, await agent.get('Error reading token', ACL_TOKEN_SELF_RESOURCE))
       }
       const accessor = await accessorOf(agent, flags)
       const doing = `Error reading token "${accessor}"`
       const path = pathOf(accessor)
       if (!flags.bool('expanded')) return printToken(context, await agent.get(doing, { path, kind: ACLToken }))
       const token = await agent.get(doing, { path, kind: ACLTokenExpanded }, { expanded: 'true' })
-      return printFormatted(context, ACLTokenExpanded.toJson(token), () => expandedTokenLines(token, flags))
+      return printFormatted(context, ACLTokenExpanded.toJson(token), () => formatExpandedTokenLines(token, flags))
     })
   },
 }
@@ -222,10 +231,10 @@ export const listAll: Command = {
   name: 'acl token list',
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const tokens = await agent.get('Failed to retrieve the token list', { path: '/v1/acl/tokens', kind: stubs })
       return printFormatted(context, stubs.toJson(tokens), () =>
-        tokens.flatMap((token) => tokenLines(token, context.flags)),
+        tokens.flatMap((token) => formatTokenLines(token, context.flags)),
       )
     }),
 }
@@ -234,7 +243,7 @@ export const remove: Command = {
   name: 'acl token delete',
   flags: { ...API_FLAGS, ...ACCESSOR },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const accessor = await accessorOf(agent, context.flags)
       await agent.send(`Error deleting token "${accessor}"`, 'DELETE', pathOf(accessor))
       context.print(`Token "${accessor}" deleted successfully`)

@@ -3,7 +3,7 @@
  */
 import { nonNullList } from '#client'
 import { string } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
@@ -14,7 +14,7 @@ export const command: Command = {
   help: 'Lists all known datacenters, nearest first.',
   flags: API_FLAGS,
   run(context) {
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       for (const name of await agent.get('Error listing datacenters', DATACENTERS)) context.print(name)
       return 0
     })

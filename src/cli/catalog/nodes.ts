@@ -4,7 +4,7 @@
 
 import { nonNullList, serviceInstancesResource } from '#client'
 import { Node } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
@@ -71,7 +71,7 @@ export const command: Command = {
   },
   run(context) {
     const { flags, print, warn } = context
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const nodes = await fetchNodes(agent, flags)
       // Print the notice to standard error, because scripts treat empty standard output as "no nodes".
       if (nodes.length === 0) warn('No nodes match the given query - try expanding your search.')

@@ -2,9 +2,9 @@
  * `hanse catalog services`: lists the services of a datacenter or of one node, optionally with their tags.
  */
 
-import { encodePathSegment, SERVICES } from '#client'
+import { CATALOG_SERVICES_RESOURCE, encodePathSegment } from '#client'
 import { NodeServices, pointer } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
@@ -19,7 +19,7 @@ type TagsByName = ReadonlyMap<string, ReadonlySet<string>>
 
 async function ofDatacenter(agent: AgentApi, flags: Flags): Promise<TagsByName> {
   const query = { 'node-meta': nodeMetaQuery(flags) }
-  const services = await agent.get(ERROR_PREFIX, SERVICES, query)
+  const services = await agent.get(ERROR_PREFIX, CATALOG_SERVICES_RESOURCE, query)
   return new Map(Object.entries(services).map(([name, tags]) => [name, new Set(tags)]))
 }
 
@@ -48,7 +48,7 @@ export const command: Command = {
   run(context) {
     const { flags, print, warn } = context
     const namespace = parseNamespaceFlag(flags)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const node = flags.string('node')
       const all = node === undefined ? await ofDatacenter(agent, flags) : await ofNode(agent, node)
       const services = new Map(

@@ -1,25 +1,25 @@
 /**
  * `hanse config delete`: deletes a config entry.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { entryStringField, readEntryFile } from '../entry-text.ts'
+import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import {
   CAS_FLAGS,
+  CONFIG_ENTRY_FLAGS,
+  type ConfigEntryKindAndName,
   casQueryFromFlags,
-  ENTRY_FLAGS,
-  type EntryName,
-  entryNameFromFlags,
-  entryNameOrDefault,
-  entryPath,
+  configEntryApiPath,
+  configEntryNameOrDefault,
+  kindAndNameFromFlags,
 } from './entry-name.ts'
 
 /** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
-async function entryOf(context: CommandContext): Promise<EntryName> {
+async function entryOf(context: CommandContext): Promise<ConfigEntryKindAndName> {
   const file = context.flags.string('filename')
-  if (file === undefined) return entryNameFromFlags(context.flags)
+  if (file === undefined) return kindAndNameFromFlags(context.flags)
   if (context.flags.has('kind') || context.flags.has('name')) {
     throw cliError('ARGUMENTS', { message: "filename can't be used with kind or name" })
   }
@@ -29,9 +29,9 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
         'Cannot use -namespace with -filename: instead, include the namespace in the file’s Name field, as in prod_api',
     })
   }
-  const entry = await readEntryFile(file, 'Failed to decode config entry input', context)
-  const kind = entryStringField(entry, 'Kind')
-  const name = entryNameOrDefault(kind, entryStringField(entry, 'Name'))
+  const entry = await readHclOrJsonFile(file, 'Failed to decode config entry input', context)
+  const kind = getHclOrJsonStringField(entry, 'Kind')
+  const name = configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))
   if (kind !== '' && name !== '') return { kind, name }
   throw cliError('ARGUMENTS', {
     message: `Cannot delete the config entry in "${file}": the file must specify a kind and a name`,
@@ -42,7 +42,7 @@ export const command: Command = {
   name: 'config delete',
   flags: {
     ...API_FLAGS,
-    ...ENTRY_FLAGS,
+    ...CONFIG_ENTRY_FLAGS,
     ...CAS_FLAGS,
     filename: {
       kind: 'string',
@@ -55,8 +55,10 @@ export const command: Command = {
     const query = casQueryFromFlags(flags)
     const entry = await entryOf(context)
     const label = `${entry.kind}/${entry.name}`
-    return withAgent(context, async (agent) => {
-      const { body } = await agent.send(`Error deleting config entry ${label}`, 'DELETE', entryPath(entry), { query })
+    return withAgentApi(context, async (agent) => {
+      const { body } = await agent.send(`Error deleting config entry ${label}`, 'DELETE', configEntryApiPath(entry), {
+        query,
+      })
       const deleted = query.cas === undefined || body.toString('utf8').trim() === 'true'
       if (deleted) print(`Config entry deleted: ${label}`)
       else warn(`Config entry not deleted: ${label}`)

@@ -9,7 +9,7 @@ import { NAMESPACE_FLAG, nameWithNamespace, parseNamespaceFlag } from '../namesp
 /** Config entry kinds that allow only one entry, mapped to that entry's fixed name. */
 const SINGLETON_NAMES: Readonly<Record<string, string>> = { mesh: 'mesh' }
 
-export interface EntryName {
+export interface ConfigEntryKindAndName {
   readonly kind: string
   readonly name: string
 }
@@ -20,7 +20,7 @@ export const KIND_FLAG: FlagSpec = {
   help: 'Config entry kind: service-defaults, proxy-defaults, …',
 }
 
-export const ENTRY_FLAGS: FlagSpecs = {
+export const CONFIG_ENTRY_FLAGS: FlagSpecs = {
   kind: KIND_FLAG,
   name: { kind: 'string', value: 'name', help: 'Config entry name' },
   ...NAMESPACE_FLAG,
@@ -36,7 +36,7 @@ export const CAS_FLAGS: FlagSpecs = {
 }
 
 /** Returns the kind and name given by the flags. @throws ARGUMENTS if either is missing */
-export function entryNameFromFlags(flags: Flags): EntryName {
+export function kindAndNameFromFlags(flags: Flags): ConfigEntryKindAndName {
   const kind = requireKindFlag(flags)
   const name = flags.string('name') ?? SINGLETON_NAMES[kind] ?? ''
   if (name === '') throw cliError('ARGUMENTS', { message: 'Must specify the -name parameter' })
@@ -66,9 +66,9 @@ export function casQueryFromFlags(flags: Flags): { readonly cas: number | undefi
  * Returns `name`. If `name` is empty and the kind allows only one entry (such as `mesh`), returns that entry's fixed
  * name.
  */
-export function entryNameOrDefault(kind: string, name: string): string {
+export function configEntryNameOrDefault(kind: string, name: string): string {
   return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }
 
-export const entryPath = ({ kind, name }: EntryName): string =>
+export const configEntryApiPath = ({ kind, name }: ConfigEntryKindAndName): string =>
   `/v1/config/${encodePathSegment(kind)}/${encodePathSegment(name)}`

@@ -2,9 +2,9 @@
  * `hanse config explain`: shows a service's discovery chain, with the config entry that causes each step.
  */
 import { escapeControlCharacters } from '#base'
-import { chainExplanationResource, type ExplainedChain } from '#client'
+import { type ChainExplanation, explainDiscoveryChainResource } from '#client'
 import { encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
@@ -12,7 +12,7 @@ import { resolveServiceArguments } from '../namespaces.ts'
 const JSON_INDENT = '    '
 
 /** Renders the lines of an explained discovery chain as a tree, indenting each line by its depth. */
-function treeOf(lines: ExplainedChain['Lines']): string {
+function treeOf(lines: ChainExplanation['Lines']): string {
   const isLast = lines.map(({ Depth }, at) => {
     const next = lines.slice(at + 1).find((line) => line.Depth <= Depth)
     return next === undefined || next.Depth < Depth
@@ -49,7 +49,7 @@ entry that defines the line's setting. A line without a config entry shows a def
   run(context) {
     const { flags, args, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = `Error explaining the routing for ${args[0]}`
       const from = flags.string('from')
       const [service = '', source] = await resolveServiceArguments(
@@ -57,7 +57,7 @@ entry that defines the line's setting. A line without a config entry shows a def
         doing,
         from === undefined ? args : [...args, from],
       )
-      const question = chainExplanationResource(service)
+      const question = explainDiscoveryChainResource(service)
       const found = await agent.get(doing, question, { source })
       print(
         format === 'json'

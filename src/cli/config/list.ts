@@ -4,11 +4,11 @@
 
 import { encodePathSegment, nonNullList } from '#client'
 import { string, struct } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { NAMESPACE_FLAG, parseNamespaceFlag, stripNamespacePrefix } from '../namespaces.ts'
-import { entryNameOrDefault, KIND_FLAG, requireKindFlag } from './entry-name.ts'
+import { configEntryNameOrDefault, KIND_FLAG, requireKindFlag } from './entry-name.ts'
 
 const Entries = nonNullList(struct('ConfigEntry', { Kind: string, Name: string }))
 
@@ -24,12 +24,12 @@ export const command: Command = {
     const { flags, print } = context
     const kind = requireKindFlag(flags)
     const namespace = parseNamespaceFlag(flags)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = `Error listing config entries for kind "${kind}"`
       const path = `/v1/config/${encodePathSegment(kind)}`
       const entries = await agent.get(doing, { path, kind: Entries }, { filter: flags.string('filter') })
       for (const { Name } of entries) {
-        const name = stripNamespacePrefix(namespace, entryNameOrDefault(kind, Name))
+        const name = stripNamespacePrefix(namespace, configEntryNameOrDefault(kind, Name))
         if (name !== undefined) print(name)
       }
       return 0

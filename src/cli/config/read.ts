@@ -2,21 +2,21 @@
  * `hanse config read`: shows one config entry as JSON.
  */
 import { any, encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { ENTRY_FLAGS, entryNameFromFlags, entryPath } from './entry-name.ts'
+import { CONFIG_ENTRY_FLAGS, configEntryApiPath, kindAndNameFromFlags } from './entry-name.ts'
 
 export const command: Command = {
   name: 'config read',
-  flags: { ...API_FLAGS, ...ENTRY_FLAGS },
+  flags: { ...API_FLAGS, ...CONFIG_ENTRY_FLAGS },
   run(context) {
     const { flags, print } = context
-    const entry = entryNameFromFlags(flags)
-    return withAgent(context, async (agent) => {
+    const entry = kindAndNameFromFlags(flags)
+    return withAgentApi(context, async (agent) => {
       const doing = `Error reading config entry ${entry.kind}/${entry.name}`
-      const found = await agent.find(doing, { path: entryPath(entry), kind: any })
+      const found = await agent.find(doing, { path: configEntryApiPath(entry), kind: any })
       if (typeof found !== 'object' || found === null) {
         throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not a config entry', hint: '' })
       }

@@ -1,11 +1,11 @@
 /**
  * `hanse config write`: creates or replaces a config entry, from a file or standard input.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { entryStringField, readEntryFile } from '../entry-text.ts'
-import { CAS_FLAGS, casQueryFromFlags, entryNameOrDefault } from './entry-name.ts'
+import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
+import { CAS_FLAGS, casQueryFromFlags, configEntryNameOrDefault } from './entry-name.ts'
 
 export const command: Command = {
   name: 'config write',
@@ -17,10 +17,10 @@ written in the primary datacenter and replicated from there.`,
   async run(context) {
     const { args, flags, print, warn } = context
     const query = casQueryFromFlags(flags)
-    const entry = await readEntryFile(args[0] ?? '', 'Failed to decode config entry input', context)
-    const kind = entryStringField(entry, 'Kind')
-    const label = `${kind}/${entryNameOrDefault(kind, entryStringField(entry, 'Name'))}`
-    return withAgent(context, async (agent) => {
+    const entry = await readHclOrJsonFile(args[0] ?? '', 'Failed to decode config entry input', context)
+    const kind = getHclOrJsonStringField(entry, 'Kind')
+    const label = `${kind}/${configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))}`
+    return withAgentApi(context, async (agent) => {
       const doing = `Error writing config entry ${label}`
       const { body } = await agent.send(doing, 'PUT', '/v1/config', { query, body: entry })
       const written = body.toString('utf8').trim() === 'true'

@@ -11,7 +11,7 @@ const GATEWAY_PORT = 8443
  * Parses a host:port flag, or returns `fallback` if the flag is unset. An omitted port defaults to `port`. @throws
  * FLAG_VALUE
  */
-export function addressFlag(flags: Flags, name: string, fallback: HostPort, port = fallback.port): HostPort {
+export function parseAddressFlag(flags: Flags, name: string, fallback: HostPort, port = fallback.port): HostPort {
   const text = flags.string(name)
   if (text === undefined) return fallback
   const parsed = parseHostPort(text, port)
@@ -21,6 +21,6 @@ export function addressFlag(flags: Flags, name: string, fallback: HostPort, port
 
 /** Returns the LAN and WAN addresses that a gateway advertises. @throws FLAG_VALUE */
 export function advertisedAddresses(flags: Flags): { readonly lan: HostPort; readonly wan: HostPort } {
-  const lan = addressFlag(flags, 'address', { host: '127.0.0.1', port: GATEWAY_PORT })
-  return { lan, wan: addressFlag(flags, 'wan-address', lan, GATEWAY_PORT) }
+  const lan = parseAddressFlag(flags, 'address', { host: '127.0.0.1', port: GATEWAY_PORT })
+  return { lan, wan: parseAddressFlag(flags, 'wan-address', lan, GATEWAY_PORT) }
 }

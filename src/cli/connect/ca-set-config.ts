@@ -2,10 +2,10 @@
  * `hanse connect ca set-config`: updates the mesh CA configuration. Changing the key type rotates the root.
  */
 import { IndexedCARoots } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { readEntryFile } from '../entry-text.ts'
+import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 
 const ROOT_UNCHANGED =
@@ -40,9 +40,9 @@ root. The old root cross-signs the new root, so that connections keep working wh
   async run(context) {
     const file = context.flags.string('config-file')
     if (file === undefined) throw cliError('ARGUMENTS', { message: 'The -config-file flag is required' })
-    const configuration = await readEntryFile(file, 'Error reading config file', context)
+    const configuration = await readHclOrJsonFile(file, 'Error reading config file', context)
     const forced = context.flags.bool('force-without-cross-signing') ? { ForceWithoutCrossSigning: true } : {}
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const body = { ...configuration, ...forced }
       const before = await rootIdsOf(agent)
       await agent.send('Error setting CA configuration', 'PUT', '/v1/connect/ca/configuration', { body })

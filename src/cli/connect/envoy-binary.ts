@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process'
 import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { messageOf, runProgram, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
+import { errorMessageOf, runChildProcess, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
 import { ENVOY_VERSIONS } from '#xds'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -23,7 +23,7 @@ const STDIN = 0
 const supported = () => ENVOY_VERSIONS.toReversed().join(', ')
 
 /** Returns the path given by -envoy-binary, or finds Envoy in PATH. @throws ENVOY_MISSING */
-export function findEnvoy({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string {
+export function findEnvoyBinary({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string {
   const named = flags.string('envoy-binary')
   const places =
     named === undefined ? (env.PATH ?? '').split(delimiter).map((folder) => join(folder, 'envoy')) : [named]
@@ -54,7 +54,7 @@ function isOlder(version: string, than: string): boolean {
  */
 export async function checkEnvoyVersion(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
   const [stdout, stderr] = [new TruncatingOutputBuffer(VERSION_BYTES), new TruncatingOutputBuffer(VERSION_BYTES)]
-  await runProgram({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
+  await runChildProcess({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
   const oldest = ENVOY_VERSIONS.at(-1) ?? ''
@@ -104,7 +104,7 @@ function writeUnlinkedFile(text: string): number {
     for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at)
     return file
   } catch (error) {
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 

@@ -4,14 +4,14 @@
 import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
-import { gatewayDefinition } from '#proxy'
+import { buildGatewayServiceDefinition } from '#proxy'
 import { type BootstrapOptions, buildBootstrap } from '#xds'
 import { AgentApi } from '../agent-api.ts'
-import { clientOptions } from '../api-flags.ts'
+import { httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { addressFlag, advertisedAddresses } from './addresses.ts'
-import { checkEnvoyVersion, execEnvoy, findEnvoy } from './envoy-binary.ts'
+import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
+import { checkEnvoyVersion, execEnvoy, findEnvoyBinary } from './envoy-binary.ts'
 import { findProxy, type ProxySelector, ProxyService } from './registered-proxy.ts'
 import { chooseEnvoyWanBindMode } from './wan-address.ts'
 import { resolveXdsServer } from './xds-server.ts'
@@ -33,16 +33,16 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   const wanted = proxySelectorOf(flags, kind)
   const isPrinted = flags.bool('bootstrap')
   // Check the Envoy binary first, so that a failure leaves no registration behind.
-  const program = isPrinted ? '' : findEnvoy(context)
+  const program = isPrinted ? '' : findEnvoyBinary(context)
   if (!isPrinted && !flags.bool('ignore-envoy-compatibility')) await checkEnvoyVersion(program, context)
-  const http = clientOptions(context)
+  const http = httpClientOptionsFromFlags(context)
   const client = new HttpClient(http)
   let bootstrap: string
   try {
     const agent = new AgentApi(client, context.signal)
     if (flags.bool('register')) await registerGateway(flags, agent, kind)
     const proxy = await proxyOf(flags, agent, wanted)
-    bootstrap = await envoyBootstrap(context, agent, http, proxy, settingsOf(flags, proxy))
+    bootstrap = await generateEnvoyBootstrapJson(context, agent, http, proxy, settingsOf(flags, proxy))
   } finally {
     client.close()
   }
@@ -61,7 +61,7 @@ export interface EnvoySettings {
   /** The address of the readiness endpoint. */
   readonly ready?: HostPort
   readonly servesLifecycle: boolean
-  readonly prometheus: ReturnType<typeof prometheusSettings>
+  readonly prometheus: ReturnType<typeof parsePrometheusFlags>
   readonly omitDeprecatedTags: boolean
   readonly login?: Parameters<typeof buildBootstrap>[0]['login']
 }
@@ -72,7 +72,7 @@ export interface EnvoySettings {
  * @param context - supplies the `-grpc-*` flags and CONSUL_GRPC_* variables, which select the xDS server
  * @throws the errors of resolveXdsServer()
  */
-export async function envoyBootstrap(
+export async function generateEnvoyBootstrapJson(
   context: Pick<CommandContext, 'flags' | 'env' | 'warn'>,
   agent: AgentApi,
   http: HttpClientOptions,
@@ -97,7 +97,7 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
   return {
     node: flags.string('node-name'),
     ready: readyAddress(flags, proxy),
-    prometheus: prometheusSettings(flags),
+    prometheus: parsePrometheusFlags(flags),
     admin: adminAddress(flags),
     adminLog: flags.string('admin-access-log-path'),
     servesLifecycle: flags.bool('answer-lifecycle'),
@@ -106,7 +106,7 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
 }
 
 /** Parses the `-prometheus-*` flags, which `k8s pod-init` accepts too. @throws FLAG_VALUE */
-export function prometheusSettings(flags: Flags): BootstrapOptions['prometheus'] {
+export function parsePrometheusFlags(flags: Flags): BootstrapOptions['prometheus'] {
   return {
     path: flags.string('prometheus-scrape-path') ?? METRICS_PATH,
     backendPort: flags.number('prometheus-backend-port'),
@@ -128,7 +128,7 @@ function serviceMetrics(flags: Flags) {
 }
 
 /** Parses the `-admin-socket` flag of `k8s pod-init`. @throws FLAG_VALUE */
-export function adminSocket(flags: Flags): string | undefined {
+export function parseAdminSocketFlag(flags: Flags): string | undefined {
   const flag = 'admin-socket'
   const value = flags.string(flag)
   if (value === undefined || isSocketPath(value)) return value
@@ -146,7 +146,7 @@ function adminAddress(flags: Flags): HostPort | string {
     if (isSocketPath(path)) return path
     throw cliError('FLAG_VALUE', { flag, value, wanted: `unix:// and ${SOCKET_PATH_RULE}` })
   }
-  const { host, port } = addressFlag(flags, flag, DEFAULT_ADMIN_ADDRESS)
+  const { host, port } = parseAddressFlag(flags, flag, DEFAULT_ADMIN_ADDRESS)
   // Envoy does not resolve host names in listener addresses.
   return { host: host === 'localhost' ? DEFAULT_ADMIN_ADDRESS.host : host, port }
 }
@@ -193,7 +193,7 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
       ? { envoy_gateway_no_default_bind: true, envoy_gateway_bind_addresses: Object.fromEntries(binds) }
       : await wanBindConfig(kind, lan, wan, flags)
   const deregisterAfter = flags.string('deregister-after-critical')
-  const body = gatewayDefinition(
+  const body = buildGatewayServiceDefinition(
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers },
     {
       kind,

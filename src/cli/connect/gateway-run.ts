@@ -1,27 +1,27 @@
 /** `hanse connect proxy -gateway=mesh`: runs the mesh gateway. */
 import { formatHostPort, Metrics, systemClock, systemRandom, waitForAbort } from '#base'
-import { LoginClient } from '#client'
+import { AutoLoginHttpClient } from '#client'
 import { createGatewayConfigSource, GatewayRegistration, MeshGateway, reportTraffic } from '#proxy'
-import { longRunningClient } from '../api-flags.ts'
+import { createLongRunningApiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
-import { addressFlag, advertisedAddresses } from './addresses.ts'
+import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
 import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
-import { isActiveAddress, needsWanListener } from './wan-address.ts'
+import { isBindableLocalAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
 /** Timeout for the logout request at shutdown. */
 const LOGOUT_TIMEOUT_MS = 2_000
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */
-export async function runGateway(context: CommandContext): Promise<number> {
+export async function runMeshGateway(context: CommandContext): Promise<number> {
   const { flags, signal } = context
   const { lan, wan } = advertisedAddresses(flags)
-  const bind = addressFlag(flags, 'bind-address', lan)
+  const bind = parseAddressFlag(flags, 'bind-address', lan)
   const further = !flags.has('bind-address') && needsWanListener(bind, wan) ? [wan] : []
   const [alsoAt, whenAvailable] =
-    further.length > 0 && (await isActiveAddress(wan.host)) ? [further, []] : [[], further]
+    further.length > 0 && (await isBindableLocalAddress(wan.host)) ? [further, []] : [[], further]
   const log = proxyLogger(context, 'gateway')
-  const client = longRunningClient(context)
+  const client = createLongRunningApiClient(context)
   const drainMs = flags.durationMs('drain-timeout') ?? DEFAULT_DRAIN_TIMEOUT_MS
   const service = flags.string('service') ?? DEFAULT_SERVICE
   const gateway = new MeshGateway({
@@ -53,7 +53,7 @@ export async function runGateway(context: CommandContext): Promise<number> {
   await registration.stop()
   await drainGracefully(drainMs, (leftMs) => gateway.drain(leftMs))
   await gateway.close()
-  if (client instanceof LoginClient) await client.logout(LOGOUT_TIMEOUT_MS)
+  if (client instanceof AutoLoginHttpClient) await client.logout(LOGOUT_TIMEOUT_MS)
   client.close()
   return 0
 }

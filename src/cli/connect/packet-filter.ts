@@ -6,23 +6,23 @@
  */
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { runProgram, TruncatingOutputBuffer } from '#base'
+import { runChildProcess, TruncatingOutputBuffer } from '#base'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import {
-  type FamilyRules,
-  iptablesJumps,
-  iptablesRemovalInput,
-  iptablesRules,
+  type IpFamilyAction,
+  iptablesJumpRules,
   NFT_DELETE_IPV6_RULES,
-  nftRules,
-  type Redirection,
+  renderIptablesCleanup,
+  renderIptablesRules,
+  renderNftRules,
+  type TrafficRedirectConfig,
 } from './redirect-rules.ts'
 
 const GRACE_MS = 1_000
 const OUTPUT_BYTES = 4_096
 const ACTIONS = ['redirect', 'block'] as const
-const IPV4: FamilyRules = { family: 'ip', action: 'redirect' }
+const IPV4: IpFamilyAction = { family: 'ip', action: 'redirect' }
 const IPTABLES = { ip: 'iptables', ip6: 'ip6tables' } as const
 /** Shell test that succeeds if the kernel has no IPv6 support, or if only the loopback interface has IPv6 addresses. */
 const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net/if_inet6; test $? = 1; }'
@@ -35,9 +35,9 @@ const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net
  */
 export async function installRedirectRules(
   context: CommandContext,
-  wanted: Redirection,
+  wanted: TrafficRedirectConfig,
   { ipv6 }: { readonly ipv6: boolean },
-): Promise<FamilyRules['action'] | undefined> {
+): Promise<IpFamilyAction['action'] | undefined> {
   const filter = new PacketFilter(context, wanted)
   if (ipv6) {
     for (const action of ACTIONS) if (await filter.install([{ family: 'ip6', action }, IPV4])) return action
@@ -52,15 +52,15 @@ class PacketFilter {
   /** The errors of all failed attempts to install the rules. */
   readonly problems = new Set<string>()
   readonly #context: CommandContext
-  readonly #wanted: Redirection
+  readonly #wanted: TrafficRedirectConfig
 
-  constructor(context: CommandContext, wanted: Redirection) {
+  constructor(context: CommandContext, wanted: TrafficRedirectConfig) {
     this.#context = context
     this.#wanted = wanted
   }
 
   /** @returns whether nft or iptables installed the rules for all the given IP families */
-  async install(families: readonly FamilyRules[]): Promise<boolean> {
+  async install(families: readonly IpFamilyAction[]): Promise<boolean> {
     for (const [program, install] of [
       ['nft', () => this.#nft(families)],
       ['iptables-restore', () => this.#iptables(families)],
@@ -77,8 +77,8 @@ class PacketFilter {
     return (await this.#run(['sh', '-c', HAS_NO_IPV6])) === undefined
   }
 
-  async #nft(families: readonly FamilyRules[]): Promise<string | undefined> {
-    const rules = nftRules(this.#wanted, families)
+  async #nft(families: readonly IpFamilyAction[]): Promise<string | undefined> {
+    const rules = renderNftRules(this.#wanted, families)
     const run = (input: string) => this.#run(['nft', '-f', '-'], input)
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
     // Also delete any IPv6 rules left by an earlier run. The deletion fails on a kernel without IPv6 support. Such a
@@ -86,9 +86,9 @@ class PacketFilter {
     return (await run(NFT_DELETE_IPV6_RULES + rules)) && run(rules)
   }
 
-  async #iptables(families: readonly FamilyRules[]): Promise<string | undefined> {
+  async #iptables(families: readonly IpFamilyAction[]): Promise<string | undefined> {
     for (const rules of families) {
-      const input = iptablesRules(this.#wanted, rules, await this.#missingJumps(rules))
+      const input = renderIptablesRules(this.#wanted, rules, await this.#missingJumps(rules))
       const problem = await this.#run([`${IPTABLES[rules.family]}-restore`, '-w', '--noflush'], input)
       if (problem !== undefined) return problem
     }
@@ -96,13 +96,13 @@ class PacketFilter {
     for (const action of ACTIONS) {
       if (families.some((rules) => rules.family === 'ip6' && rules.action === action)) continue
       const missing = await this.#missingJumps({ family: 'ip6', action })
-      if (missing.length === 0) await this.#run(['ip6tables-restore', '-w', '--noflush'], iptablesRemovalInput(action))
+      if (missing.length === 0) await this.#run(['ip6tables-restore', '-w', '--noflush'], renderIptablesCleanup(action))
     }
     return undefined
   }
 
-  async #missingJumps({ family, action }: FamilyRules): Promise<readonly string[]> {
-    const { table, jumps } = iptablesJumps(action)
+  async #missingJumps({ family, action }: IpFamilyAction): Promise<readonly string[]> {
+    const { table, jumps } = iptablesJumpRules(action)
     const missing: string[] = []
     for (const jump of jumps) {
       const problem = await this.#run([IPTABLES[family], '-w', '-t', table, '-C', ...jump.split(' ')])
@@ -129,7 +129,14 @@ class PacketFilter {
     const inside = namespace === undefined ? [] : ['nsenter', `--net=${namespace}`, '--']
     const output = new TruncatingOutputBuffer(OUTPUT_BYTES)
     const streams = { stdout: output, stderr: output }
-    const end = await runProgram({ words: [...inside, ...words], env, input, ...streams, signal, graceMs: GRACE_MS })
+    const end = await runChildProcess({
+      words: [...inside, ...words],
+      env,
+      input,
+      ...streams,
+      signal,
+      graceMs: GRACE_MS,
+    })
     signal.throwIfAborted()
     if (end.kind === 'exit' && end.code === 0) return undefined
     return end.kind === 'failure' ? end.reason : output.text || `${words[0]} failed`

@@ -2,10 +2,10 @@
  * Logging setup and graceful shutdown, shared by the built-in sidecar and mesh gateway.
  */
 import {
+  errorMessageOf,
   type Logger,
   type LogLevel,
   LogSink,
-  messageOf,
   parseLogLevel,
   sleep,
   surviveUncaughtErrors,
@@ -36,7 +36,7 @@ function logLevel(flags: Flags): LogLevel {
 export function proxyLogger({ flags, stdout }: CommandContext, component: string): Logger {
   const log = new LogSink({ level: logLevel(flags), write: createLogWriter(stdout) }).logger(component)
   const failures = rateLimitedLogger(log)
-  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: false })
+  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: errorMessageOf(thrown) }), { holdsData: false })
   return log
 }
 

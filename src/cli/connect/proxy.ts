@@ -67,7 +67,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
   },
   async run(context) {
     const { flags } = context
-    if (flags.string('gateway') === 'mesh') return (await import('./gateway-run.ts')).runGateway(context)
+    if (flags.string('gateway') === 'mesh') return (await import('./gateway-run.ts')).runMeshGateway(context)
     if (flags.has('sidecar-for') || flags.has('proxy-id')) {
       return (await import('./sidecar-run.ts')).runSidecar(context)
     }

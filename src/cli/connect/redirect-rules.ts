@@ -10,7 +10,7 @@
 import { isIPv6 } from 'node:net'
 
 /** Redirection settings and exclusions. Users are names or UIDs, and networks are IPv4 or IPv6 CIDRs. */
-export interface Redirection {
+export interface TrafficRedirectConfig {
   readonly inboundPort: number
   readonly outboundPort: number
   readonly withoutInboundPorts: readonly number[]
@@ -26,7 +26,7 @@ export interface Redirection {
  * How one IP family is handled. `redirect` sends connections to the sidecar. `block` resets those connections instead,
  * and is used if the kernel lacks NAT for the family.
  */
-export interface FamilyRules {
+export interface IpFamilyAction {
   readonly family: 'ip' | 'ip6'
   readonly action: 'redirect' | 'block'
 }
@@ -41,7 +41,7 @@ const ESTABLISHED = {
 } as const
 
 /** Renders the input for `nft -f -`, as one transaction for all families. */
-export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]): string =>
+export const renderNftRules = (wanted: TrafficRedirectConfig, families: readonly IpFamilyAction[]): string =>
   lines(families.flatMap((rules) => [...nftDeletion(rules.family), ...nftTable(wanted, rules)]))
 
 /** The input for `nft -f -` that removes the IPv6 rules. */
@@ -51,11 +51,11 @@ export const NFT_DELETE_IPV6_RULES = lines(nftDeletion('ip6'))
  * Renders the nft commands that delete Hanse's table. The commands add the table first, because nft fails to delete a
  * table that does not exist.
  */
-function nftDeletion(family: FamilyRules['family']): readonly string[] {
+function nftDeletion(family: IpFamilyAction['family']): readonly string[] {
   return [`add table ${family} ${TABLE_NAME}`, `delete table ${family} ${TABLE_NAME}`]
 }
 
-function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonly string[] {
+function nftTable(wanted: TrafficRedirectConfig, { family, action }: IpFamilyAction): readonly string[] {
   const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
   const isBlocked = action === 'block'
   const except = (what: string, values: readonly (string | number)[]) =>
@@ -93,7 +93,7 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
  * Returns the iptables table for an action (`nat` for redirect, `filter` for block) and the jump rules, which send
  * packets from the table's built-in chains to Hanse's chains. The rules omit the leading `-A` or `-C`.
  */
-export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
+export function iptablesJumpRules(action: IpFamilyAction['action']): { table: string; jumps: readonly string[] } {
   const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']
   return { table, jumps: [`OUTPUT -j ${TABLE_NAME}_out`, `${inbound} -p tcp -j ${TABLE_NAME}_in`] }
 }
@@ -101,9 +101,13 @@ export function iptablesJumps(action: FamilyRules['action']): { table: string; j
 /**
  * Renders the input for `iptables-restore --noflush` or `ip6tables-restore --noflush`.
  *
- * @param jumps - the rules from `iptablesJumps()` that are not installed yet
+ * @param jumps - the rules from `iptablesJumpRules()` that are not installed yet
  */
-export function iptablesRules(wanted: Redirection, { family, action }: FamilyRules, jumps: readonly string[]): string {
+export function renderIptablesRules(
+  wanted: TrafficRedirectConfig,
+  { family, action }: IpFamilyAction,
+  jumps: readonly string[],
+): string {
   const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
   const isBlocked = action === 'block'
   const exceptPort = (port: number) => `-p tcp --dport ${port} -j RETURN`
@@ -139,22 +143,26 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
 }
 
 /** Renders the `ip6tables-restore --noflush` input that removes Hanse's redirect rules or block rules. */
-export const iptablesRemovalInput = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
+export const renderIptablesCleanup = (action: IpFamilyAction['action']): string =>
+  lines([...emptyChains(action), 'COMMIT'])
 
 /**
  * Renders the declarations of Hanse's chains. In iptables-restore, declaring a chain that already exists flushes that
  * chain.
  */
-function emptyChains(action: FamilyRules['action']): readonly string[] {
-  return [`*${iptablesJumps(action).table}`, `:${TABLE_NAME}_out - [0:0]`, `:${TABLE_NAME}_in - [0:0]`]
+function emptyChains(action: IpFamilyAction['action']): readonly string[] {
+  return [`*${iptablesJumpRules(action).table}`, `:${TABLE_NAME}_out - [0:0]`, `:${TABLE_NAME}_in - [0:0]`]
 }
 
-function directNetworks({ withoutNetworks }: Redirection, family: FamilyRules['family']): readonly string[] {
+function directNetworks(
+  { withoutNetworks }: TrafficRedirectConfig,
+  family: IpFamilyAction['family'],
+): readonly string[] {
   const isOfFamily = (network: string) => isIPv6(network.split('/')[0] ?? '') === (family === 'ip6')
   return [LOOPBACK[family], ...withoutNetworks.filter(isOfFamily)]
 }
 
-function at({ address, port }: NonNullable<Redirection['dns']>): string {
+function at({ address, port }: NonNullable<TrafficRedirectConfig['dns']>): string {
   return `${address}:${port}`
 }
 

@@ -3,15 +3,15 @@
  */
 import { isIPv4, isIPv6 } from 'node:net'
 import { parseHostPort } from '#base'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { installRedirectRules } from './packet-filter.ts'
-import type { Redirection } from './redirect-rules.ts'
-import { exposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
+import type { TrafficRedirectConfig } from './redirect-rules.ts'
+import { fetchExposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
-export const OUTBOUND_PORT = 15_001
+export const DEFAULT_PROXY_OUTBOUND_PORT = 15_001
 const DNS_PORT = 53
 const MAX_PORT = 65_535
 /** A user name or UID. The pattern is strict because the value is interpolated into packet filter rules. */
@@ -63,7 +63,7 @@ function registeredPorts({ ID, Port, Proxy: proxy }: ProxyService, checks: reado
 }
 
 /** Builds the redirection settings from the flags and the proxy's registered ports. @throws ARGUMENTS, FLAG_VALUE */
-function redirectionOf(flags: Flags, known: RegisteredPorts): Redirection {
+function redirectionOf(flags: Flags, known: RegisteredPorts): TrafficRedirectConfig {
   const each = <T>(name: string, read: (flag: string, text: string) => T) =>
     flags.list(name).flatMap((text) => text.split(',').map((word) => read(name, word.trim())))
   const [uid] = each('proxy-uid', user)
@@ -78,7 +78,7 @@ function redirectionOf(flags: Flags, known: RegisteredPorts): Redirection {
   const dns = { address: address ?? '127.0.0.1', port: dnsPort ?? DNS_PORT }
   return {
     inboundPort,
-    outboundPort: each('proxy-outbound-port', port).at(-1) ?? known.outboundPort ?? OUTBOUND_PORT,
+    outboundPort: each('proxy-outbound-port', port).at(-1) ?? known.outboundPort ?? DEFAULT_PROXY_OUTBOUND_PORT,
     withoutInboundPorts: [...each('exclude-inbound-port', port), ...known.open],
     withoutOutboundPorts: each('exclude-outbound-port', port),
     withoutNetworks: each('exclude-outbound-cidr', network),
@@ -101,7 +101,7 @@ export async function redirectToProxy(
   node: string | undefined,
 ): Promise<void> {
   const proxy = await findProxy(agent, { id }, node)
-  await redirect(context, registeredPorts(proxy, await exposedCheckPorts(agent, proxy, node)))
+  await redirect(context, registeredPorts(proxy, await fetchExposedCheckPorts(agent, proxy, node)))
 }
 
 async function redirect(context: CommandContext, known: RegisteredPorts): Promise<void> {
@@ -142,7 +142,7 @@ the first.`,
     'proxy-outbound-port': {
       kind: 'string',
       value: 'port',
-      help: `Outbound port of the sidecar (default: ${OUTBOUND_PORT})`,
+      help: `Outbound port of the sidecar (default: ${DEFAULT_PROXY_OUTBOUND_PORT})`,
     },
     'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Inbound port to exclude from redirection' },
     'exclude-outbound-port': {
@@ -178,7 +178,7 @@ the first.`,
       await redirect(context, { open: [] })
       return 0
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       await redirectToProxy(context, agent, id, context.flags.string('node-name'))
       return 0
     })

@@ -20,7 +20,7 @@ export const ProxyService = struct('ProxyService', {
 export type ProxyService = ReturnType<typeof ProxyService.of>
 
 /** Lists an agent's services, decoding only the fields that identify a proxy. */
-export const AGENT_SERVICES = {
+export const AGENT_SERVICES_RESOURCE = {
   path: '/v1/agent/services',
   kind: nonNullMap(
     struct('AgentService', {
@@ -31,7 +31,7 @@ export const AGENT_SERVICES = {
   ),
 } as const
 
-type Registered = (typeof AGENT_SERVICES)['kind'] extends Kind<Readonly<Record<string, infer S>>> ? S : never
+type Registered = (typeof AGENT_SERVICES_RESOURCE)['kind'] extends Kind<Readonly<Record<string, infer S>>> ? S : never
 
 /** Returns the IDs of a service's sidecars. @throws NO_SIDECAR if it has none */
 export function findSidecarIds(
@@ -60,7 +60,8 @@ export async function findProxy(
   node: string | undefined,
 ): Promise<ProxyService> {
   if (node !== undefined) return findOnNode(agent, wanted, node)
-  const id = 'id' in wanted ? wanted.id : choose(wanted, Object.entries(await agent.get(ERROR_PREFIX, AGENT_SERVICES)))
+  const id =
+    'id' in wanted ? wanted.id : choose(wanted, Object.entries(await agent.get(ERROR_PREFIX, AGENT_SERVICES_RESOURCE)))
   return agent.get(ERROR_PREFIX, { path: `/v1/agent/service/${encodePathSegment(id)}`, kind: ProxyService })
 }
 
@@ -83,7 +84,7 @@ async function findOnNode(agent: AgentApi, wanted: ProxySelector, node: string):
 }
 
 /** Returns the sidecar ports that expose the application's health checks to the agent. @throws REQUEST_FAILED */
-export async function exposedCheckPorts(
+export async function fetchExposedCheckPorts(
   agent: AgentApi,
   { Proxy: { Expose, DestinationServiceID, DestinationServiceName } }: ProxyService,
   node: string | undefined,

@@ -1,22 +1,22 @@
 /** `hanse connect proxy -sidecar-for`: runs the sidecar of one service. */
-import { type Logger, Metrics, messageOf, sleep, systemClock, systemRandom } from '#base'
+import { errorMessageOf, type Logger, Metrics, sleep, systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import {
   CONFIG_GRACE_PERIODS_MS,
-  type ConfigConsumer,
   type ConfigGracePeriods,
   fetchSidecarConfig,
   notifyAgentOfShutdown,
   reportSidecarTraffic,
   Sidecar,
+  type SidecarConfigConsumer,
   unsupportedSettings,
   watchSidecarConfig,
 } from '#proxy'
-import { apiClient } from '../api-flags.ts'
+import { createApiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
-import { AGENT_SERVICES, findSidecarIds } from './registered-proxy.ts'
+import { AGENT_SERVICES_RESOURCE, findSidecarIds } from './registered-proxy.ts'
 
 const AGENT_RETRY_MS = 1_000
 
@@ -27,12 +27,12 @@ const AGENT_RETRY_MS = 1_000
 async function findSidecar(client: HttpClient, serviceId: string, log: Logger, signal: AbortSignal): Promise<string> {
   for (let reason = ''; ; ) {
     try {
-      const [sidecar] = findSidecarIds(serviceId, Object.entries(await client.get(AGENT_SERVICES)))
+      const [sidecar] = findSidecarIds(serviceId, Object.entries(await client.get(AGENT_SERVICES_RESOURCE)))
       return sidecar
     } catch (error) {
       if (cliError.is(error, 'NO_SIDECAR') || signal.aborted) throw error
-      if (messageOf(error) !== reason) log.warn('waiting for the agent', { reason: messageOf(error) })
-      reason = messageOf(error)
+      if (errorMessageOf(error) !== reason) log.warn('waiting for the agent', { reason: errorMessageOf(error) })
+      reason = errorMessageOf(error)
     }
     await sleep(systemClock, AGENT_RETRY_MS, signal)
   }
@@ -47,7 +47,7 @@ export async function runSidecar(context: CommandContext): Promise<number> {
     unreachable: flags.durationMs('unreachable-grace') ?? CONFIG_GRACE_PERIODS_MS.unreachable,
   }
   const log = proxyLogger(context, 'proxy')
-  const client = apiClient(context)
+  const client = createApiClient(context)
   const dependencies = { client, clock: systemClock, log }
   const sidecar = new Sidecar({ clock: systemClock, random: systemRandom, log, metrics: new Metrics() })
   const service = flags.string('sidecar-for')
@@ -56,7 +56,7 @@ export async function runSidecar(context: CommandContext): Promise<number> {
   try {
     const proxyId = flags.string('proxy-id') ?? (await findSidecar(client, service ?? '', log, signal))
     if (flags.bool('check')) return await check(proxyId, client, context)
-    const consumer: ConfigConsumer = {
+    const consumer: SidecarConfigConsumer = {
       apply: (proxyConfig) => {
         // Start traffic reporting when the first config arrives, which proves that the sidecar is registered and that
         // its token is valid.

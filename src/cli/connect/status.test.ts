@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { parseHostPort } from '#base'
-import { DELTA_PATH } from '#xds'
+import { DELTA_ADS_METHOD_PATH } from '#xds'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { GrpcTestCall, grpcSession } from '../../net/testing/grpc-fixture.ts'
@@ -51,7 +51,7 @@ test('every server reports an Envoy NACK, and an unresponsive server is named', 
   const { host = '', port = 0 } = parseHostPort(s2.agent.ports.grpc[0] ?? '') ?? {}
   const session = grpcSession(connect(port, host))
   context.after(() => session.destroy())
-  const envoy = new GrpcTestCall(session, DELTA_PATH, undefined)
+  const envoy = new GrpcTestCall(session, DELTA_ADS_METHOD_PATH, undefined)
   const nodeName = message({ 1: message({ 1: 'node_name', 2: message({ 3: 's1' }) }) })
   envoy.send(message({ 1: message({ 1: 'web-sidecar-proxy', 3: nodeName }), 2: LISTENERS }))
   const reason = 'Error adding/updating listener(s) api:127.0.0.1:9191: cannot bind: Address already in use'

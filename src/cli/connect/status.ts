@@ -3,9 +3,9 @@
  * rejected (NACK).
  */
 import { escapeControlCharacters } from '#base'
-import { PROXIES } from '#client'
+import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { encodeGoJson, type ProxiesReply, type ProxyStatus } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
@@ -60,11 +60,13 @@ Envoy keeps its previous configuration. The table then shows "refused" instead o
   run(context) {
     const { flags, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
-    return withAgent(context, async (agent) => {
-      const found = await agent.get('Error listing proxies', PROXIES, { service: flags.string('service') })
+    return withAgentApi(context, async (agent) => {
+      const found = await agent.get('Error listing proxies', CONNECTED_PROXIES_RESOURCE, {
+        service: flags.string('service'),
+      })
       print(
         format === 'json'
-          ? encodeGoJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT })
+          ? encodeGoJson(CONNECTED_PROXIES_RESOURCE.kind.toJson(found), { indent: JSON_INDENT })
           : escapeControlCharacters(pretty(found)),
       )
       const isWhole = (found.Silent ?? []).length === 0

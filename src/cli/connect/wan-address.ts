@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { createServer, isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { codeOf, type HostPort } from '#base'
+import { errorCodeOf, type HostPort } from '#base'
 
 const FIRST_UNPRIVILEGED_PORT = 1024
 
@@ -16,14 +16,14 @@ async function probe(at: HostPort): Promise<'bound' | 'no-address' | 'failed'> {
   try {
     await once(server.listen(at), 'listening')
   } catch (error) {
-    return codeOf(error) === 'EADDRNOTAVAIL' ? 'no-address' : 'failed'
+    return errorCodeOf(error) === 'EADDRNOTAVAIL' ? 'no-address' : 'failed'
   }
   await new Promise((resolve) => server.close(resolve))
   return 'bound'
 }
 
 /** Whether the IP address belongs to a running interface and can be bound. A tentative IPv6 address cannot be bound. */
-export async function isActiveAddress(host: string): Promise<boolean> {
+export async function isBindableLocalAddress(host: string): Promise<boolean> {
   const isListed = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host))
   return isListed && (await probe({ host, port: 0 })) === 'bound'
 }
@@ -52,7 +52,7 @@ export async function chooseEnvoyWanBindMode(
   runsAsThisUser: boolean,
 ): Promise<'bind' | 'freebind' | 'none'> {
   if (wan.host === lan.host || isIP(wan.host) === 0) return 'none'
-  if (await isActiveAddress(wan.host)) return 'bind'
+  if (await isBindableLocalAddress(wan.host)) return 'bind'
   const isLanPort = wan.port === lan.port
   if (!needsWanListener(lan, wan) || (!isLanPort && !runsAsThisUser && wan.port < FIRST_UNPRIVILEGED_PORT))
     return 'none'

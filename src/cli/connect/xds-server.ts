@@ -3,10 +3,10 @@
  * certificate.
  */
 import { type HostPort, parseHostPort } from '#base'
-import { AGENT_SELF, type AgentSelf, clientError, type HttpClientOptions } from '#client'
+import { AGENT_SELF_RESOURCE, type AgentSelf, clientError, type HttpClientOptions } from '#client'
 import type { XdsServer } from '#xds'
 import type { AgentApi } from '../agent-api.ts'
-import { readCaDirectory, readTextFile, rejectEmptyCa } from '../api-flags.ts'
+import { readCaDirectory, readTextFile, rejectEmptyCaFile } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -51,7 +51,7 @@ function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): strin
   const file = flags.string('grpc-ca-file') ?? (env.CONSUL_GRPC_CACERT || undefined)
   const path = flags.string('grpc-ca-path') ?? (env.CONSUL_GRPC_CAPATH || undefined)
   const roots = file !== undefined ? readTextFile(file) : path !== undefined ? readCaDirectory(path) : undefined
-  rejectEmptyCa(roots, file ?? path)
+  rejectEmptyCaFile(roots, file ?? path)
   return roots
 }
 
@@ -74,7 +74,7 @@ async function fetchAgentGrpcPort(
   const at = (port: number): HostPort => ({ host: hostOf(address), port })
   let ports: AgentSelf['xDS']['Ports']
   try {
-    ports = (await agent.get('Error looking up the gRPC port', AGENT_SELF)).xDS.Ports
+    ports = (await agent.get('Error looking up the gRPC port', AGENT_SELF_RESOURCE)).xDS.Ports
   } catch (error) {
     if (!isForbidden(error)) throw error
     warn(

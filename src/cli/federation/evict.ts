@@ -1,9 +1,9 @@
 /**
  * `hanse federation evict`: revokes a compromised or lost datacenter's access to the federation.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
-import { REMOVAL_FLAGS, removeMember } from './remove-member.ts'
+import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
 export const command: Command = {
   name: 'federation evict',
@@ -16,6 +16,7 @@ datacenter's tokens and auth method, and replaces the gossip key.
 Prints what was revoked, which datacenters have not applied the eviction, and what remains to be done. Repeating the command is
 harmless. Run it against any datacenter but the evicted one, with a global token that has acl:write and operator:write.`,
   args: [1, 1],
-  flags: REMOVAL_FLAGS,
-  run: (context) => withAgent(context, (agent) => removeMember(context, agent, 'evict', context.args[0] ?? '')),
+  flags: DATACENTER_REMOVAL_FLAGS,
+  run: (context) =>
+    withAgentApi(context, (agent) => runDatacenterRemoval(context, agent, 'evict', context.args[0] ?? '')),
 }

@@ -5,7 +5,7 @@
 import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'
 import { CompromisedCredentials, encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
@@ -60,7 +60,7 @@ its binding rules.
       DeleteAuthMethods: flags.bool('delete-auth-methods'),
       Keep: flags.bool('keep'),
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       let exposed = await agent.get('Error listing exposed tokens', EXPOSED)
       if (Object.values(decision).includes(true)) {
         if (!isJson) print(`${exposedText(exposed)}\n`)

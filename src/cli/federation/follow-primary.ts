@@ -2,8 +2,8 @@
  * `hanse federation follow-primary`: confirms that a secondary should start replicating from its primary. Confirmation
  * is needed if the primary was rebuilt, or if the secondary already had data when it joined the federation.
  */
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
 /**
@@ -38,7 +38,7 @@ With -keep, you also need a token with write access in the primary. Pass it with
 earlier run with -keep already wrote objects to the primary.`,
   args: [1, 1],
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     keep: {
       kind: 'bool',
       help: 'Before replication starts, copy locally created objects to the primary, unless the primary already has them',
@@ -54,7 +54,7 @@ earlier run with -keep already wrote objects to the primary.`,
     const query = { cluster, ...(context.flags.bool('keep') ? { keep: true } : {}) }
     const file = context.flags.string('primary-token-file')
     const body = file === undefined ? {} : { body: { PrimaryToken: readTextFile(file).trim() } }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       await agent.send('Error following primary', 'PUT', '/v1/internal/federation-primary', {
         query,
         ...body,

@@ -2,11 +2,11 @@
  * Prints the progress of `hanse federation rotate` until the rotation is complete. The primary datacenter runs the
  * rotation; the CLI only polls its status.
  */
-import { messageOf, sleep, systemClock } from '#base'
-import { type HttpClient, ROTATION_STATUS } from '#client'
+import { errorMessageOf, sleep, systemClock } from '#base'
+import { type HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
 import { type RotationStatus, ZERO_TIME } from '#codec'
 import type { CommandContext } from '../command.ts'
-import { formatRotationCompletion, formatRotationStep, formatRotationWait } from './rotation-text.ts'
+import { formatRotationBlocker, formatRotationCompletion, formatRotationStep } from './rotation-text.ts'
 
 const POLL_MS = 250
 /**
@@ -39,11 +39,11 @@ export async function printRotationProgress(
     }
     try {
       await sleep(systemClock, isSlow ? SLOW_STEP_MS : POLL_MS, signal)
-      status = await client.get(ROTATION_STATUS, { signal })
+      status = await client.get(ROTATION_STATUS_RESOURCE, { signal })
       failingSinceMs = undefined
     } catch (error) {
       if (failingSinceMs === undefined && !signal.aborted)
-        warn(`Failed to read the rotation status: ${messageOf(error)}`)
+        warn(`Failed to read the rotation status: ${errorMessageOf(error)}`)
       failingSinceMs ??= systemClock.nowMs()
       if (!signal.aborted && systemClock.nowMs() - failingSinceMs < MAX_OUTAGE_MS) continue
       warn(ROTATION_CONTINUES_NOTICE)
@@ -86,7 +86,7 @@ class Progress {
       this.#waits = []
     }
     if (systemClock.nowMs() - this.#stepSinceMs < SLOW_STEP_MS) return false
-    const waits = (WaitingFor ?? []).map(formatRotationWait)
+    const waits = (WaitingFor ?? []).map(formatRotationBlocker)
     for (const line of waits) if (!this.#waits.includes(line)) this.#print(line)
     this.#waits = waits
     return true

@@ -1,11 +1,11 @@
 /**
  * `hanse federation grant`: lets a datacenter that joined by invitation write the config entries of selected services.
  */
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
+import { FEDERATION_MEMBER_FLAGS, requireDatacenterFlag } from './invite.ts'
 
 export const command: Command = {
   name: 'federation grant',
@@ -17,8 +17,8 @@ datacenter's ServiceExports: other datacenters accept an export only if the serv
 
 With ACLs, the command needs a global token with acl:write and operator:write.`,
   flags: {
-    ...CLIENT_FLAGS,
-    ...MEMBER_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
+    ...FEDERATION_MEMBER_FLAGS,
     none: { kind: 'bool', help: 'Revoke write access to the config entries of all services' },
   },
   run(context) {
@@ -28,7 +28,7 @@ With ACLs, the command needs a global token with acl:write and operator:write.`,
     if (flags.bool('none') === ConfigWritePrefixes.length > 0) {
       throw cliError('ARGUMENTS', { message: 'Please provide either -config-write or -none' })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       await agent.send('Error granting config write access', 'PUT', '/v1/federation/grant', {
         body: { Datacenter, ConfigWritePrefixes },
       })

@@ -9,7 +9,7 @@ const MAX_CHANGES_SHOWN = 5
 const KILO = 1_000
 
 /** Renders the traffic reported by mesh gateways, one row per datacenter. Empty if no gateway has reported. */
-export function trafficTable({ Traffic }: FederationStatus): string {
+export function formatGatewayTrafficTable({ Traffic }: FederationStatus): string {
   const rows = Object.entries(Traffic).map(([name, { Connections, SentPerSecond, ReceivedPerSecond }]) => [
     name,
     String(Connections),
@@ -20,7 +20,7 @@ export function trafficTable({ Traffic }: FederationStatus): string {
 }
 
 /** Renders the most recent changes, newest first. Empty if there are none. */
-export function changesTable({ Changes }: FederationStatus): string {
+export function formatStatusChangesTable({ Changes }: FederationStatus): string {
   const rows = Changes.slice(0, MAX_CHANGES_SHOWN).map(({ At, Message }) => [At, Message])
   return rows.length === 0 ? '' : formatColumns([['Changed At', 'What'], ...rows])
 }

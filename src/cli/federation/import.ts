@@ -10,19 +10,19 @@ import type { LoadedConfig } from '#agent'
 import { silentLogger, systemClock } from '#base'
 import { createCertificate } from '#codec'
 import {
+  buildFederationConfig,
   type FederationSecret,
   federationError,
-  federationSettings,
   findFederationSecretProblems,
   parseFederationSecret,
 } from '#federation'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { type FileOutcome, type NewFile, writeFileSet } from '../file-set.ts'
+import { type FileToWrite, type FileWriteOutcome, writeFileSet } from '../file-set.ts'
 import { ignoredGossipKeyWarning } from '../gossip-key.ts'
-import { readText } from '../input.ts'
+import { readArgumentText } from '../input.ts'
 import { validateNameFlag } from '../tls/ca-create.ts'
-import { CERTIFICATE_FLAGS, certificateContents, DEFAULT_CERTIFICATE_DOMAIN } from '../tls/cert-create.ts'
+import { buildCertificateFields, CERTIFICATE_FLAGS, DEFAULT_CERTIFICATE_DOMAIN } from '../tls/cert-create.ts'
 
 const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
@@ -31,7 +31,7 @@ const PUBLIC_MODE = 0o644
  * override these settings.
  */
 const SETTINGS_FILE = 'federation.json'
-export const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = {
+export const FILE_WRITE_OUTCOME_LABELS: Readonly<Record<FileWriteOutcome, string>> = {
   saved: 'Saved',
   kept: 'Kept',
   replaced: 'Replaced',
@@ -51,7 +51,7 @@ function usableSecret(text: string, source: string, datacenter: string): Federat
   return secret
 }
 
-function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): readonly NewFile[] {
+function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): readonly FileToWrite[] {
   const domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN
   const directory = resolve(flags.string('config-dir') ?? datacenter)
   const name = `${datacenter}-server-${domain}-0`
@@ -62,8 +62,8 @@ function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): re
   }
   const owner = { kind: 'server', datacenter, node: '*' } as const
   const ca = { certPem: secret.caCert, keyPem: secret.caKey }
-  const pair = createCertificate({ ca, ...certificateContents(owner, flags) })
-  const settings = federationSettings({
+  const pair = createCertificate({ ca, ...buildCertificateFields(owner, flags) })
+  const settings = buildFederationConfig({
     ...{ datacenter, ...secret.serverConfig, tls },
     gossipKey: secret.gossipEncryptionKey,
     acls: secret.replicationToken !== undefined,
@@ -146,12 +146,13 @@ certificate expires. Delete the secret afterwards.`,
     if (datacenter === undefined) throw cliError('FLAG_VALUE', { flag: 'dc', value: '', wanted: 'a datacenter' })
     validateNameFlag('dc', datacenter)
     validateNameFlag('domain', flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN)
-    const text = await readText(file === '-' ? file : `@${file}`, context)
+    const text = await readArgumentText(file === '-' ? file : `@${file}`, context)
     const secret = usableSecret(text, file, datacenter)
     const directory = resolve(flags.string('config-dir') ?? datacenter)
     const files = filesOf(secret, datacenter, flags)
     const outcomes = writeFileSet(files, { replace: flags.bool('force') })
-    for (const [index, { path }] of files.entries()) print(`==> ${OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
+    for (const [index, { path }] of files.entries())
+      print(`==> ${FILE_WRITE_OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
     const config = await configOf(directory)
     const dataDir = config?.dataDir
     // Warn about existing data only on the first import. On a later import, the datacenter may already be a secondary,

@@ -1,15 +1,15 @@
 /**
  * `hanse federation invite`: prints a single-use invitation for one datacenter to join the federation.
  */
-import { InviteReply } from '#codec'
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { FederationInviteReply } from '#codec'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
-const INVITATION = { path: '/v1/federation/invitation', kind: InviteReply } as const
+const INVITATION = { path: '/v1/federation/invitation', kind: FederationInviteReply } as const
 
-export const MEMBER_FLAGS = {
+export const FEDERATION_MEMBER_FLAGS = {
   dc: { kind: 'string', value: 'name', help: 'Name of the datacenter (required)' },
   'config-write': {
     kind: 'list',
@@ -35,8 +35,8 @@ A datacenter that joined with the federation secret can redeem an invitation to 
 that joined by invitation can redeem a new invitation to replace its certificate and credential, for example after they have
 expired. With ACLs, the command needs a global token with acl:write and operator:write.`,
   flags: {
-    ...CLIENT_FLAGS,
-    ...MEMBER_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
+    ...FEDERATION_MEMBER_FLAGS,
     ttl: { kind: 'string', value: 'duration', help: 'Time until the invitation expires, at most 24h (default: 15m)' },
   },
   run(context) {
@@ -46,7 +46,7 @@ expired. With ACLs, the command needs a global token with acl:write and operator
       TTL: flags.string('ttl') ?? '',
       ...(flags.has('config-write') && { ConfigWritePrefixes: flags.list('config-write') }),
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const { Invitation, Datacenter, ExpiresAt } = await agent.write(
         'Error inviting the datacenter',
         'PUT',

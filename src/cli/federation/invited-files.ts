@@ -7,12 +7,12 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemRandom, uuid } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { federationSettings, type Invitation, renderInvitation } from '#federation'
+import { buildFederationConfig, type Invitation, renderInvitation } from '#federation'
 import { readTextFile } from '../api-flags.ts'
 import type { Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import type { NewFile } from '../file-set.ts'
-import { certificateContents } from '../tls/cert-create.ts'
+import type { FileToWrite } from '../file-set.ts'
+import { buildCertificateFields } from '../tls/cert-create.ts'
 
 export const MANAGEMENT_TOKEN_FILE = 'management.token'
 const SECRET_MODE = 0o600
@@ -56,7 +56,7 @@ export function generateInvitedDatacenterFiles(
   invitation: Invitation,
   directory: string,
   flags: Flags,
-): { readonly files: readonly NewFile[]; readonly isKnown: boolean } {
+): { readonly files: readonly FileToWrite[]; readonly isKnown: boolean } {
   const { datacenter, domain, acls } = invitation
   const at = (name: string) => join(directory, name)
   const name = `${datacenter}-server-${domain}-0`
@@ -70,7 +70,7 @@ export function generateInvitedDatacenterFiles(
   const ca = earlier.federation
     ? { certPem: readTextFile(tls.ca), keyPem: readTextFile(caKey) }
     : createCertificateAuthority({ domain })
-  const contents = certificateContents({ kind: 'server', datacenter, node: '*' }, flags, domain)
+  const contents = buildCertificateFields({ kind: 'server', datacenter, node: '*' }, flags, domain)
   const pair = createCertificate({ ca, ...contents })
   const token = earlier.acl?.tokens?.local_management ?? uuid(systemRandom)
   const {
@@ -78,7 +78,7 @@ export function generateInvitedDatacenterFiles(
     primary_gateways: _gateways,
     acl,
     ...common
-  } = federationSettings({
+  } = buildFederationConfig({
     ...{ datacenter, primaryDatacenter: invitation.primary, primaryGateways: [], acls, tls },
     gossipKey: invitation.encrypted ? (earlier.encrypt ?? systemRandom.bytes(32).toString('base64')) : undefined,
     replicationToken: undefined,

@@ -4,19 +4,19 @@
  */
 import { resolve } from 'node:path'
 import { systemClock } from '#base'
-import { JoinReply } from '#codec'
+import { FederationJoinReply } from '#codec'
 import { joinError, parseInvitation } from '#federation'
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
-import { readText } from '../input.ts'
+import { readArgumentText } from '../input.ts'
 import { CERTIFICATE_FLAGS } from '../tls/cert-create.ts'
-import { OUTCOME_LABELS } from './import.ts'
+import { FILE_WRITE_OUTCOME_LABELS } from './import.ts'
 import { generateInvitedDatacenterFiles, MANAGEMENT_TOKEN_FILE } from './invited-files.ts'
 
-const JOIN = { path: '/v1/federation/join', kind: JoinReply } as const
+const JOIN = { path: '/v1/federation/join', kind: FederationJoinReply } as const
 const { domain: _, ...LOCAL_CERTIFICATE_FLAGS } = CERTIFICATE_FLAGS
 
 export const command: Command = {
@@ -43,7 +43,7 @@ this form of the command needs a token with acl:write and operator:write.`,
     'config-dir': { kind: 'string', value: 'directory', help: 'Output directory for a new datacenter' },
     force: { kind: 'bool', help: 'Overwrite existing files' },
     ...LOCAL_CERTIFICATE_FLAGS,
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
   },
   async run(context) {
     const { flags, print } = context
@@ -54,11 +54,11 @@ this form of the command needs a token with acl:write and operator:write.`,
     if (file.startsWith('hanse-invite-') && file.length > 255) {
       throw cliError('ARGUMENTS', { message: '-invitation-file takes the name of a file, not the invitation itself' })
     }
-    const text = await readText(file === '-' ? file : `@${file}`, context)
+    const text = await readArgumentText(file === '-' ? file : `@${file}`, context)
     const invitation = parseInvitation(text, file === '-' ? 'on standard input' : file)
     const directory = flags.string('config-dir')
     if (directory === undefined) {
-      return withAgent(context, async (agent) => {
+      return withAgentApi(context, async (agent) => {
         const { Datacenter, Primary } = await agent.write('Error joining the federation', 'PUT', JOIN, {
           Invitation: text,
         })
@@ -72,7 +72,8 @@ this form of the command needs a token with acl:write and operator:write.`,
       throw joinError('INVITATION_EXPIRED', { datacenter, expiredAt: new Date(expiresAtMs).toISOString() })
     }
     const outcomes = writeFileSet(files, { replace: flags.bool('force') })
-    for (const [index, { path }] of files.entries()) print(`==> ${OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
+    for (const [index, { path }] of files.entries())
+      print(`==> ${FILE_WRITE_OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
     return 0
   },
 }

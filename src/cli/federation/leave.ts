@@ -1,10 +1,10 @@
 /**
  * `hanse federation leave`: removes a secondary datacenter from the federation, so that it can be decommissioned.
  */
-import { AGENT_SELF } from '#client'
-import { withAgent } from '../agent-api.ts'
+import { AGENT_SELF_RESOURCE } from '#client'
+import { withAgentApi } from '../agent-api.ts'
 import type { Command } from '../command.ts'
-import { REMOVAL_FLAGS, removeMember } from './remove-member.ts'
+import { DATACENTER_REMOVAL_FLAGS, runDatacenterRemoval } from './remove-member.ts'
 
 export const command: Command = {
   name: 'federation leave',
@@ -13,10 +13,11 @@ export const command: Command = {
 revoke its access, as with \`hanse federation evict\`, but no shared key is rotated. The datacenter's own services keep
 working until their certificates expire. Needs a global token with acl:write and operator:write.`,
   args: [0, 1],
-  flags: REMOVAL_FLAGS,
+  flags: DATACENTER_REMOVAL_FLAGS,
   run: (context) =>
-    withAgent(context, async (agent) => {
-      const name = context.args[0] ?? (await agent.get('Error leaving federation', AGENT_SELF)).Config.Datacenter
-      return await removeMember(context, agent, 'leave', name)
+    withAgentApi(context, async (agent) => {
+      const name =
+        context.args[0] ?? (await agent.get('Error leaving federation', AGENT_SELF_RESOURCE)).Config.Datacenter
+      return await runDatacenterRemoval(context, agent, 'leave', name)
     }),
 }

@@ -12,7 +12,7 @@
 import { randomUUID } from 'node:crypto'
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
 
@@ -67,7 +67,7 @@ export class ManagementTokenFile {
       }
       syncDirectory(dirname(this.path))
     } catch (error) {
-      throw cliError('FILE_UNWRITABLE', { path: this.path, reason: messageOf(error) }, error)
+      throw cliError('FILE_UNWRITABLE', { path: this.path, reason: errorMessageOf(error) }, error)
     }
     return secret
   }

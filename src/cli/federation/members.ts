@@ -2,13 +2,13 @@
  * `hanse federation members`: lists the current and former member datacenters, how they joined, and their certificates.
  */
 import type { ApiResource } from '#client'
-import { encodeGoJson, FederationMembers, type MemberSummary, ZERO_TIME } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { encodeGoJson, type FederationMemberSummary, FederationMembers, ZERO_TIME } from '#codec'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { formatProtections } from './protections.ts'
+import { formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error listing federation members'
 const MEMBERS: ApiResource<FederationMembers> = { path: '/v1/federation/members', kind: FederationMembers }
@@ -17,7 +17,7 @@ const CA_ID_SHOWN = 12
 
 const dateOf = (time: string): string => (time === ZERO_TIME ? EMPTY_CELL : time.slice(0, 'YYYY-MM-DD'.length))
 
-function statusOf({ Datacenter, Status, Absent, Lost, EndedAt }: MemberSummary, primary: string): string {
+function statusOf({ Datacenter, Status, Absent, Lost, EndedAt }: FederationMemberSummary, primary: string): string {
   if (Status !== 'active') return `${Status} ${dateOf(EndedAt)}`
   if (Absent || Lost) return Lost ? 'lost' : 'absent'
   return Datacenter === primary ? 'primary' : 'secondary'
@@ -85,14 +85,19 @@ service certificates, and whether it has applied the primary's latest change. Al
 and which security protections are in effect. If the primary cannot be queried, the command shows this datacenter's copy of the
 member list, with "unknown" in the Report column.`,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const format = context.flags.choice('format', ['pretty', 'json'])
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const list = await fetchMembers(agent)
-      const blocks = [membersTable(list), serverCaTable(list), rotationText(list), formatProtections(list.Protections)]
+      const blocks = [
+        membersTable(list),
+        serverCaTable(list),
+        rotationText(list),
+        formatSecurityFeatures(list.Protections),
+      ]
       const pretty = blocks.filter((block) => block !== '').join('\n\n')
       context.print(format === 'json' ? encodeGoJson(FederationMembers.toJson(list), { indent: '    ' }) : pretty)
       return 0

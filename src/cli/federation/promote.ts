@@ -2,16 +2,16 @@
  * `hanse federation promote`: promotes a secondary datacenter to primary, either in a planned switchover or as a
  * failover after the primary is lost.
  */
-import { PromoteReply } from '#codec'
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { PromoteDatacenterReply } from '#codec'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
 
 /** Timeout of the promote request. It is long because the server waits for other datacenters at several steps. */
 const PROMOTE_TIMEOUT_MS = 60_000
 
-function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteReply, isLost: boolean): string {
+function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteDatacenterReply, isLost: boolean): string {
   const lines = [
     From === ''
       ? `Datacenter "${Primary}" is already the primary (epoch ${Epoch}).`
@@ -43,7 +43,7 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     'primary-lost': {
       kind: 'bool',
       help: 'Fail over without the current primary; allowed only if that primary is unreachable',
@@ -58,10 +58,10 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
     const [Candidate = ''] = context.args
     const body = { Candidate, PrimaryLost: context.flags.bool('primary-lost'), Force: context.flags.bool('force') }
     if (!(await confirm(context, `Make "${Candidate}" the primary datacenter?`))) return 1
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const options = { body, timeoutMs: PROMOTE_TIMEOUT_MS }
       const response = await agent.send('Error promoting the datacenter', 'PUT', '/v1/federation/promote', options)
-      const reply = PromoteReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
+      const reply = PromoteDatacenterReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
       context.print(outcomeText(reply, body.PrimaryLost))
       return 0
     })

@@ -7,7 +7,7 @@ import type { SecurityFeatureStatus } from '#codec'
 /** Maximum number of blocking datacenters listed for each protection. A large federation may have hundreds. */
 const MAX_DATACENTERS_SHOWN = 5
 
-export function formatProtections(protections: readonly SecurityFeatureStatus[] | null): string {
+export function formatSecurityFeatures(protections: readonly SecurityFeatureStatus[] | null): string {
   if (!protections?.length) return ''
   const lines = protections.flatMap(({ Name, Description, InEffect, PreventedBy, Remedy }) => {
     const preventing = PreventedBy ?? []

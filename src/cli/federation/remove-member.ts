@@ -1,14 +1,14 @@
 /**
  * The flags, request and output shared by `hanse federation evict` and `hanse federation leave`.
  */
-import { encodeGoJson, RemovedMember } from '#codec'
+import { encodeGoJson, RemoveMemberReply } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 
-export const REMOVAL_FLAGS = {
-  ...CLIENT_FLAGS,
+export const DATACENTER_REMOVAL_FLAGS = {
+  ...HTTP_CLIENT_FLAGS,
   'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation at a terminal' },
   format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
 } as const
@@ -17,7 +17,7 @@ function section(title: string, lines: readonly string[] | null): readonly strin
   return lines?.length ? [[`${title}:`, ...lines.map((line) => `  - ${line}`)].join('\n')] : []
 }
 
-function pretty({ Datacenter, Status, Repeated, Revoked, NotApplied, Remaining }: RemovedMember): string {
+function pretty({ Datacenter, Status, Repeated, Revoked, NotApplied, Remaining }: RemoveMemberReply): string {
   const evicted = Repeated ? 'was already evicted' : 'is evicted'
   const left = Repeated ? 'has already left the federation' : 'has left the federation'
   const waits = (NotApplied ?? []).map(({ Datacenter: name, Reason }) => `${name}: ${Reason}`)
@@ -29,7 +29,7 @@ function pretty({ Datacenter, Status, Repeated, Revoked, NotApplied, Remaining }
   ].join('\n\n')
 }
 
-export async function removeMember(
+export async function runDatacenterRemoval(
   context: CommandContext,
   agent: AgentApi,
   verb: 'evict' | 'leave',
@@ -42,9 +42,11 @@ export async function removeMember(
   const removed = await agent.write(
     doing,
     'PUT',
-    { path: `/v1/federation/${verb}`, kind: RemovedMember },
+    { path: `/v1/federation/${verb}`, kind: RemoveMemberReply },
     { Datacenter },
   )
-  context.print(format === 'json' ? encodeGoJson(RemovedMember.toJson(removed), { indent: '    ' }) : pretty(removed))
+  context.print(
+    format === 'json' ? encodeGoJson(RemoveMemberReply.toJson(removed), { indent: '    ' }) : pretty(removed),
+  )
   return 0
 }

@@ -1,10 +1,10 @@
 /**
  * `hanse federation rotate`: shows the plan for a rotation, asks the primary to start it, and prints its progress.
  */
-import { deriveRotationId, HttpClient, ROTATION_STATUS } from '#client'
+import { deriveRotationId, HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
 import { type RotationPlan, type RotationStatus, ZERO_TIME } from '#codec'
 import { AgentApi } from '../agent-api.ts'
-import { CLIENT_FLAGS, clientOptions } from '../api-flags.ts'
+import { HTTP_CLIENT_FLAGS, httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { confirm } from '../confirm.ts'
 import { cliError } from '../errors.ts'
@@ -27,7 +27,7 @@ command writes a new management token to a file, and the primary then revokes th
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     compromised: {
       kind: 'bool',
       help: 'Treat the old keys and credentials as stolen, and supersede any rotation in progress',
@@ -47,7 +47,10 @@ command writes a new management token to a file, and the primary then revokes th
     }
     const clients: HttpClient[] = []
     const connect: Connect = (token) => {
-      const client = new HttpClient({ ...clientOptions(context), ...(token === undefined ? {} : { token }) })
+      const client = new HttpClient({
+        ...httpClientOptionsFromFlags(context),
+        ...(token === undefined ? {} : { token }),
+      })
       clients.push(client)
       return client
     }
@@ -75,7 +78,7 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   const client = connect()
   const agent = new AgentApi(client, signal)
   const query = { target: Target, compromised: Compromised }
-  const { Plan: plan, ...status } = await agent.get('Error planning the rotation', ROTATION_STATUS, query)
+  const { Plan: plan, ...status } = await agent.get('Error planning the rotation', ROTATION_STATUS_RESOURCE, query)
   if (plan === null) throw cliError('ARGUMENTS', { message: `The target must be one of ${command.usage}` })
   if (plan.Action === 'attach' && !flags.bool('dry-run')) {
     print('This rotation is already in progress.')
@@ -87,7 +90,7 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
 
   const secret = plan.ReplacesManagementToken ? file.prepare() : undefined
   const body = { Target, Compromised, RecipientsDigest: plan.RecipientsDigest, ManagementSecretID: secret ?? '' }
-  const started = await agent.write('Error starting the rotation', 'PUT', ROTATION_STATUS, body)
+  const started = await agent.write('Error starting the rotation', 'PUT', ROTATION_STATUS_RESOURCE, body)
   if (secret === undefined) return await printRotationProgress(client, started, context)
   return await followWithNewToken(connect(secret), started, file, context)
 }
@@ -128,7 +131,7 @@ async function resume(context: CommandContext, connect: Connect, file: Managemen
   const client = connect(secret)
   // Ignore errors. If the token is rejected, the primary never created it, so there is nothing to resume. Any other
   // error recurs in the caller's next request and is reported there.
-  const status = await client.get(ROTATION_STATUS, { signal: context.signal }).catch(() => undefined)
+  const status = await client.get(ROTATION_STATUS_RESOURCE, { signal: context.signal }).catch(() => undefined)
   if (status?.Rotation?.ID !== deriveRotationId(secret)) return undefined
   const { FinishedAt } = status.Rotation
   if (FinishedAt === ZERO_TIME) {

@@ -66,7 +66,7 @@ export function formatRotationStep(steps: readonly string[], index: number): str
   return `[${index + 1}/${steps.length}] ${escapeControlCharacters(step)}${description ? `: ${description}` : ''}`
 }
 
-export function formatRotationWait({ Datacenter, Reason }: BlockingDatacenter): string {
+export function formatRotationBlocker({ Datacenter, Reason }: BlockingDatacenter): string {
   return escapeControlCharacters(`      waiting for ${Datacenter}: ${Reason}`)
 }
 

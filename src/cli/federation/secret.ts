@@ -3,12 +3,12 @@
  * the federation guide.
  */
 import { closeSync, fchmodSync, fstatSync, openSync, writeFileSync } from 'node:fs'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { exportFederationSecret, renderFederationSecret } from '#federation'
-import { API_FLAGS, apiClient, readTextFile } from '../api-flags.ts'
+import { API_FLAGS, createApiClient, readTextFile } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readText } from '../input.ts'
+import { readArgumentText } from '../input.ts'
 
 const WARNING = `The federation secret contains the CA private key, the gossip encryption key and, if provided, the replication token.
 Anyone who has the secret can join the federation as a server. Delete the file after you import it.`
@@ -49,7 +49,7 @@ ${WARNING}`,
       }),
       ...(replicationToken === undefined ? {} : { replicationToken }),
     }
-    const client = apiClient({ flags, env })
+    const client = createApiClient({ flags, env })
     try {
       const secret = await exportFederationSecret(client, files)
       const manifest = renderFederationSecret(secret, flags.string('name'), flags.string('namespace'))
@@ -72,7 +72,7 @@ async function replicationTokenOf(context: CommandContext): Promise<string | und
   const flag = 'replication-token-file'
   const file = context.flags.string(flag)
   if (file === undefined) return undefined
-  const text = (await readText(file === '-' ? file : `@${file}`, context)).trim()
+  const text = (await readArgumentText(file === '-' ? file : `@${file}`, context)).trim()
   // Do not include the file's content in the error message: even malformed content may be a secret.
   if (!/^\S+$/.test(text)) throw cliError('FLAG_VALUE', { flag, value: file, wanted: 'a file with one SecretID' })
   return text
@@ -90,6 +90,6 @@ function write(path: string, text: string): void {
       closeSync(file)
     }
   } catch (error) {
-    throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+    throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }

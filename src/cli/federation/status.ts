@@ -2,15 +2,20 @@
  * `hanse federation status`: shows the mesh gateway, gossip, RPC and replication state of each datacenter, certificate
  * expiry, and detected problems.
  */
-import { type CertificateStatus, type DatacenterStatus, FEDERATION_STATUS, type FederationStatus } from '#client'
+import {
+  type CertificateStatus,
+  type DatacenterStatus,
+  FEDERATION_STATUS_RESOURCE,
+  type FederationStatus,
+} from '#client'
 import { encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
-import { changesTable, trafficTable } from './history.ts'
-import { formatProtections } from './protections.ts'
+import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
+import { formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
@@ -149,10 +154,10 @@ As seen by ${status.Node} in ${status.Datacenter}`
     overview(status),
     gateways(status),
     replications(status),
-    trafficTable(status),
+    formatGatewayTrafficTable(status),
     certificates(status),
-    changesTable(status),
-    formatProtections(status.Protections),
+    formatStatusChangesTable(status),
+    formatSecurityFeatures(status.Protections),
     rpcErrors(status),
     problems(problemsOf(status)),
   ]
@@ -169,17 +174,17 @@ export const command: Command = {
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
 to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if there is any problem.`,
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
-    return withAgent(context, async (agent) => {
-      const status = await agent.get(ERROR_PREFIX, FEDERATION_STATUS)
+    return withAgentApi(context, async (agent) => {
+      const status = await agent.get(ERROR_PREFIX, FEDERATION_STATUS_RESOURCE)
       print(
         format === 'json'
-          ? encodeGoJson(FEDERATION_STATUS.kind.toJson(status), { indent: JSON_INDENT })
+          ? encodeGoJson(FEDERATION_STATUS_RESOURCE.kind.toJson(status), { indent: JSON_INDENT })
           : pretty(status),
       )
       return isHealthy(status) ? 0 : 1

@@ -2,14 +2,14 @@
  * `hanse intention check`: checks whether intentions allow one service to connect to another.
  */
 import { IntentionCheckResponse } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import {
-  intentionQuery,
+  intentionQueryParams,
   parseSourceAndDestination,
+  qualifyIntentionArguments,
   requireSourceDatacenterSupport,
-  withQualifiedNames,
 } from './names.ts'
 
 const ERROR_PREFIX = 'Error checking the connection'
@@ -30,10 +30,10 @@ export const command: Command = {
   },
   run(context) {
     parseSourceAndDestination(context.args)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const datacenter = context.flags.string('source-datacenter')
       if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)
-      const query = intentionQuery(await withQualifiedNames(agent, ERROR_PREFIX, context))
+      const query = intentionQueryParams(await qualifyIntentionArguments(agent, ERROR_PREFIX, context))
       const { Allowed } = await agent.get(ERROR_PREFIX, CHECK, query)
       context.print(Allowed ? 'Allowed' : 'Denied')
       return Allowed ? 0 : 1

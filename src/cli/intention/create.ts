@@ -1,15 +1,15 @@
 /**
  * `hanse intention create`: creates intentions from arguments or from files.
  */
-import { INTENTIONS } from '#client'
+import { INTENTIONS_RESOURCE } from '#client'
 import { Intention } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
-import { readEntryFile } from '../entry-text.ts'
+import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
-import { primaryReadQuery } from '../read-modify-write.ts'
+import { primaryDatacenterReadParams } from '../read-modify-write.ts'
 import {
   EXACT_INTENTION_PATH,
   formatIntention,
@@ -48,7 +48,7 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
   const intentions: Intention[] = []
   for (const file of args) {
     const doing = `Error reading intention from "${file}"`
-    const text = await readEntryFile(file, doing, context)
+    const text = await readHclOrJsonFile(file, doing, context)
     try {
       intentions.push(Intention.fromJson(text, '', { unknownKeys: 'refuse' }))
     } catch (error) {
@@ -84,8 +84,8 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
   const { SourceName, SourceDatacenter, DestinationName } = intention
   const known = await agent.get(
     `${doing}: failed to look up the intention to replace`,
-    INTENTIONS,
-    await primaryReadQuery(agent),
+    INTENTIONS_RESOURCE,
+    await primaryDatacenterReadParams(agent),
   )
   const old = known.find(
     (each) =>
@@ -96,7 +96,7 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
   )
   if (!old) return false
   if (old.ID !== '') {
-    await agent.send(doing, 'PUT', `${INTENTIONS.path}/${old.ID}`, { body: bodyOf(intention) })
+    await agent.send(doing, 'PUT', `${INTENTIONS_RESOURCE.path}/${old.ID}`, { body: bodyOf(intention) })
     return true
   }
   const ofDatacenter = SourceDatacenter === '' ? {} : { 'source-datacenter': SourceDatacenter }
@@ -122,14 +122,14 @@ export const command: Command = {
   async run(context) {
     const { flags, print } = context
     const intentions = await intentionsOf(context)
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       for (const given of intentions) {
         const intention = flags.bool('file') ? given : await qualified(agent, given)
         const doing = `Error creating intention "${formatIntention(intention)}"`
         const { SourceDatacenter } = intention
         if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
         const replaced = flags.bool('replace') && (await replace(agent, doing, intention))
-        if (!replaced) await agent.send(doing, 'POST', INTENTIONS.path, { body: bodyOf(intention) })
+        if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
         print(`Created: ${formatIntention(intention)}`)
       }
       return 0

@@ -1,10 +1,10 @@
 /**
  * `hanse intention delete`: deletes an intention.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findIntention, intentionLocation, SOURCE_DATACENTER_FLAG, withQualifiedNames } from './names.ts'
+import { findIntention, intentionPathAndQuery, qualifyIntentionArguments, SOURCE_DATACENTER_FLAG } from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
 
@@ -15,9 +15,9 @@ export const command: Command = {
   args: [1, 2],
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER_FLAG },
   run(context) {
-    return withAgent(context, async (agent) => {
-      const named = await withQualifiedNames(agent, ERROR_PREFIX, context)
-      const { path, query } = intentionLocation(named)
+    return withAgentApi(context, async (agent) => {
+      const named = await qualifyIntentionArguments(agent, ERROR_PREFIX, context)
+      const { path, query } = intentionPathAndQuery(named)
       // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
       // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
       if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, named)

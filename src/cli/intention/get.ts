@@ -2,11 +2,11 @@
  * `hanse intention get`: shows one intention.
  */
 import { type Intention, ZERO_TIME } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { findIntention, formatIntentionAction, SOURCE_DATACENTER_FLAG, withQualifiedNames } from './names.ts'
+import { findIntention, formatIntentionAction, qualifyIntentionArguments, SOURCE_DATACENTER_FLAG } from './names.ts'
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
@@ -43,9 +43,11 @@ export const command: Command = {
   args: [1, 2],
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER_FLAG },
   run(context) {
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       context.print(
-        formatColumns(rowsOf(await findIntention(agent, 'Error', await withQualifiedNames(agent, 'Error', context)))),
+        formatColumns(
+          rowsOf(await findIntention(agent, 'Error', await qualifyIntentionArguments(agent, 'Error', context))),
+        ),
       )
       return 0
     })

@@ -1,8 +1,8 @@
 /**
  * `hanse intention list`: lists all intentions in order of precedence.
  */
-import { INTENTIONS } from '#client'
-import { withAgent } from '../agent-api.ts'
+import { INTENTIONS_RESOURCE } from '#client'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
@@ -14,8 +14,8 @@ export const command: Command = {
   name: 'intention list',
   flags: API_FLAGS,
   run(context) {
-    return withAgent(context, async (agent) => {
-      const intentions = await agent.get(ERROR_PREFIX, INTENTIONS)
+    return withAgentApi(context, async (agent) => {
+      const intentions = await agent.get(ERROR_PREFIX, INTENTIONS_RESOURCE)
       if (intentions.length === 0) {
         context.warn('There are no intentions.')
         return 0

@@ -3,7 +3,7 @@
  */
 import { nonNullList, nonNullMap } from '#client'
 import { Intention } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -26,7 +26,7 @@ export const command: Command = {
     if (flags.bool('source') && flags.bool('destination')) {
       throw cliError('ARGUMENTS', { message: 'Only one of -source or -destination may be specified' })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = 'Error matching the connection'
       const [name = ''] = await resolveServiceArguments(agent, doing, args)
       const matches = await agent.get(doing, MATCHES, { by: flags.bool('source') ? 'source' : 'destination', name })

@@ -1,7 +1,7 @@
 /**
  * Helpers shared by the `hanse intention` commands: argument parsing, lookup and formatting.
  */
-import { INTENTIONS, type Query } from '#client'
+import { INTENTIONS_RESOURCE, type QueryParams } from '#client'
 import { Intention, pointer } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { CommandContext } from '../command.ts'
@@ -38,7 +38,9 @@ export async function requireSourceDatacenterSupport(
   datacenter: string,
 ): Promise<void> {
   const filter = `SourceDatacenter == ${JSON.stringify(datacenter.toLowerCase())}`
-  await agent.get(`${errorPrefix}: failed to verify that the agent supports source datacenters`, INTENTIONS, { filter })
+  await agent.get(`${errorPrefix}: failed to verify that the agent supports source datacenters`, INTENTIONS_RESOURCE, {
+    filter,
+  })
 }
 
 type IntentionArguments = Pick<CommandContext, 'args' | 'flags'>
@@ -47,7 +49,7 @@ type IntentionArguments = Pick<CommandContext, 'args' | 'flags'>
  * Returns the command's arguments with each `<namespace>/<service>` converted to its catalog name, such as `prod_api`.
  * @throws REQUEST_FAILED
  */
-export async function withQualifiedNames(
+export async function qualifyIntentionArguments(
   agent: AgentApi,
   errorPrefix: string,
   { args, flags }: IntentionArguments,
@@ -56,7 +58,7 @@ export async function withQualifiedNames(
 }
 
 /** Returns the query parameters for the source, the destination and the source datacenter. @throws ARGUMENTS */
-export function intentionQuery({ args, flags }: IntentionArguments): Query {
+export function intentionQueryParams({ args, flags }: IntentionArguments): QueryParams {
   const datacenter = (flags.string('source-datacenter') ?? '').toLowerCase()
   return { ...parseSourceAndDestination(args), ...(datacenter !== '' && { 'source-datacenter': datacenter }) }
 }
@@ -65,9 +67,9 @@ export function intentionQuery({ args, flags }: IntentionArguments): Query {
  * Returns the API path and query of the intention identified by an ID, or by a source and destination. @throws
  * ARGUMENTS
  */
-export function intentionLocation({ args, flags }: IntentionArguments): {
+export function intentionPathAndQuery({ args, flags }: IntentionArguments): {
   readonly path: string
-  readonly query: Query
+  readonly query: QueryParams
 } {
   const [id = ''] = args
   if (args.length === 1 && UUID.test(id)) return { path: `/v1/connect/intentions/${id.toLowerCase()}`, query: {} }
@@ -76,7 +78,7 @@ export function intentionLocation({ args, flags }: IntentionArguments): {
       message: `"${id}" is not an intention ID: specify an ID, or a source and a destination`,
     })
   }
-  return { path: EXACT_INTENTION_PATH, query: intentionQuery({ args, flags }) }
+  return { path: EXACT_INTENTION_PATH, query: intentionQueryParams({ args, flags }) }
 }
 
 /**
@@ -88,7 +90,7 @@ export async function findIntention(
   errorPrefix: string,
   named: IntentionArguments,
 ): Promise<Intention> {
-  const { path, query } = intentionLocation(named)
+  const { path, query } = intentionPathAndQuery(named)
   const found = await agent.get(errorPrefix, { path, kind: MaybeIntention }, query)
   if (found === null)
     throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason: 'the response is not an intention', hint: '' })

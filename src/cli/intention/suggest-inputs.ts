@@ -1,7 +1,7 @@
 /**
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { type ApiResource, nonNullList } from '#client'
 import {
   KubernetesRoute,
@@ -17,13 +17,13 @@ import {
 import type { AgentApi } from '../agent-api.ts'
 import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
-import { readTraffic } from '../traffic/source.ts'
+import { fetchTrafficSummary } from '../traffic/source.ts'
 
 /**
  * The input data of `hanse intention suggest`, in the format that `-dump-inputs` prints. With `-context`, the CLI gets
  * this data by running `-dump-inputs` in a server pod, which may run a different Hanse version.
  */
-export const SuggestInputs = struct('SuggestInputs', {
+export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Traffic: TrafficSummary,
   Intentions: nonNullList(ServiceIntentions),
   Routers: nonNullList(ServiceRouter),
@@ -35,7 +35,7 @@ export const SuggestInputs = struct('SuggestInputs', {
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
   Warnings: nonNullList(string),
 })
-export type SuggestInputs = ReturnType<typeof SuggestInputs.of>
+export type IntentionSuggestCommandInputs = ReturnType<typeof IntentionSuggestCommandInputs.of>
 
 const GATEWAY_API = {
   path: '/v1/internal/gateway-api',
@@ -44,7 +44,10 @@ const GATEWAY_API = {
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 
 /** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
-export async function fetchSuggestInputs(agent: AgentApi, window: string): Promise<SuggestInputs> {
+export async function fetchIntentionSuggestInputs(
+  agent: AgentApi,
+  window: string,
+): Promise<IntentionSuggestCommandInputs> {
   const Warnings: string[] = []
   const entries = async <T>(kind: string, schema: ApiResource<T>['kind']) => {
     const resource = { path: `/v1/config/${kind}`, kind: nonNullList(schema) }
@@ -57,10 +60,10 @@ export async function fetchSuggestInputs(agent: AgentApi, window: string): Promi
     return value
   }
   const optional = (error: unknown) => {
-    Warnings.push(messageOf(error))
+    Warnings.push(errorMessageOf(error))
     return []
   }
-  const Traffic = await readTraffic(agent, { window })
+  const Traffic = await fetchTrafficSummary(agent, { window })
   // Fetch the routes of every datacenter that responded, even if it has no current traffic, because the -include files
   // may contain calls from that datacenter.
   const routes = (Traffic.Datacenters ?? [])
@@ -82,7 +85,7 @@ export async function fetchSuggestInputs(agent: AgentApi, window: string): Promi
 }
 
 /** Reads the saved output of `hanse traffic -format=json`, with or without `-watch`. @throws FILE_UNREADABLE */
-export function readSavedTraffic(path: string): readonly TrafficSummary[] {
+export function readSavedTrafficSummaries(path: string): readonly TrafficSummary[] {
   // The file may contain several JSON summaries. Only the start of a summary has "{" in the first column, so split
   // there.
   const texts = readTextFile(path)
@@ -95,7 +98,7 @@ export function readSavedTraffic(path: string): readonly TrafficSummary[] {
       return summary
     })
   } catch (error) {
-    const reason = `it is not the output of "hanse traffic -format=json": ${messageOf(error)}`
+    const reason = `it is not the output of "hanse traffic -format=json": ${errorMessageOf(error)}`
     throw cliError('FILE_UNREADABLE', { path, reason }, error)
   }
 }

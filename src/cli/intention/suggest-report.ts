@@ -2,20 +2,20 @@
  * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
  */
 import type { TrafficSummary } from '#codec'
-import type { IntentionSuggestion, ServiceCall, SuggestedSource } from '#mesh'
+import type { IntentionSuggestion, ServiceCall, SuggestedIntentionSource } from '#mesh'
 import { formatColumns } from '../columns.ts'
 import {
-  describeMissingTraffic,
+  describeTrafficDataGaps,
   displayServiceName,
-  findLateCollectionStarts,
-  formatLateCollectionStart,
-  formatPeriod,
+  findPartialTrafficCoverage,
+  formatPartialTrafficCoverage,
+  formatTimeRange,
 } from '../traffic/text.ts'
 
 /** Two observation periods are merged if the gap between them is at most this long (one proxy reporting interval). */
 const MAX_GAP_MS = 5_000
 
-export interface Period {
+export interface TimeRange {
   readonly StartMs: number
   readonly EndMs: number
 }
@@ -24,12 +24,12 @@ export interface Period {
  * Returns the time ranges that the traffic summaries cover, merged and sorted. A range starts only once every
  * responding datacenter was collecting traffic data.
  */
-export function observedPeriods(summaries: readonly TrafficSummary[]): readonly Period[] {
+export function observedTrafficTimeRanges(summaries: readonly TrafficSummary[]): readonly TimeRange[] {
   const periods = summaries.map(({ StartMs, EndMs, Datacenters }) => {
     const since = (Datacenters ?? []).map(({ SinceMs }) => SinceMs)
     return { StartMs: Math.min(Math.max(StartMs, ...since), EndMs), EndMs }
   })
-  const merged: Period[] = []
+  const merged: TimeRange[] = []
   for (const period of periods.sort((a, b) => a.StartMs - b.StartMs)) {
     const last = merged.at(-1)
     if (last === undefined || period.StartMs > last.EndMs + MAX_GAP_MS) merged.push(period)
@@ -42,7 +42,7 @@ export function observedPeriods(summaries: readonly TrafficSummary[]): readonly 
  * Returns warnings about applying the suggestions and switching to default-deny: calls that work now but may fail, and
  * calls that are denied now but may be allowed.
  */
-export function trafficWarnings(
+export function intentionSuggestionWarnings(
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   { jwtChanges, widened }: IntentionSuggestion,
 ): string[] {
@@ -51,8 +51,8 @@ export function trafficWarnings(
     edges.filter(({ Source }) => Source === '').map(({ Destination }) => displayServiceName(Destination)),
   )
   const [current, ...saved] = summaries
-  const gaps = describeMissingTraffic(current)
-  const savedGaps = saved.flatMap(describeMissingTraffic).filter((gap) => !gaps.includes(gap))
+  const gaps = describeTrafficDataGaps(current)
+  const savedGaps = saved.flatMap(describeTrafficDataGaps).filter((gap) => !gaps.includes(gap))
   const warnings = [
     ...(edges.length === 0 ? ['no calls were observed'] : []),
     ...gaps,
@@ -75,7 +75,7 @@ export function trafficWarnings(
 }
 
 /** Explains why an intention source is suggested, and what the source allows beyond the observed calls. */
-export function describeSuggestionReason({ source, call }: SuggestedSource): string {
+export function describeSuggestionReason({ source, call }: SuggestedIntentionSource): string {
   const [observed, destination] = [call.observed, call.destination].map(displayServiceName)
   const reason = {
     observed: 'observed',
@@ -120,9 +120,9 @@ export function formatSuggestionReport(
   warnings: readonly string[],
 ): string {
   const { entries, denied, unused, allowAll } = suggestion
-  const periods = observedPeriods(summaries).map(({ StartMs, EndMs }) => formatPeriod(StartMs, EndMs))
+  const periods = observedTrafficTimeRanges(summaries).map(({ StartMs, EndMs }) => formatTimeRange(StartMs, EndMs))
   const changes = entries.flatMap((each) => each.changes)
-  const rowOf = (each: SuggestedSource) => [
+  const rowOf = (each: SuggestedIntentionSource) => [
     callerText(each.source.Name, each.source.Datacenter),
     displayServiceName(each.call.destination),
     describeSuggestionReason(each),
@@ -142,7 +142,7 @@ export function formatSuggestionReport(
   return [
     [
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,
-      ...findLateCollectionStarts(summaries).map(formatLateCollectionStart),
+      ...findPartialTrafficCoverage(summaries).map(formatPartialTrafficCoverage),
     ].join('\n'),
     ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
     ...section('Suggested intentions:', [...ends, 'Reason'], observed),

@@ -12,7 +12,7 @@ import { parseGoJson, TrafficSample } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { runCommand } from '../test-run.ts'
-import { SuggestInputs } from './suggest-inputs.ts'
+import { IntentionSuggestCommandInputs } from './suggest-inputs.ts'
 
 const ROOT = '7c4f1a52-0d8e-4b6a-9c33-5e2f8a1b7d90'
 
@@ -54,9 +54,13 @@ test('the suggested intentions allow the observed calls after the switch to defa
 
   // With -context, the CLI parses the -dump-inputs output of a server pod. Check that the output parses, including the
   // config entries' 64-bit hashes.
-  const dumped = SuggestInputs.fromJson(parseGoJson((await succeed('intention suggest -dump-inputs')).stdout), '', {
-    unknownKeys: 'refuse',
-  })
+  const dumped = IntentionSuggestCommandInputs.fromJson(
+    parseGoJson((await succeed('intention suggest -dump-inputs')).stdout),
+    '',
+    {
+      unknownKeys: 'refuse',
+    },
+  )
   assert.deepEqual(dumped.Intentions.map(({ Name }) => Name).sort(), ['*', 'shop_api'])
 
   const rules = 'service "shop_api" { policy = "read" } mesh = "read"'
@@ -67,7 +71,10 @@ test('the suggested intentions allow the observed calls after the switch to defa
   assert.match(limited.stderr, /^WARNING: the token lacks permission to read some callers of shop\/api/m)
   assert.match(limited.stderr, /^WARNING: the token lacks permission to read some services/m)
   assert.doesNotMatch(limited.stdout, /web/)
-  assert.match((await hanse('traffic', { token: '' })).stdout, /^No calls .*\n\nthe token lacks permission to read some services/)
+  assert.match(
+    (await hanse('traffic', { token: '' })).stdout,
+    /^No calls .*\n\nthe token lacks permission to read some services/,
+  )
 
   const folder = mkdtempSync(join(tmpdir(), 'hanse-suggest-'))
   context.after(() => rmSync(folder, { recursive: true }))

@@ -4,18 +4,27 @@
 import { escapeControlCharacters } from '#base'
 import { encodeGoJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { ClusterTools } from '#kubernetes'
-import type { IntentionSuggestion, ServiceCall, SuggestedEntry, SuggestedSource } from '#mesh'
+import type { IntentionSuggestion, ServiceCall, SuggestedIntentionSource, SuggestedIntentionsEntry } from '#mesh'
 import type { Command, CommandContext } from '../command.ts'
 import {
+  kubectlFromContextFlag,
   parseWindowFlag,
   releaseNamespaceFromFlags,
-  selectedCluster,
   TRAFFIC_SOURCE_FLAGS,
-  withLocalAgent,
+  withLocalAgentApi,
 } from '../traffic/source.ts'
-import { findLateCollectionStarts } from '../traffic/text.ts'
-import { fetchSuggestInputs, readSavedTraffic, SuggestInputs } from './suggest-inputs.ts'
-import { describeSuggestionReason, formatSuggestionReport, observedPeriods, trafficWarnings } from './suggest-report.ts'
+import { findPartialTrafficCoverage } from '../traffic/text.ts'
+import {
+  fetchIntentionSuggestInputs,
+  IntentionSuggestCommandInputs,
+  readSavedTrafficSummaries,
+} from './suggest-inputs.ts'
+import {
+  describeSuggestionReason,
+  formatSuggestionReport,
+  intentionSuggestionWarnings,
+  observedTrafficTimeRanges,
+} from './suggest-report.ts'
 
 const JSON_INDENT = '    '
 const STATUS_INCOMPLETE = 2
@@ -25,11 +34,11 @@ interface Output {
   readonly warnings: readonly string[]
 }
 
-const localDatacenter = ({ Traffic }: SuggestInputs): string =>
+const localDatacenter = ({ Traffic }: IntentionSuggestCommandInputs): string =>
   Traffic.Datacenters?.find(({ IsLocal }) => IsLocal)?.Datacenter ?? ''
 
 /** Returns an entry in the input format of `hanse config write`, without the fields that the servers fill in. */
-function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedEntry): unknown {
+function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedIntentionsEntry): unknown {
   const json = ServiceIntentions.toJson(ServiceIntentions.of({ Name, Sources, JWT, Meta }))
   const without = (value: unknown, keys: RegExp) =>
     Object.fromEntries(Object.entries(value ?? {}).filter(([key]) => !keys.test(key)))
@@ -41,13 +50,13 @@ function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedEntry): unk
   }
 }
 
-async function asEntries({ entries }: IntentionSuggestion, inputs: SuggestInputs): Promise<Output> {
-  const { managingDatacenter } = await import('#kubernetes')
+async function asEntries({ entries }: IntentionSuggestion, inputs: IntentionSuggestCommandInputs): Promise<Output> {
+  const { datacenterManagingEntry } = await import('#kubernetes')
   const lines: string[] = []
   const warnings: string[] = []
   for (const each of entries) {
     // Omit entries that a Kubernetes resource manages, because the controller would revert a `hanse config write`.
-    const owner = managingDatacenter(each.before, localDatacenter(inputs))
+    const owner = datacenterManagingEntry(each.before, localDatacenter(inputs))
     if (owner === undefined) lines.push(JSON.stringify(entryJson(each)))
     else
       warnings.push(
@@ -59,19 +68,19 @@ async function asEntries({ entries }: IntentionSuggestion, inputs: SuggestInputs
 
 async function asResources(
   { entries }: IntentionSuggestion,
-  inputs: SuggestInputs,
+  inputs: IntentionSuggestCommandInputs,
   { flags }: CommandContext,
   cluster: ClusterTools | undefined,
 ): Promise<Output> {
-  const { clusterIntentions, resourcesYaml, suggestedResources } = await import('#kubernetes')
-  const { resources, warnings } = suggestedResources(entries, {
+  const { readClusterIntentions, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
+  const { resources, warnings } = suggestIntentionResources(entries, {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
     services: inputs.Services,
     entries: inputs.Intentions,
-    known: cluster && (await clusterIntentions(flags.string('release'), cluster)),
+    known: cluster && (await readClusterIntentions(flags.string('release'), cluster)),
   })
-  return { text: resourcesYaml(resources).trimEnd(), warnings }
+  return { text: renderResourcesAsYaml(resources).trimEnd(), warnings }
 }
 
 const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({
@@ -79,7 +88,7 @@ const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({
   ...{ Destination: destination, DestinationDatacenter: datacenter },
 })
 
-const changeJson = (change: SuggestedSource) => ({
+const changeJson = (change: SuggestedIntentionSource) => ({
   ...{ Source: change.source.Name, SourceDatacenter: change.source.Datacenter, Destination: change.call.destination },
   ...{ IsInferred: change.call.reason !== 'observed', Reason: describeSuggestionReason(change) },
 })
@@ -117,12 +126,12 @@ observed. The command changes nothing.`,
     const { flags, print, warn } = context
     const format = flags.choice('format', ['yaml', 'entries', 'json'])
     const window = parseWindowFlag(flags, '1h')
-    const saved = flags.list('include').flatMap(readSavedTraffic)
-    const cluster = await selectedCluster(context)
+    const saved = flags.list('include').flatMap(readSavedTrafficSummaries)
+    const cluster = await kubectlFromContextFlag(context)
 
-    const suggest = async (inputs: SuggestInputs) => {
+    const suggest = async (inputs: IntentionSuggestCommandInputs) => {
       if (flags.bool('dump-inputs')) {
-        print(encodeGoJson(SuggestInputs.toJson(inputs)))
+        print(encodeGoJson(IntentionSuggestCommandInputs.toJson(inputs)))
         return 0
       }
       const { suggestIntentions } = await import('#mesh')
@@ -134,11 +143,11 @@ observed. The command changes nothing.`,
         routes: inputs.Routes.map(({ Datacenter, Routes }) => ({ datacenter: Datacenter, routes: Routes })),
         observedOnly: flags.bool('observed-only'),
       })
-      const warnings = [...trafficWarnings(summaries, suggestion), ...inputs.Warnings]
+      const warnings = [...intentionSuggestionWarnings(summaries, suggestion), ...inputs.Warnings]
       if (format === 'json') {
         const report = {
-          Periods: observedPeriods(summaries),
-          LateStarts: findLateCollectionStarts(summaries),
+          Periods: observedTrafficTimeRanges(summaries),
+          LateStarts: findPartialTrafficCoverage(summaries),
           Entries: suggestion.entries.map(entryJson),
           Changes: suggestion.entries.flatMap(({ changes }) => changes.map(changeJson)),
           Denied: suggestion.denied.map(callJson),
@@ -156,10 +165,10 @@ observed. The command changes nothing.`,
     }
 
     if (cluster === undefined)
-      return withLocalAgent(context, async (agent) => suggest(await fetchSuggestInputs(agent, window)))
-    const { runInServer } = await import('#kubernetes')
+      return withLocalAgentApi(context, async (agent) => suggest(await fetchIntentionSuggestInputs(agent, window)))
+    const { runHanseInServerPod } = await import('#kubernetes')
     const words = ['intention', 'suggest', '-dump-inputs', `-window=${window}`]
-    const json = await runInServer(words, flags.string('release'), cluster)
-    return suggest(SuggestInputs.fromJson(json, '', { unknownKeys: 'skip' }))
+    const json = await runHanseInServerPod(words, flags.string('release'), cluster)
+    return suggest(IntentionSuggestCommandInputs.fromJson(json, '', { unknownKeys: 'skip' }))
   },
 }

@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
@@ -13,14 +13,14 @@ in Init, pods that should have a sidecar but have none, pods whose service name 
 service names that several namespaces share. Suggests a fix for each problem.`,
   exits: { 1: 'a problem was found' },
   flags: {
-    ...CLUSTER_FLAGS,
+    ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
   },
   async run(context) {
-    const { clusterStatus } = await import('#kubernetes')
-    const tools = await clusterTools(context)
+    const { checkClusterStatus } = await import('#kubernetes')
+    const tools = await createKubectlAndHelm(context)
     const options = { pods: true }
-    const findings = await clusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
+    const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
     return printFindings(findings, context.print)
   },
 }

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors, systemClock, systemRandom } from '#base'
+import { errorMessageOf, LogSink, parseLogLevel, surviveUncaughtErrors, systemClock, systemRandom } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { createLogWriter } from '../log-output.ts'
@@ -32,11 +32,13 @@ With several replicas, one is elected leader and the others stand by. The Helm c
       return value
     }
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
-    const { inClusterApi, readSettings, runController, SERVICE_ACCOUNT_FOLDER } = await import('#kubernetes')
-    const settings = readSettings(required('config-file'))
+    const { createInClusterClient, readControllerSettings, runController, SERVICE_ACCOUNT_FOLDER } = await import(
+      '#kubernetes'
+    )
+    const settings = readControllerSettings(required('config-file'))
     const log = new LogSink({ level, json: settings.logJson, write: createLogWriter(stdout) }).logger('controller')
-    surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: true })
-    const api = inClusterApi()
+    surviveUncaughtErrors((what, thrown) => log.error(what, { error: errorMessageOf(thrown) }), { holdsData: true })
+    const api = createInClusterClient()
     const options = {
       settings,
       identity: required('identity'),

@@ -2,7 +2,7 @@
  * `hanse k8s dns`: configures cluster DNS so that all pods can resolve mesh service names.
  */
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s dns',
@@ -11,10 +11,10 @@ api.virtual.dc2.consul to the datacenter's Hanse servers. With Multi-Cluster Ser
 forwarded too. CoreDNS may take a minute to load the change, and serves stale answers only if no Hanse server responds. The
 command fails if another server block in the Corefile already handles the domain, or if NodeLocal DNSCache needs a rule that
 cannot be added safely. To revert the change, run \`hanse k8s uninstall\`.`,
-  flags: CLUSTER_FLAGS,
+  flags: KUBERNETES_CLUSTER_FLAGS,
   async run(context) {
     const { configureClusterDns: forwardNames } = await import('#kubernetes')
-    const tools = await clusterTools(context)
+    const tools = await createKubectlAndHelm(context)
     const { domain, furtherDomains, address, notes } = await forwardNames(context.flags.string('release'), tools)
     for (const each of [domain, ...furtherDomains])
       context.print(`Cluster DNS of ${tools.name} now forwards to ${address} for the domain "${each}"`)

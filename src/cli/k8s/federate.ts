@@ -4,16 +4,16 @@
 import { systemClock, systemRandom } from '#base'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { BUNDLED_CHART_PATH, CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
+import { BUNDLED_CHART_PATH, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
 
-const { namespace, release } = CLUSTER_FLAGS
+const { namespace, release } = KUBERNETES_CLUSTER_FLAGS
 
 async function sideOf(context: CommandContext, side: 'primary' | 'secondary', datacenter: string) {
   const { flags } = context
   const name = flags.string(`${side}-context`)
   if (name === undefined) throw cliError('ARGUMENTS', { message: `Missing required '-${side}-context' flag` })
   return {
-    tools: await clusterTools(context, name),
+    tools: await createKubectlAndHelm(context, name),
     datacenter: flags.string(`${side}-datacenter`) ?? datacenter,
     valuesFiles: flags.list(`${side}-values`),
     set: flags.list('set'),
@@ -59,7 +59,7 @@ secondary adopts the primary's CA and gossip key.`,
   },
   async run(context) {
     const { flags, print, signal } = context
-    const { federate } = await import('#kubernetes')
+    const { federateClusters } = await import('#kubernetes')
     const options = {
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
@@ -69,7 +69,7 @@ secondary adopts the primary's CA and gossip key.`,
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
     }
-    await federate(options, { clock: systemClock, random: systemRandom, signal, print })
+    await federateClusters(options, { clock: systemClock, random: systemRandom, signal, print })
     return 0
   },
 }

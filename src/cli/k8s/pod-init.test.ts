@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
-import { ACL_TOKEN_SELF } from '#client'
+import { ACL_TOKEN_SELF_RESOURCE } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import {
   ACCOUNT_RULE,
@@ -22,7 +22,7 @@ import {
   tokenReviewer,
 } from '../../../test/support/pod-logins.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { run } from '../program.ts'
+import { runCommandLine } from '../program.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 
@@ -76,7 +76,7 @@ test("each service of a pod logs in with its own service account's token, and po
     ...[`-http-addr=${server.agent.ports.http[0]}`, '-grpc-addr=127.0.0.1:8502'],
     ...[`-bearer-token-file=${file('token')}`, `-service-token-file=shop-back=${file('service-1')}`],
   ]
-  const ended = run(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
+  const ended = runCommandLine(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
   const [said] = await once(stderr, 'data')
   assert.match(
     String(said),
@@ -91,7 +91,7 @@ test("each service of a pod logs in with its own service account's token, and po
     // Kubernetes starts the second Envoy once the first reports ready on its own port.
     assert.match(text, new RegExp(`"port_value": ${20_600 + index}\\b`))
     const [, token = ''] = /"x-consul-token",\s*"value": "([^"]+)"/.exec(text) ?? []
-    const { ServiceIdentities } = await server.client.get(ACL_TOKEN_SELF, { token })
+    const { ServiceIdentities } = await server.client.get(ACL_TOKEN_SELF_RESOURCE, { token })
     assert.deepEqual(
       ServiceIdentities?.map((identity) => identity?.ServiceName),
       [service],
@@ -122,7 +122,7 @@ async function transparentPod(context: TestContext) {
     const words = ['k8s', 'pod-init', '-pod=default/shop-1', '-node=n1', `-folder=${folder}`, '-proxy-uid=5995']
     const [stdout, stderr] = [new PassThrough().resume(), new PassThrough().resume()]
     const streams = { stdin: Readable.from([]), stdout, stderr, signal: AbortSignal.timeout(20_000) }
-    return run([...words, ...more, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], {
+    return runCommandLine([...words, ...more, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], {
       env: { PATH: folder },
       ...streams,
     })
@@ -183,7 +183,7 @@ async function waitingPod(context: TestContext, pod: TestPod, rule: object, flag
     ...[`-http-addr=${agent.ports.http[0]}`, '-grpc-addr=127.0.0.1:8502', `-method=${POD_METHOD}`],
     ...[`-bearer-token-file=${join(folder, 'token')}`, '-inotify-instances=1024', ...flags],
   ]
-  const ended = run(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
+  const ended = runCommandLine(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
   return {
     put,
     says: (pattern: RegExp) => eventually(`pod-init logs ${pattern}`, async () => assert.match(log, pattern)),

@@ -10,26 +10,26 @@ import { isIP, isIPv6 } from 'node:net'
 import { join, resolve } from 'node:path'
 import {
   Backoff,
+  errorMessageOf,
   formatHostPort,
   HanseError,
   type HostPort,
-  messageOf,
   splitQualifiedName,
   systemClock,
   systemRandom,
 } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
-import type { ProxyLogin } from '#xds'
+import type { ProxyLoginSettings } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
 import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
-import { PodLogins } from './pod-logins.ts'
-import { type RegisteredProxy, waitForProxies } from './pod-proxies.ts'
+import { PodAclTokenCache } from './pod-logins.ts'
+import { type RegisteredProxy, waitForProxyRegistrations } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
-import { buildTokenWatchSecret } from './token-watch.ts'
+import { buildTokenFileSdsSecret } from './token-watch.ts'
 
 /**
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
@@ -172,10 +172,15 @@ const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
  *
  * @returns the ACL token of the pod's own ServiceAccount, and the ID of the first Envoy's proxy
  */
-async function writeBootstraps(context: CommandContext, http: HttpClientOptions, logins: PodLogins, node: string) {
+async function writeBootstraps(
+  context: CommandContext,
+  http: HttpClientOptions,
+  logins: PodAclTokenCache,
+  node: string,
+) {
   const { flags } = context
   const token = await logins.own()
-  const { proxies, additional } = await waitForProxies(withToken(http, token), node, context)
+  const { proxies, additional } = await waitForProxyRegistrations(withToken(http, token), node, context)
   // Check that the token is authorized for each additional service of the pod. Without this check, Envoy would start
   // but would not serve the unauthorized services.
   for (const proxy of additional) await logins.tokenForService(proxy.Proxy.DestinationServiceName)
@@ -195,8 +200,8 @@ async function writeBootstraps(context: CommandContext, http: HttpClientOptions,
  * Writes the Envoy secret file that makes Envoy watch its ServiceAccount token, and returns `login` with the file's
  * path. Returns `login` unchanged if Envoy cannot watch the token.
  */
-async function withSecretFile(context: CommandContext, login: ProxyLogin | undefined, index: number) {
-  const secret = login && (await buildTokenWatchSecret(context, login))
+async function withSecretFile(context: CommandContext, login: ProxyLoginSettings | undefined, index: number) {
+  const secret = login && (await buildTokenFileSdsSecret(context, login))
   if (login === undefined || secret === undefined) return login
   const secretFile = resolve(required(context, 'folder'), `envoy-login-${index}.json`)
   write(secretFile, secret)
@@ -209,7 +214,7 @@ interface PodEnvoy {
   readonly node: string
   /** The proxy's position in the pod, which is added to the admin and readiness port numbers. */
   readonly index: number
-  readonly login: ProxyLogin | undefined
+  readonly login: ProxyLoginSettings | undefined
 }
 
 /** Returns the Envoy bootstrap JSON for one proxy. */
@@ -220,15 +225,17 @@ async function fetchBootstrap(
 ): Promise<string> {
   const { flags, signal } = context
   // Imported on demand, so that `hanse -help` does not load the xDS code.
-  const { adminSocket, envoyBootstrap, prometheusSettings } = await import('../connect/envoy-run.ts')
-  const socket = flags.bool('gateway') ? adminSocket(flags) : undefined
-  const { service, ...prometheus } = prometheusSettings(flags)
+  const { parseAdminSocketFlag, generateEnvoyBootstrapJson, parsePrometheusFlags } = await import(
+    '../connect/envoy-run.ts'
+  )
+  const socket = flags.bool('gateway') ? parseAdminSocketFlag(flags) : undefined
+  const { service, ...prometheus } = parsePrometheusFlags(flags)
   // Use the pod IP as a fallback for scraping the application's metrics, in case it does not listen on loopback.
   const hasFallback = service?.at.host === '127.0.0.1' && isIP(proxy.Address) !== 0
   const client = new HttpClient(http)
   try {
     const agent = new AgentApi(client, signal)
-    return await envoyBootstrap(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
+    return await generateEnvoyBootstrapJson(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
       admin: socket ?? { host: '127.0.0.1', port: FIRST_ADMIN_PORT + index },
       // Listen in the IP family of the proxy's registered address. That address is the pod's primary IP, which the
@@ -296,7 +303,7 @@ async function retryUntilSuccess<T>({ signal, warn }: CommandContext, work: () =
     } catch (error) {
       signal.throwIfAborted()
       const hint = error instanceof HanseError && error.hint ? `: ${error.hint}` : ''
-      const reason = messageOf(error) + hint
+      const reason = errorMessageOf(error) + hint
       if (reason !== last) warn(`waiting: ${reason}`)
       last = reason
       await backoff.pause(signal)
@@ -304,7 +311,7 @@ async function retryUntilSuccess<T>({ signal, warn }: CommandContext, work: () =
   }
 }
 
-function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: string): PodLogins {
+function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: string): PodAclTokenCache {
   const uid = flags.string('pod-uid')
   const fileByService = flags.list('service-token-file').map((text) => {
     const [service = '', ...file] = text.split('=')
@@ -312,7 +319,7 @@ function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: str
       throw cliError('FLAG_VALUE', { flag: 'service-token-file', value: text, wanted: 'service=file' })
     return [service, file.join('=')] as const
   })
-  return new PodLogins({
+  return new PodAclTokenCache({
     method: flags.string('method') ?? '',
     meta: { pod, ...(uid === undefined ? {} : { uid }) },
     isNamespaced: flags.bool('namespaced'),

@@ -7,9 +7,16 @@
  * the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { type Clock, messageOf } from '#base'
-import { ACL_TOKEN_SELF, type ApiResource, HttpClient, type HttpClientOptions, LOGIN, nonNullList } from '#client'
-import { bool, NAMESPACED_LOGIN_META, struct } from '#codec'
+import { type Clock, errorMessageOf } from '#base'
+import {
+  ACL_LOGIN_RESOURCE,
+  ACL_TOKEN_SELF_RESOURCE,
+  type ApiResource,
+  HttpClient,
+  type HttpClientOptions,
+  nonNullList,
+} from '#client'
+import { bool, NAMESPACED_LOGIN_META_KEY, struct } from '#codec'
 import { cliError } from '../errors.ts'
 
 const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
@@ -43,7 +50,7 @@ export interface PodLoginOptions {
 }
 
 /** Logs in with each ServiceAccount token file, and caches the resulting ACL token while it is valid. */
-export class PodLogins {
+export class PodAclTokenCache {
   readonly #options: PodLoginOptions
   /** Cached ACL tokens, keyed by the path of the ServiceAccount token file. */
   readonly #tokens = new Map<string, { readonly secret: string; readonly sinceMs: number }>()
@@ -68,7 +75,7 @@ export class PodLogins {
 
   get #meta(): Readonly<Record<string, string>> {
     const { meta, isNamespaced } = this.#options
-    return isNamespaced ? { ...meta, [NAMESPACED_LOGIN_META]: 'true' } : meta
+    return isNamespaced ? { ...meta, [NAMESPACED_LOGIN_META_KEY]: 'true' } : meta
   }
 
   /** Returns the ServiceAccount token file that the pod logs in with for a service. */
@@ -104,10 +111,10 @@ export class PodLogins {
     if (known !== undefined && !(await this.#isTokenUnknown(known))) return known
     const body = { AuthMethod: method, BearerToken: readFileSync(file, 'utf8').trim(), Meta: this.#meta }
     const { SecretID } = await this.#withClient(async (client) =>
-      client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
+      client.decode(ACL_LOGIN_RESOURCE, await client.expect('POST', ACL_LOGIN_RESOURCE.path, { body })),
     ).catch((error: unknown) => {
       // A bare "Permission denied" means that no binding rule matched. All other login errors include a reason.
-      if (!messageOf(error).endsWith('403 (Permission denied)')) throw error
+      if (!errorMessageOf(error).endsWith('403 (Permission denied)')) throw error
       throw cliError('POD_LOGIN_DENIED', { method, isNamespaced })
     })
     this.#tokens.set(file, { secret: SecretID, sinceMs: clock.nowMs() })
@@ -116,7 +123,9 @@ export class PodLogins {
 
   /** Whether an ACL token no longer exists, because the token was deleted or the servers' data was replaced. */
   async #isTokenUnknown(token: string): Promise<boolean> {
-    const { status, body } = await this.#withClient((client) => client.request('GET', ACL_TOKEN_SELF.path, { token }))
+    const { status, body } = await this.#withClient((client) =>
+      client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token }),
+    )
     return status === 403 && body.toString('utf8').includes('ACL not found')
   }
 

@@ -8,7 +8,7 @@ import {
   HttpClient,
   type HttpClientOptions,
   nonNullList,
-  watchValues,
+  watchApiResource,
 } from '#client'
 import { any, int, map, string, struct } from '#codec'
 import type { CommandContext } from '../command.ts'
@@ -37,13 +37,13 @@ export interface PodProxies {
 }
 
 /** Waits until the controller has registered all of the pod's proxies. @throws the client's errors */
-export async function waitForProxies(
+export async function waitForProxyRegistrations(
   http: HttpClientOptions,
   node: string,
   { flags, signal, warn }: CommandContext,
 ): Promise<PodProxies> {
   // Imported on demand, so that `hanse -help` does not load the mesh code.
-  const { ADDITIONAL_PROXIES_CONFIG, POD_UID_META } = await import('#mesh')
+  const { ADDITIONAL_PROXIES_CONFIG_KEY, POD_UID_META_KEY } = await import('#mesh')
   const [namespace = '', name = ''] = (flags.string('pod') ?? '').split('/')
   const uid = flags.string('pod-uid')
   // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
@@ -51,7 +51,7 @@ export async function waitForProxies(
     `Kind == "${flags.bool('gateway') ? 'api-gateway' : 'connect-proxy'}"`,
     `Meta["pod-name"] == "${name}"`,
     `Meta["k8s-namespace"] == "${namespace}"`,
-    ...(uid === undefined ? [] : [`Meta["${POD_UID_META}"] == "${uid}"`]),
+    ...(uid === undefined ? [] : [`Meta["${POD_UID_META_KEY}"] == "${uid}"`]),
   ]
   const filter = flags.bool('gateway') && !flags.bool('namespaced') ? `ID == "${name}"` : own.join(' and ')
   const explanation = systemClock.after(EXPLAIN_AFTER_MS, () =>
@@ -61,9 +61,9 @@ export async function waitForProxies(
   )
   const client = new HttpClient(http)
   try {
-    const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
+    const answers = watchApiResource(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
     for await (const { Services } of answers) {
-      const found = select(Services, flags.number('services') ?? 1, ADDITIONAL_PROXIES_CONFIG)
+      const found = select(Services, flags.number('services') ?? 1, ADDITIONAL_PROXIES_CONFIG_KEY)
       if (found !== undefined) return found
     }
   } finally {

@@ -7,7 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { type HostPort, sleep, systemClock } from '#base'
-import { OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
+import { DEFAULT_PROXY_OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 /**
@@ -26,7 +26,7 @@ export async function isRedirectedToProxy(called: HostPort, signal: AbortSignal)
   // Prefer an IPv4 address, because IPv4 is always redirected, whereas IPv6 is redirected only if the pod opts in.
   const addresses = await lookup(called.host, { all: true, order: 'ipv4first', hints: ADDRCONFIG })
   const { address: host = called.host, family } = addresses[0] ?? {}
-  const outbound = { host: family === 6 ? '::1' : '127.0.0.1', port: OUTBOUND_PORT }
+  const outbound = { host: family === 6 ? '::1' : '127.0.0.1', port: DEFAULT_PROXY_OUTBOUND_PORT }
   const arrived: Socket[] = []
   const listener = createServer((socket) => arrived.push(socket.on('error', () => socket.destroy())))
   try {

@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { BUNDLED_CHART_PATH, CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
+import { BUNDLED_CHART_PATH, createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s preflight',
@@ -11,20 +11,20 @@ export const command: Command = {
 a secondary, also checks the federation secret and the Kubernetes API URL. Warns if an upgrade would disable ACLs, TLS, gossip
 encryption or sidecar injection. Makes no changes. Exits with status 1 if it finds a problem.`,
   flags: {
-    ...CLUSTER_FLAGS,
+    ...KUBERNETES_CLUSTER_FLAGS,
     f: { kind: 'list', value: 'file', help: 'Helm values file; repeatable' },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },
   },
   async run(context) {
     const { flags, print } = context
-    const { preflight } = await import('#kubernetes')
+    const { runPreflightChecks } = await import('#kubernetes')
     const options = {
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
       valuesFiles: flags.list('f'),
     }
-    const dependencies = { tools: await clusterTools(context), clock: systemClock }
-    return printFindings(await preflight(options, dependencies, flags.bool('offline')), print)
+    const dependencies = { tools: await createKubectlAndHelm(context), clock: systemClock }
+    return printFindings(await runPreflightChecks(options, dependencies, flags.bool('offline')), print)
   },
 }

@@ -2,7 +2,7 @@
  * `hanse k8s redirector`: a node agent that redirects pod traffic to sidecars, for clusters in which pods lack the
  * privileges to install their own redirection rules.
  */
-import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors } from '#base'
+import { errorMessageOf, LogSink, parseLogLevel, surviveUncaughtErrors } from '#base'
 import { type Command, parseFlags } from '../command.ts'
 import { command as redirectTraffic } from '../connect/redirect-traffic.ts'
 import { cliError } from '../errors.ts'
@@ -29,15 +29,15 @@ export const command: Command = {
       throw cliError('ARGUMENTS', { message: 'Cannot run the redirector: -node, -address and -port are required' })
     }
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
-    const { inClusterApi, podNetwork, runRedirector } = await import('#kubernetes')
+    const { createInClusterClient, openPodNetworkNamespace, runRedirector } = await import('#kubernetes')
     const log = new LogSink({ level, json: false, write: createLogWriter(stdout) }).logger('redirector')
-    surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: false })
+    surviveUncaughtErrors((what, thrown) => log.error(what, { error: errorMessageOf(thrown) }), { holdsData: false })
     const redirect = (namespace: string, words: readonly string[]) => {
       const parsed = parseFlags([`-netns=${namespace}`, ...words], redirectTraffic.flags, redirectTraffic)
       return redirectTraffic.run({ ...context, ...parsed, print: () => {} })
     }
-    const api = inClusterApi()
-    await runRedirector({ host, port }, { api, node, networkOf: podNetwork, redirect, log }, signal)
+    const api = createInClusterClient()
+    await runRedirector({ host, port }, { api, node, networkOf: openPodNetworkNamespace, redirect, log }, signal)
     api.close()
     return 0
   },

@@ -3,20 +3,20 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s status',
   help: `Shows the pods of a datacenter and any problems: resources that the controller failed to reconcile, config entries that are not
 synced to the primary, and federation problems reported by the servers, each with a suggested fix. Exits with status 1 if there is a problem.`,
   flags: {
-    ...CLUSTER_FLAGS,
+    ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
   },
   async run(context) {
-    const { clusterStatus } = await import('#kubernetes')
-    const tools = await clusterTools(context)
-    const findings = await clusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
+    const { checkClusterStatus } = await import('#kubernetes')
+    const tools = await createKubectlAndHelm(context)
+    const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
     return printFindings(findings, context.print)
   },
 }

@@ -3,7 +3,7 @@
  * reading the file from a Lua filter (xds/bootstrap/login.ts).
  */
 import { readFileSync } from 'node:fs'
-import type { ProxyLogin } from '#xds'
+import type { ProxyLoginSettings } from '#xds'
 import type { CommandContext } from '../command.ts'
 
 const INOTIFY_LIMIT_FILE = '/proc/sys/fs/inotify/max_user_instances'
@@ -18,15 +18,15 @@ const MIN_INOTIFY_INSTANCES = 1_024
  * Returns the JSON of the Envoy secret that makes Envoy watch the ServiceAccount token file. Returns undefined if Envoy
  * must read the token with Lua instead.
  */
-export async function buildTokenWatchSecret(
+export async function buildTokenFileSdsSecret(
   { flags, warn }: Pick<CommandContext, 'flags' | 'warn'>,
-  login: ProxyLogin,
+  login: ProxyLoginSettings,
 ): Promise<string | undefined> {
   // Imported on demand, so that `hanse -help` does not load the xDS code.
-  const { isInjectableToken, loginSecret } = await import('#xds')
-  if (!isInjectableToken(readFileSync(login.bearerTokenFile, 'utf8'))) return undefined
+  const { isValidForCredentialInjector, bearerTokenSdsResponse } = await import('#xds')
+  if (!isValidForCredentialInjector(readFileSync(login.bearerTokenFile, 'utf8'))) return undefined
   if ((flags.number('inotify-instances') ?? inotifyLimit()) >= MIN_INOTIFY_INSTANCES)
-    return JSON.stringify(loginSecret(login))
+    return JSON.stringify(bearerTokenSdsResponse(login))
   warn(
     `Envoy will exit with code 139 when it is stopped, because the node's inotify limit forces it to read its token with a Lua filter. To prevent this crash, set fs.inotify.max_user_instances to at least ${MIN_INOTIFY_INSTANCES} on the node.`,
   )

@@ -2,8 +2,8 @@
  * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and explains the result.
  */
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
-import { diagnosisExitStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
+import { diagnosisExitStatus, formatCallDiagnosis } from '../troubleshoot/call.ts'
 
 export const command: Command = {
   name: 'k8s troubleshoot',
@@ -15,7 +15,7 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
   flags: {
-    ...CLUSTER_FLAGS,
+    ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
     datacenter: {
       kind: 'string',
@@ -28,8 +28,8 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
     const [pod = '', service = ''] = args
     const { troubleshootPodCall: followPodCall } = await import('#kubernetes')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
-    const found = await followPodCall(call, await clusterTools(context))
-    print(prettyDiagnosis(found))
+    const found = await followPodCall(call, await createKubectlAndHelm(context))
+    print(formatCallDiagnosis(found))
     return diagnosisExitStatus(found)
   },
 }

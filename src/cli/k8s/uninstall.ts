@@ -3,23 +3,26 @@
  */
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
-import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s uninstall',
   help: `Lists the injected pods and the secondary datacenters that depend on the Helm release. If there are any and the command runs
 in a terminal, asks for confirmation first. Then uninstalls the release and lists the resources that remain.`,
   flags: {
-    ...CLUSTER_FLAGS,
+    ...KUBERNETES_CLUSTER_FLAGS,
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation in a terminal' },
     'delete-data': { kind: 'bool', help: 'Also permanently delete the Helm release’s volumes and Secrets' },
   },
   async run(context) {
     const { flags, print } = context
-    const { uninstall } = await import('#kubernetes')
+    const { uninstallRelease } = await import('#kubernetes')
     const options = { release: flags.string('release') ?? 'consul', deleteData: flags.bool('delete-data'), print }
     if (
-      await uninstall({ ...options, confirm: () => confirm(context, 'Uninstall anyway?') }, await clusterTools(context))
+      await uninstallRelease(
+        { ...options, confirm: () => confirm(context, 'Uninstall anyway?') },
+        await createKubectlAndHelm(context),
+      )
     )
       return 0
     context.warn('Nothing was uninstalled')

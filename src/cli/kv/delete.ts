@@ -1,11 +1,11 @@
 /**
  * `hanse kv delete`: deletes a key, optionally with check-and-set, or all keys with a prefix.
  */
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { kvPath, normalizeKvKey, wasApplied } from './entries.ts'
+import { conditionalWriteSucceeded, kvPath, normalizeKvKey } from './entries.ts'
 
 export const command: Command = {
   name: 'kv delete',
@@ -32,9 +32,9 @@ export const command: Command = {
     if (flags.bool('cas') && cas === undefined) {
       throw cliError('ARGUMENTS', { message: `Cannot delete "${key}": -cas requires -modify-index=<index>` })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = recurse ? `Error! Did not delete prefix ${key}` : `Error deleting key ${key}`
-      const met = wasApplied(await agent.send(doing, 'DELETE', kvPath(key), { query: { recurse, cas } }))
+      const met = conditionalWriteSucceeded(await agent.send(doing, 'DELETE', kvPath(key), { query: { recurse, cas } }))
       if (met) print(recurse ? `Success! Deleted keys with prefix: ${key}` : `Success! Deleted key: ${key}`)
       else warn(`Error! Did not delete key ${key}: CAS failed`)
       return met ? 0 : 1

@@ -1,7 +1,7 @@
 /**
  * Helpers shared by the `hanse kv` commands: key paths, reading entries, and the result of a conditional write.
  */
-import { type ApiResource, type ClientResponse, encodePathSegment, nonNullList, type Query } from '#client'
+import { type ApiResource, type ClientResponse, encodePathSegment, nonNullList, type QueryParams } from '#client'
 import { DirEntry } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 
@@ -26,11 +26,11 @@ export const kvEntriesResource = (key: string): ApiResource<readonly DirEntry[]>
 })
 
 /** Reads a key's entry or all entries with a prefix. Returns an empty list if none exist. @throws REQUEST_FAILED */
-export async function findEntries(agent: AgentApi, key: string, query: Query): Promise<readonly DirEntry[]> {
+export async function fetchKvEntries(agent: AgentApi, key: string, query: QueryParams): Promise<readonly DirEntry[]> {
   return (await agent.find(KV_ERROR_PREFIX, kvEntriesResource(key), query)) ?? []
 }
 
 /** Whether a conditional write succeeded. The response body is `true` or `false`. */
-export function wasApplied(answer: ClientResponse): boolean {
+export function conditionalWriteSucceeded(answer: ClientResponse): boolean {
   return answer.body.toString('utf8').trim() === 'true'
 }

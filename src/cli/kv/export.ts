@@ -2,10 +2,10 @@
  * `hanse kv export`: prints entries in the JSON format that `hanse kv import` reads.
  */
 import { encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findEntries, normalizeKvKey } from './entries.ts'
+import { fetchKvEntries, normalizeKvKey } from './entries.ts'
 
 export const command: Command = {
   name: 'kv export',
@@ -14,8 +14,8 @@ export const command: Command = {
   args: [0, 1],
   flags: API_FLAGS,
   run(context) {
-    return withAgent(context, async (agent) => {
-      const entries = await findEntries(agent, normalizeKvKey(context.args[0] ?? ''), { recurse: true })
+    return withAgentApi(context, async (agent) => {
+      const entries = await fetchKvEntries(agent, normalizeKvKey(context.args[0] ?? ''), { recurse: true })
       const exported = entries.map(({ Key, Flags, Value }) => ({
         key: Key,
         flags: Flags,

@@ -1,20 +1,20 @@
 /**
  * `hanse kv get`: prints a raw value, all entries with a prefix, or only their keys.
  */
-import { nonNullList, type Query } from '#client'
+import { nonNullList, type QueryParams } from '#client'
 import { type DirEntry, string } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { findEntries, KV_ERROR_PREFIX, kvPath, normalizeKvKey } from './entries.ts'
+import { fetchKvEntries, KV_ERROR_PREFIX, kvPath, normalizeKvKey } from './entries.ts'
 
 const DETAIL_GUTTER = 6
 const Keys = nonNullList(string)
 const NO_BYTES = Buffer.alloc(0)
 const NEWLINE = Buffer.of(10)
 
-async function printKeys(agent: AgentApi, key: string, query: Query, context: CommandContext): Promise<number> {
+async function printKeys(agent: AgentApi, key: string, query: QueryParams, context: CommandContext): Promise<number> {
   const keys = await agent.find(KV_ERROR_PREFIX, { path: kvPath(key), kind: Keys }, query)
   for (const each of keys ?? []) context.print(each)
   return 0
@@ -45,8 +45,8 @@ function lineOf(entry: DirEntry, context: CommandContext, prefix: string): Buffe
   return Buffer.concat([Buffer.from(prefix), value, NEWLINE])
 }
 
-async function printTree(agent: AgentApi, key: string, query: Query, context: CommandContext): Promise<number> {
-  const entries = await findEntries(agent, key, query)
+async function printTree(agent: AgentApi, key: string, query: QueryParams, context: CommandContext): Promise<number> {
+  const entries = await fetchKvEntries(agent, key, query)
   for (const [index, entry] of entries.entries()) {
     if (index > 0 && context.flags.bool('detailed')) context.print('')
     context.stdout.write(lineOf(entry, context, `${entry.Key}:`))
@@ -54,12 +54,12 @@ async function printTree(agent: AgentApi, key: string, query: Query, context: Co
   return 0
 }
 
-async function printOne(agent: AgentApi, key: string, query: Query, context: CommandContext): Promise<number> {
+async function printOne(agent: AgentApi, key: string, query: QueryParams, context: CommandContext): Promise<number> {
   if (key === '') {
     context.warn('Error! Missing KEY argument')
     return 1
   }
-  const [entry] = await findEntries(agent, key, query)
+  const [entry] = await fetchKvEntries(agent, key, query)
   if (entry === undefined) {
     context.warn(`Error! No key exists at: ${key}`)
     return 1
@@ -90,7 +90,7 @@ export const command: Command = {
     const { flags, args } = context
     const key = normalizeKvKey(args[0] ?? '')
     const consistent = flags.bool('consistent')
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       if (flags.bool('keys')) {
         const query = { keys: true, separator: flags.string('separator') ?? '/', consistent }
         return printKeys(agent, key, query, context)

@@ -2,13 +2,13 @@
  * `hanse kv import`: writes the entries of an export into the key/value store.
  */
 
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { bytes, list, parseGoJson, string, struct, uint64 } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readText } from '../input.ts'
+import { readArgumentText } from '../input.ts'
 import { kvPath, normalizeKvKey } from './entries.ts'
 
 const Exported = struct('entry', { key: string, flags: uint64, value: bytes })
@@ -20,7 +20,7 @@ function parse(text: string): readonly ReturnType<typeof Exported.of>[] {
     return Entries.fromJson(parseGoJson(text, Number.POSITIVE_INFINITY), '', { unknownKeys: 'skip' }) ?? []
   } catch (error) {
     const hint = 'expected a list in the format of `hanse kv export`: [{"key": …, "flags": 0, "value": base64}]'
-    throw cliError('REQUEST_FAILED', { doing: 'Cannot unmarshal data', reason: messageOf(error), hint }, error)
+    throw cliError('REQUEST_FAILED', { doing: 'Cannot unmarshal data', reason: errorMessageOf(error), hint }, error)
   }
 }
 
@@ -40,9 +40,9 @@ export const command: Command = {
   },
   async run(context) {
     const { flags, args, print } = context
-    const entries = parse(await readText(args[0] ?? '', context))
+    const entries = parse(await readArgumentText(args[0] ?? '', context))
     const prefix = normalizeKvKey(flags.string('prefix') ?? '')
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       for (const { key: exported, flags: bits, value } of entries) {
         const key = below(prefix, exported)
         await agent.send(`Error! Failed writing data for key ${key}`, 'PUT', kvPath(key), {

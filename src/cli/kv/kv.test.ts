@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, test } from 'node:test'
-import { type CannedResponses, type RunOptions, runCommand } from '../test-run.ts'
+import { type CannedResponses, type CliRunOptions, runCommand } from '../test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-kv-'))
 after(() => rmSync(folder, { recursive: true }))
 
-const kv = (line: string, answers: CannedResponses, options: RunOptions = {}) =>
+const kv = (line: string, answers: CannedResponses, options: CliRunOptions = {}) =>
   runCommand(['kv', ...line.split(' ')], { answers, ...options })
 const entry = (Key: string, text: string, more: object = {}) => ({
   LockIndex: 0,

@@ -1,13 +1,13 @@
 /**
  * `hanse kv put`: writes an entry, optionally with check-and-set (-cas) or a lock operation (-acquire, -release).
  */
-import type { Query } from '#client'
-import { withAgent } from '../agent-api.ts'
+import type { QueryParams } from '#client'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { readInput } from '../input.ts'
-import { kvPath, wasApplied } from './entries.ts'
+import { readArgumentBytes } from '../input.ts'
+import { conditionalWriteSucceeded, kvPath } from './entries.ts'
 
 const ERROR_PREFIX = 'Error! Failed writing data'
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
@@ -17,7 +17,7 @@ const MAX_UINT64 = 2n ** 64n
 async function readValue(context: CommandContext): Promise<Buffer> {
   const [key = '', word] = context.args
   if (word === undefined) return Buffer.alloc(0)
-  const bytes = await readInput(word, context)
+  const bytes = await readArgumentBytes(word, context)
   if (!context.flags.bool('base64')) return bytes
   const text = bytes.toString('latin1').replace(/\s/g, '')
   if (!BASE64.test(text))
@@ -27,7 +27,7 @@ async function readValue(context: CommandContext): Promise<Buffer> {
 
 /** The query parameters of a conditional write, and the messages for success and failure. */
 interface Condition {
-  readonly query: Query
+  readonly query: QueryParams
   readonly done: string
   readonly refused: string
 }
@@ -101,8 +101,8 @@ export const command: Command = {
     const condition = conditionOf(flags, key)
     const query = { ...condition.query, flags: flagsOf(flags) }
     const body = await readValue(context)
-    return withAgent(context, async (agent) => {
-      const met = wasApplied(await agent.send(ERROR_PREFIX, 'PUT', kvPath(key), { query, body }))
+    return withAgentApi(context, async (agent) => {
+      const met = conditionalWriteSucceeded(await agent.send(ERROR_PREFIX, 'PUT', kvPath(key), { query, body }))
       if (met) print(condition.done)
       else warn(condition.refused)
       return met ? 0 : 1

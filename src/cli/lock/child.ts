@@ -4,31 +4,31 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
-import { killGroupOnExit } from '#base'
+import { killProcessGroupOnExit } from '#base'
 import type { CommandIo } from '../command.ts'
 
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
 
 /** The child's exit result, with a description such as "exit status 1". */
-export interface ChildExit {
+export interface LockChildExit {
   readonly ok: boolean
   readonly how: string
 }
 
-export interface ChildOptions {
+export interface LockChildOptions {
   readonly words: readonly string[]
   readonly shell: boolean
   readonly passStdin: boolean
 }
 
-export class LockedChild {
+export class LockChildProcess {
   readonly #process: ChildProcess
   readonly #grouped: boolean
-  readonly ended: Promise<ChildExit>
+  readonly ended: Promise<LockChildExit>
 
   /** Never throws. If the child cannot be spawned, `ended` resolves with the error. */
-  constructor({ words, shell, passStdin }: ChildOptions, io: CommandIo) {
+  constructor({ words, shell, passStdin }: LockChildOptions, io: CommandIo) {
     const [program = '', ...args] = shell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words
     // With -pass-stdin, the child stays in the parent's process group, because a terminal sends input only to the
     // foreground group.
@@ -44,7 +44,7 @@ export class LockedChild {
       // real failure.
     })
     const { pid } = this.#process
-    const isOver = this.#grouped && pid !== undefined ? killGroupOnExit(pid) : undefined
+    const isOver = this.#grouped && pid !== undefined ? killProcessGroupOnExit(pid) : undefined
     this.ended = new Promise((resolve) => {
       this.#process.once('error', (error) => resolve({ ok: false, how: error.message }))
       this.#process.once('close', (code, signal) => {

@@ -2,10 +2,10 @@
  * The key/value and session operations that `hanse lock` uses.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { Backoff, type BackoffLimits, messageOf, systemClock, systemRandom } from '#base'
-import { blockingResponses, encodePathSegment, type HttpClient, type Query, type SendQuery } from '#client'
+import { Backoff, type BackoffLimits, errorMessageOf, systemClock, systemRandom } from '#base'
+import { encodePathSegment, type HttpClient, type QueryParams, type SendQuery, watchBlockingQuery } from '#client'
 import { type DirEntry, string, struct } from '#codec'
-import { kvEntriesResource, kvPath, wasApplied } from '../kv/entries.ts'
+import { conditionalWriteSucceeded, kvEntriesResource, kvPath } from '../kv/entries.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '15s'
@@ -21,7 +21,7 @@ export interface WatchedKeys {
 }
 
 /** Reads, watches and writes the keys of a lock. */
-export class LockKv {
+export class LockKvClient {
   readonly #client: HttpClient
 
   constructor(client: HttpClient) {
@@ -37,19 +37,19 @@ export class LockKv {
     const ask: SendQuery = (path, query) => this.#client.getAllowingNotFound(path, { query, signal })
     const question = kvEntriesResource(key)
     const followed = { path: question.path, query: { recurse, consistent: true }, wait: WAIT }
-    for await (const { response: answer } of blockingResponses(followed, { ask, clock: systemClock, signal })) {
+    for await (const { response: answer } of watchBlockingQuery(followed, { ask, clock: systemClock, signal })) {
       yield this.#client.decodeIfFound(question, answer) ?? []
     }
   }
 
   /** @returns whether the query's condition (cas, acquire or release) was met */
-  async put(key: string, query: Query, body: string | Buffer = ''): Promise<boolean> {
-    return wasApplied(await this.#client.expect('PUT', kvPath(key), { query, body }))
+  async put(key: string, query: QueryParams, body: string | Buffer = ''): Promise<boolean> {
+    return conditionalWriteSucceeded(await this.#client.expect('PUT', kvPath(key), { query, body }))
   }
 
   /** Deletes an entry with check-and-set. */
   async remove({ Key, ModifyIndex }: DirEntry): Promise<boolean> {
-    return wasApplied(await this.#client.expect('DELETE', kvPath(Key), { query: { cas: ModifyIndex } }))
+    return conditionalWriteSucceeded(await this.#client.expect('DELETE', kvPath(Key), { query: { cas: ModifyIndex } }))
   }
 }
 
@@ -120,8 +120,8 @@ export function waitBeforeRetry(signal: AbortSignal): Promise<void> {
  * @param retries - number of consecutive agent errors to tolerate
  * @returns the reason why the lock was lost
  */
-export async function watchUntilLost(
-  kv: LockKv,
+export async function waitUntilLockLost(
+  kv: LockKvClient,
   watched: WatchedKeys & { isHeld(entries: readonly DirEntry[]): boolean },
   { retries, signal }: { readonly retries: number; readonly signal: AbortSignal },
 ): Promise<string> {
@@ -134,7 +134,7 @@ export async function watchUntilLost(
       }
     } catch (error) {
       if (signal.aborted) return 'it was released'
-      if (backoff.failures >= retries) return messageOf(error)
+      if (backoff.failures >= retries) return errorMessageOf(error)
       await backoff.pause(signal)
     }
   }

@@ -1,16 +1,16 @@
 /**
  * `hanse lock`: runs a command while holding a lock or a semaphore slot, and kills the command if the lock is lost.
  */
-import { HanseError, messageOf, waitForAbort } from '#base'
+import { errorMessageOf, HanseError, waitForAbort } from '#base'
 import type { HttpClient } from '#client'
-import { API_FLAGS, apiClient } from '../api-flags.ts'
+import { API_FLAGS, createApiClient } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { normalizeKvKey } from '../kv/entries.ts'
-import { type ChildExit, LockedChild } from './child.ts'
-import { LockKv, LockSession } from './kv.ts'
+import { type LockChildExit, LockChildProcess } from './child.ts'
+import { LockKvClient, LockSession } from './kv.ts'
 import { type HeldLock, Mutex } from './mutex.ts'
-import { MAX_HOLDERS, Semaphore } from './semaphore.ts'
+import { MAX_SEMAPHORE_HOLDERS, Semaphore } from './semaphore.ts'
 
 const DEFAULT_RETRIES = 3
 const CHILD_FAILED_STATUS = 2
@@ -29,8 +29,12 @@ function parseLockRequest({ flags, args: [prefix = '', ...words] }: CommandConte
   const key = normalizeKvKey(prefix).replace(/\/+$/, '')
   if (key === '') throw cliError('ARGUMENTS', { message: 'The lock prefix must not be empty' })
   const holders = flags.number('n') ?? 1
-  if (holders < 1 || holders > MAX_HOLDERS) {
-    throw cliError('FLAG_VALUE', { flag: 'n', value: String(holders), wanted: `a number from 1 to ${MAX_HOLDERS}` })
+  if (holders < 1 || holders > MAX_SEMAPHORE_HOLDERS) {
+    throw cliError('FLAG_VALUE', {
+      flag: 'n',
+      value: String(holders),
+      wanted: `a number from 1 to ${MAX_SEMAPHORE_HOLDERS}`,
+    })
   }
   const retries = flags.number('monitor-retry') ?? DEFAULT_RETRIES
   if (retries < 0) {
@@ -70,7 +74,7 @@ stopped. COMMAND then receives SIGTERM, and SIGKILL five seconds later. All clie
   exits: { [CHILD_FAILED_STATUS]: 'COMMAND failed and -child-exit-code is set' },
   async run(context) {
     const wanted = parseLockRequest(context)
-    const client = apiClient(context)
+    const client = createApiClient(context)
     try {
       return await runLocked(context, client, wanted)
     } finally {
@@ -87,14 +91,16 @@ async function runLocked(context: CommandContext, client: HttpClient, wanted: Lo
     'Lock setup failed',
     LockSession.create(client, { Name: name, Behavior }, signal),
   )
-  const kv = new LockKv(client)
+  const kv = new LockKvClient(client)
   const held = holders === 1 ? new Mutex(kv, prefix, session.id) : new Semaphore(kv, prefix, session.id, holders)
   try {
     if (!(await tryAcquire(context, held, session, wanted))) return 1
     return await runChild(context, held, session, wanted)
   } finally {
     // The lock is already released, so destroying the session does not impose a lock-delay on waiting clients.
-    await session.destroy().catch((error: unknown) => context.warn(`Error destroying session: ${messageOf(error)}`))
+    await session
+      .destroy()
+      .catch((error: unknown) => context.warn(`Error destroying session: ${errorMessageOf(error)}`))
   }
 }
 
@@ -103,7 +109,7 @@ async function withErrorPrefix<T>(doing: string, work: Promise<T>): Promise<T> {
     return await work
   } catch (error) {
     const hint = error instanceof HanseError ? (error.hint ?? '') : ''
-    throw cliError('REQUEST_FAILED', { doing, reason: messageOf(error), hint }, error)
+    throw cliError('REQUEST_FAILED', { doing, reason: errorMessageOf(error), hint }, error)
   }
 }
 
@@ -141,11 +147,11 @@ async function runChild(
   const watching = new AbortController()
   const lost = held.lost({ retries, signal: watching.signal })
   const shell = !flags.has('shell') || flags.bool('shell')
-  const child = new LockedChild({ words, shell, passStdin: flags.bool('pass-stdin') }, context)
+  const child = new LockChildProcess({ words, shell, passStdin: flags.bool('pass-stdin') }, context)
   const why = await Promise.race([
     child.ended,
     lost.then((reason) => `Lock lost, killing child: ${reason}`),
-    waitForAbort(session.expired).then(() => `Lock lost, killing child: ${messageOf(session.expired.reason)}`),
+    waitForAbort(session.expired).then(() => `Lock lost, killing child: ${errorMessageOf(session.expired.reason)}`),
     waitForAbort(signal).then(() => 'Shutdown triggered, killing child'),
   ])
   if (typeof why === 'string') {
@@ -154,11 +160,11 @@ async function runChild(
   }
   watching.abort(new Error('the child process has exited'))
   if (flags.bool('verbose')) print('Cleanup')
-  await held.release().catch((error: unknown) => warn(`Lock release failed: ${messageOf(error)}`))
+  await held.release().catch((error: unknown) => warn(`Lock release failed: ${errorMessageOf(error)}`))
   return typeof why === 'string' ? 1 : statusOf(why, context)
 }
 
-function statusOf({ ok, how }: ChildExit, { flags, warn }: CommandContext): number {
+function statusOf({ ok, how }: LockChildExit, { flags, warn }: CommandContext): number {
   if (ok) return 0
   warn(`Error running handler: ${how}`)
   return flags.bool('child-exit-code') ? CHILD_FAILED_STATUS : 0

@@ -6,7 +6,7 @@
  */
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'
-import { type LockKv, type WatchedKeys, waitBeforeRetry, watchUntilLost } from './kv.ts'
+import { type LockKvClient, type WatchedKeys, waitBeforeRetry, waitUntilLockLost } from './kv.ts'
 
 const LOCK_FLAGS = 0x2ddccbc058a50c18n
 
@@ -21,11 +21,11 @@ export interface HeldLock {
 }
 
 export class Mutex implements HeldLock {
-  readonly #kv: LockKv
+  readonly #kv: LockKvClient
   readonly #key: string
   readonly #session: string
 
-  constructor(kv: LockKv, prefix: string, session: string) {
+  constructor(kv: LockKvClient, prefix: string, session: string) {
     this.#kv = kv
     this.#key = `${prefix}/.lock`
     this.#session = session
@@ -56,7 +56,7 @@ export class Mutex implements HeldLock {
 
   lost(options: { readonly retries: number; readonly signal: AbortSignal }): Promise<string> {
     const isHeld = ([entry]: readonly DirEntry[]) => entry?.Session === this.#session
-    return watchUntilLost(this.#kv, { ...this.#watched, isHeld }, options)
+    return waitUntilLockLost(this.#kv, { ...this.#watched, isHeld }, options)
   }
 
   async release(): Promise<void> {

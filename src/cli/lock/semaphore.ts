@@ -2,15 +2,15 @@
  * A distributed semaphore, compatible with Consul's. Each contender locks the key `<prefix>/<session>` with its
  * session. `<prefix>/.lock` lists the slot holders and is written only with check-and-set.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'
-import { type LockKv, type WatchedKeys, waitBeforeRetry, watchUntilLost } from './kv.ts'
+import { type LockKvClient, type WatchedKeys, waitBeforeRetry, waitUntilLockLost } from './kv.ts'
 import type { HeldLock } from './mutex.ts'
 
 const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
 /** Upper limit for -n, which bounds the size of the holder list. */
-export const MAX_HOLDERS = 1024
+export const MAX_SEMAPHORE_HOLDERS = 1024
 
 /**
  * Maximum number of check-and-set attempts to release a slot under contention. If all attempts fail, the slot is freed
@@ -44,12 +44,12 @@ function slotsText({ Limit, Holders }: Slots): string {
 }
 
 export class Semaphore implements HeldLock {
-  readonly #kv: LockKv
+  readonly #kv: LockKvClient
   readonly #prefix: string
   readonly #session: string
   readonly #limit: number
 
-  constructor(kv: LockKv, prefix: string, session: string, limit: number) {
+  constructor(kv: LockKvClient, prefix: string, session: string, limit: number) {
     this.#kv = kv
     this.#prefix = `${prefix}/`
     this.#session = session
@@ -100,7 +100,7 @@ export class Semaphore implements HeldLock {
     try {
       slots = parseSlots(entry)
     } catch (error) {
-      throw conflict(messageOf(error))
+      throw conflict(errorMessageOf(error))
     }
     if (slots.Limit !== this.#limit) {
       throw conflict(`semaphore limit conflict (lock: ${slots.Limit}, local: ${this.#limit})`)
@@ -113,7 +113,7 @@ export class Semaphore implements HeldLock {
     const isHeld = (entries: readonly DirEntry[]) =>
       entries.some(({ Key, Session }) => Key === this.#ownKey && Session === this.#session) &&
       this.#stateOf(entries).slots.Holders.includes(this.#session)
-    return watchUntilLost(this.#kv, { ...this.#watched, isHeld }, options)
+    return waitUntilLockLost(this.#kv, { ...this.#watched, isHeld }, options)
   }
 
   async release(): Promise<void> {

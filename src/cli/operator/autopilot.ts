@@ -4,7 +4,7 @@
 import { formatDuration } from '#base'
 import { AutopilotState } from '#client'
 import { AutopilotConfig } from '#codec'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -33,7 +33,7 @@ export const getConfig: Command = {
   help: 'Shows the autopilot configuration.',
   flags: API_FLAGS,
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       context.print(formatAutopilotConfig(await read(agent)))
       return 0
     }),
@@ -83,7 +83,7 @@ export const setConfig: Command = {
     },
     cas: { kind: 'bool', help: 'Check-and-set: fail if the configuration was changed concurrently' },
   },
-  run: (context) => withAgent(context, (agent) => change(agent, context)),
+  run: (context) => withAgentApi(context, (agent) => change(agent, context)),
 }
 
 async function change(agent: AgentApi, { flags, print, warn }: CommandContext): Promise<number> {
@@ -146,7 +146,7 @@ export const state: Command = {
     if (format !== 'pretty' && format !== 'json') {
       throw cliError('FLAG_VALUE', { flag: 'format', value: format, wanted: 'pretty or json' })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = 'Error retrieving autopilot state'
       if (format === 'json') {
         const { body } = await agent.send(doing, 'GET', STATE.path, { query: { pretty: true } })

@@ -1,10 +1,10 @@
 /**
  * `hanse operator raft …`: lists a datacenter's servers, removes a dead server, and transfers leadership.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { nonNullList } from '#client'
 import { RaftServer, struct } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
@@ -34,7 +34,7 @@ export const listPeers: Command = {
   help: `Lists the servers of a datacenter. Commit Index is the store revision that a server has applied, or 0 if the server does not respond.`,
   flags: API_FLAGS,
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const query = { stale: context.flags.bool('stale') }
       const doing = 'Error getting peers: Failed to retrieve raft configuration'
       const { Servers } = await agent.get(doing, CONFIGURATION, query)
@@ -63,7 +63,7 @@ export const removePeer: Command = {
     if (address !== '' && id !== '') {
       throw cliError('ARGUMENTS', { message: 'Error removing peer: cannot give both an address and id' })
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const query = id === '' ? { address } : { id }
       await agent.send('Error removing peer', 'DELETE', '/v1/operator/raft/peer', { query })
       context.print(id === '' ? `Removed peer with address "${address}"` : `Removed peer with id "${id}"`)
@@ -77,14 +77,14 @@ export const transferLeader: Command = {
   help: 'Transfers leadership to the server given by -id. Without -id, transfers it to any other live server.',
   flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the new leader' } },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const query = { id: context.flags.string('id') }
       try {
         await agent.send(TRANSFER_ERROR_PREFIX, 'POST', '/v1/operator/raft/transfer-leader', { query })
       } catch (error) {
         if (!cliError.is(error, 'REQUEST_FAILED')) throw error
         // Matches Consul's message, which has no colon before the underlying error.
-        const reason = `Failed to transfer leadership ${messageOf(error.cause)}`
+        const reason = `Failed to transfer leadership ${errorMessageOf(error.cause)}`
         throw cliError('REQUEST_FAILED', { doing: TRANSFER_ERROR_PREFIX, reason, hint: error.hint ?? '' }, error)
       }
       context.print('Success')

@@ -3,7 +3,7 @@
  */
 import type { ApiResource } from '#client'
 import { type ServiceUsage, Usage } from '#codec'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
@@ -65,7 +65,7 @@ export const usageInstances: Command = {
     connect: { kind: 'bool', help: 'Show only service mesh instances' },
   },
   run: (context) =>
-    withAgent(context, async (agent) => {
+    withAgentApi(context, async (agent) => {
       const isGlobal = context.flags.bool('all-datacenters') ?? false
       const wantsBillable = context.flags.bool('billable') ?? false
       const wantsConnect = context.flags.bool('connect') ?? false

@@ -2,7 +2,7 @@
  * `hanse services deregister`: deregisters services from the agent, by ID or from service definition files.
  */
 import { encodePathSegment } from '#client'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -21,7 +21,7 @@ export const command: Command = {
       throw cliError('ARGUMENTS', { message: `Specify either -id=<id> or service definition files (got ${found})` })
     }
     const ids = id === '' ? await idsOf(args, warn) : [id]
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       for (const each of ids) {
         const doing = `Error deregistering service "${each}"`
         await agent.send(doing, 'PUT', `/v1/agent/service/deregister/${encodePathSegment(each)}`)

@@ -2,7 +2,7 @@
  * `hanse services register`: registers services with the agent, from files or from flags.
  */
 import { parseHostPort } from '#base'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -96,7 +96,7 @@ Other agent settings in the files are ignored. An existing service with the same
       if (services.length === 0) warn('The files contain no service definitions')
       definitions = services
     } else definitions = [fromFlags(flags)]
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       for (const definition of definitions) await register(agent, definition, print)
       return 0
     })

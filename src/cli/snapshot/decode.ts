@@ -4,11 +4,11 @@
  * The file is read twice, first to verify it and then to print it. Nothing is therefore printed for a corrupt file,
  * even if the corruption is detected only at the end.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { recordTypeOfKey, type SnapshotRecord } from '#snapshot'
 import type { Command } from '../command.ts'
 import { writeChunk } from '../output.ts'
-import { verifySnapshotFile } from './file.ts'
+import { verifyHanseSnapshotFile } from './file.ts'
 
 export const command: Command = {
   name: 'snapshot decode',
@@ -22,7 +22,7 @@ export const command: Command = {
   flags: {},
   async run({ args, stdout, signal, warn }) {
     const [path = ''] = args
-    const meta = await verifySnapshotFile(path)
+    const meta = await verifyHanseSnapshotFile(path)
     // Imported lazily, because the state module is server code that other commands do not need.
     const { RecordJsonFormatter } = await import('#state')
     const json = new RecordJsonFormatter()
@@ -32,7 +32,7 @@ export const command: Command = {
         return json.textOf(record)
       } catch (error) {
         unread++
-        return JSON.stringify({ Key: record.key, Bytes: record.value.byteLength, Problem: messageOf(error) })
+        return JSON.stringify({ Key: record.key, Bytes: record.value.byteLength, Problem: errorMessageOf(error) })
       }
     }
     const print = async (lines: readonly (readonly [type: string, data: string])[]) => {
@@ -41,7 +41,7 @@ export const command: Command = {
       await writeChunk(stdout, text, signal)
     }
     await print([['SnapshotHeader', JSON.stringify(meta)]])
-    await verifySnapshotFile(path, (records) =>
+    await verifyHanseSnapshotFile(path, (records) =>
       print(records.map((record) => [recordTypeOfKey(record.key), dataOf(record)])),
     )
     if (unread === 0) return 0

@@ -2,7 +2,7 @@
  * `hanse snapshot decrypt`: turns a scheduled backup into a snapshot file.
  */
 import { open, readFile } from 'node:fs/promises'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { writeVerifiedSnapshot } from './file.ts'
@@ -19,7 +19,7 @@ export const command: Command = {
   async run(context) {
     const [keyPath = '', backupPath = '', snapshotPath = ''] = context.args
     const unreadable = (path: string) => (error: unknown) => {
-      throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+      throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
     }
     const { decryptBackup } = await import('#backup')
     const keys = await readFile(keyPath, 'utf8').catch(unreadable(keyPath))

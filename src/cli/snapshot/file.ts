@@ -4,7 +4,7 @@
 import { createReadStream } from 'node:fs'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import { type ArchiveMeta, checkArchive, readArchive, type SnapshotMeta, type SnapshotRecord } from '#snapshot'
 import { cliError } from '../errors.ts'
 
@@ -17,7 +17,7 @@ type OnRecords = (records: readonly SnapshotRecord[]) => Promise<void> | void
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN, SNAPSHOT_NEWER
  */
-export function verifySnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<SnapshotMeta> {
+export function verifyHanseSnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<SnapshotMeta> {
   return withFileErrors(path, readArchive(createReadStream(path), { onState: (_, records) => onRecords(records) }))
 }
 
@@ -26,7 +26,7 @@ export function verifySnapshotFile(path: string, onRecords: OnRecords = () => {}
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_NEWER
  */
-export function verifyAnySnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<ArchiveMeta> {
+export function verifyHanseOrConsulSnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<ArchiveMeta> {
   return withFileErrors(
     path,
     checkArchive(createReadStream(path), (_, records) => onRecords(records)),
@@ -37,8 +37,8 @@ async function withFileErrors<T>(path: string, reading: Promise<T>): Promise<T> 
   try {
     return await reading
   } catch (error) {
-    if (!/^E[A-Z]+$/.test(codeOf(error) ?? '')) throw error
-    throw cliError('FILE_UNREADABLE', { path, reason: messageOf(error) }, error)
+    if (!/^E[A-Z]+$/.test(errorCodeOf(error) ?? '')) throw error
+    throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
   }
 }
 
@@ -59,7 +59,7 @@ export async function writeVerifiedSnapshot(path: string, body: AsyncIterable<Ui
     await rm(draft, { force: true }).catch(() => {})
     const code = error instanceof Error && 'code' in error ? String(error.code) : ''
     if (/^E[A-Z]+$/.test(code) && code !== 'ECONNRESET') {
-      throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
+      throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
     }
     throw error
   }

@@ -2,11 +2,17 @@
  * `hanse snapshot inspect`: summarizes the contents of a snapshot file, without a server.
  */
 import { encodeGoJson } from '#codec'
-import { type ArchiveMeta, isHanseSnapshot, type RecordGroup, type RecordGroups, SnapshotSummary } from '#snapshot'
+import {
+  type ArchiveMeta,
+  isHanseSnapshot,
+  type RecordGroupStats,
+  type RecordStatsCollector,
+  SnapshotSummary,
+} from '#snapshot'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { verifyAnySnapshotFile } from './file.ts'
+import { verifyHanseOrConsulSnapshotFile } from './file.ts'
 
 const DEFAULT_KV_DEPTH = 2
 /** Spaces between columns. */
@@ -40,7 +46,7 @@ export const command: Command = {
     const depth = flags.number('kvdepth') ?? DEFAULT_KV_DEPTH
     if (depth < 1) throw cliError('FLAG_VALUE', { flag: 'kvdepth', value: String(depth), wanted: 'a positive integer' })
     const summary = new SnapshotSummary({ depth, prefix: flags.string('kvfilter') ?? '' })
-    const meta = await verifyAnySnapshotFile(args[0] ?? '', (records) => {
+    const meta = await verifyHanseOrConsulSnapshotFile(args[0] ?? '', (records) => {
       for (const record of records) summary.add(record)
     })
     const counted = isHanseSnapshot(meta) ? summary : undefined
@@ -68,7 +74,7 @@ function pretty(meta: ArchiveMeta, summary: SnapshotSummary | undefined, details
   return parts.map(indented).join('\n\n')
 }
 
-function table(title: string, shares: RecordGroups): string {
+function table(title: string, shares: RecordStatsCollector): string {
   const rows = shares.list().map(({ name, count, bytes }) => [name, String(count), sizeText(bytes)])
   const rule = [RULE, RULE, RULE]
   return formatColumns([[title, 'Count', 'Size'], rule, ...rows, rule, ['Total', '', sizeText(shares.bytes)]], GUTTER)
@@ -85,8 +91,8 @@ function sizeText(bytes: number): string {
 function json(meta: ArchiveMeta, summary: SnapshotSummary | undefined, details: boolean): string {
   if (summary === undefined) return encodeGoJson({ Meta: factsOf(meta) }, { indent: '   ' })
   const { types, keys } = summary
-  const stats = (shares: RecordGroups) =>
-    shares.list().map(({ name, count, bytes }: RecordGroup) => ({ Name: name, Sum: bytes, Count: count }))
+  const stats = (shares: RecordStatsCollector) =>
+    shares.list().map(({ name, count, bytes }: RecordGroupStats) => ({ Name: name, Sum: bytes, Count: count }))
   return encodeGoJson(
     {
       Meta: factsOf(meta),

@@ -2,7 +2,7 @@
  * `hanse snapshot keygen`: creates the key pair for scheduled backups.
  */
 import { writeFile } from 'node:fs/promises'
-import { codeOf, messageOf } from '#base'
+import { errorCodeOf, errorMessageOf } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -24,9 +24,9 @@ export const command: Command = {
     const options = { flag: 'wx', mode: OWNER_ONLY, flush: true }
     await writeFile(path, `# public key: ${recipient}\n${identity}\n`, options).catch((error: unknown) => {
       const reason =
-        codeOf(error) === 'EEXIST'
+        errorCodeOf(error) === 'EEXIST'
           ? 'the file already exists, and may contain the key needed to decrypt earlier backups'
-          : messageOf(error)
+          : errorMessageOf(error)
       throw cliError('FILE_UNWRITABLE', { path, reason }, error)
     })
     context.print(recipient)

@@ -5,10 +5,10 @@
  * again.
  */
 import { createReadStream } from 'node:fs'
-import { withAgent } from '../agent-api.ts'
+import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { verifyAnySnapshotFile } from './file.ts'
+import { verifyHanseOrConsulSnapshotFile } from './file.ts'
 
 /** Time for the server to verify, store and load the snapshot. The largest snapshots take minutes. */
 const TIMEOUT_MS = 3_600_000
@@ -23,9 +23,9 @@ export const command: Command = {
   args: [1, 1],
   flags: API_FLAGS,
   run(context) {
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const [path = ''] = context.args
-      await verifyAnySnapshotFile(path)
+      await verifyHanseOrConsulSnapshotFile(path)
       const body = createReadStream(path)
       await agent.send('Error restoring snapshot', 'PUT', '/v1/snapshot', { body, timeoutMs: TIMEOUT_MS })
       context.print('Restored snapshot')

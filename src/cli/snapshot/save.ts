@@ -4,9 +4,9 @@
  * The file contains every ACL token and the CA private key, so only its owner may read it.
  */
 import { join, parse } from 'node:path'
-import { messageOf } from '#base'
-import { AGENT_SELF } from '#client'
-import { type AgentApi, withAgent } from '../agent-api.ts'
+import { errorMessageOf } from '#base'
+import { AGENT_SELF_RESOURCE } from '#client'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -32,14 +32,14 @@ export const command: Command = {
     },
   },
   run(context) {
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const parts = context.flags.string('append-filename')
       const [name = ''] = context.args
       const path = parts === undefined ? name : await fileNameWithAgentInfo(agent, name, parts)
       const { index, body } = await agent.open(ERROR_PREFIX, '/v1/snapshot')
       await writeVerifiedSnapshot(path, body).catch((error: unknown) => {
         if (cliError.is(error, 'FILE_UNWRITABLE')) throw error
-        throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason: messageOf(error), hint: '' }, error)
+        throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason: errorMessageOf(error), hint: '' }, error)
       })
       context.print(`Saved and verified snapshot to index ${index}`)
       return 0
@@ -52,7 +52,7 @@ export const command: Command = {
  * "backup-1.21.0-dc1-s1-leader.snap". @throws FLAG_VALUE
  */
 async function fileNameWithAgentInfo(agent: AgentApi, name: string, parts: string): Promise<string> {
-  const self = await agent.get(ERROR_PREFIX, AGENT_SELF)
+  const self = await agent.get(ERROR_PREFIX, AGENT_SELF_RESOURCE)
   const known: Readonly<Record<string, string>> = {
     version: self.Config.Version,
     dc: self.Config.Datacenter,

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { buildSnapshotMeta, encodeRecords, type SnapshotRecord, writeArchive } from '#snapshot'
+import { buildSnapshotMeta, createArchiveStream, encodeRecords, type SnapshotRecord } from '#snapshot'
 import { runCommand } from '../test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-cli-snapshot-'))
@@ -33,7 +33,7 @@ function archiveOf(records: readonly SnapshotRecord[]): Promise<Buffer> {
   const chunks = async function* () {
     yield state
   }
-  return buffer(writeArchive(buildSnapshotMeta(facts, 1795423163429), { chunks, sum }, 0, () => {}))
+  return buffer(createArchiveStream(buildSnapshotMeta(facts, 1795423163429), { chunks, sum }, 0, () => {}))
 }
 
 const RECORDS = [
@@ -180,7 +180,10 @@ test('snapshot decode reports unreadable records, and prints nothing for a trunc
   assert.match(lines[1].Data.Problem, /"z"/)
   assert.deepEqual(
     [status, stderr],
-    [1, 'Records that this version of Hanse cannot read: 1. The "Problem" field of each such record gives the reason\n'],
+    [
+      1,
+      'Records that this version of Hanse cannot read: 1. The "Problem" field of each such record gives the reason\n',
+    ],
   )
   const bytes = await archiveOf(RECORDS)
   writeFileSync(file('cut.snap'), bytes.subarray(0, bytes.length - 20))

@@ -1,7 +1,7 @@
 /**
  * `hanse tls ca create`: creates a CA certificate and key in the working directory.
  */
-import { CA_DAYS_DEFAULT, createCertificateAuthority } from '#codec'
+import { createCertificateAuthority, DEFAULT_CA_VALIDITY_DAYS } from '#codec'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { rejectExistingFiles, writeCertificateAndKey } from '../pem-files.ts'
@@ -13,7 +13,7 @@ export const command: Command = {
   help: `Creates a CA in the working directory: the certificate <domain>-agent-ca.pem and the key <domain>-agent-ca-key.pem.
 All datacenters of a federation need certificates from the same CA. Anyone who has the CA key can join as a server.`,
   flags: {
-    days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${CA_DAYS_DEFAULT})` },
+    days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${DEFAULT_CA_VALIDITY_DAYS})` },
     domain: { kind: 'string', value: 'domain', help: `DNS domain of the datacenters (default: ${DOMAIN_DEFAULT})` },
     'common-name': { kind: 'string', value: 'name', help: 'Common name of the CA' },
     'cluster-id': {
@@ -44,7 +44,7 @@ All datacenters of a federation need certificates from the same CA. Anyone who h
     rejectExistingFiles(paths)
     const pair = createCertificateAuthority({
       domain,
-      days: flags.number('days') ?? CA_DAYS_DEFAULT,
+      days: flags.number('days') ?? DEFAULT_CA_VALIDITY_DAYS,
       nameConstraint: flags.bool('name-constraint'),
       additionalNameConstraints: more,
       ...(flags.has('common-name') ? { commonName: flags.string('common-name') } : {}),

@@ -7,8 +7,8 @@
  * Source: docs/protocol/rpc.md §2.
  */
 import { existsSync } from 'node:fs'
-import { messageOf } from '#base'
-import { CERTIFICATE_DAYS_DEFAULT, type CertificateOptions, createCertificate } from '#codec'
+import { errorMessageOf } from '#base'
+import { type CertificateOptions, createCertificate, DEFAULT_CERT_VALIDITY_DAYS } from '#codec'
 import { readTextFile } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
@@ -43,7 +43,7 @@ function kindOf(flags: Flags): CertificateKind {
 /** Flags for the contents of a certificate, other than its datacenter. */
 export const CERTIFICATE_FLAGS = {
   domain: { kind: 'string', value: 'domain', help: `DNS domain (default: ${DEFAULT_CERTIFICATE_DOMAIN})` },
-  days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${CERTIFICATE_DAYS_DEFAULT})` },
+  days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${DEFAULT_CERT_VALIDITY_DAYS})` },
   'additional-dnsname': { kind: 'list', value: 'name', help: 'Additional DNS SAN; repeatable' },
   'additional-ipaddress': {
     kind: 'list',
@@ -53,7 +53,7 @@ export const CERTIFICATE_FLAGS = {
 } as const satisfies FlagSpecs
 
 /** The subject of a certificate. */
-export interface CertificateOwner {
+export interface CertificateSubject {
   readonly kind: CertificateKind
   readonly datacenter: string
   /** A server's node name, or `*` for any server of the datacenter. */
@@ -64,8 +64,8 @@ export interface CertificateOwner {
  * Returns the common name, SANs, validity period and key usage of a certificate. A CLI certificate has no extended key
  * usage.
  */
-export function certificateContents(
-  { kind, datacenter, node }: CertificateOwner,
+export function buildCertificateFields(
+  { kind, datacenter, node }: CertificateSubject,
   flags: Flags,
   domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN,
 ): Omit<CertificateOptions, 'ca'> {
@@ -79,7 +79,7 @@ export function certificateContents(
       'localhost',
     ],
     ipAddresses: [...flags.list('additional-ipaddress'), ...(kind === 'cli' ? [] : ['127.0.0.1'])],
-    days: flags.number('days') ?? CERTIFICATE_DAYS_DEFAULT,
+    days: flags.number('days') ?? DEFAULT_CERT_VALIDITY_DAYS,
     serverAuth: kind !== 'cli',
     clientAuth: kind !== 'cli',
   }
@@ -99,7 +99,7 @@ function readCa(path: string): string {
   try {
     return readTextFile(path)
   } catch (error) {
-    const reason = messageOf(error instanceof Error ? (error.cause ?? error) : error)
+    const reason = errorMessageOf(error instanceof Error ? (error.cause ?? error) : error)
     throw cliError('CA_UNREADABLE', { path, reason }, error)
   }
 }
@@ -135,7 +135,7 @@ export const command: Command = {
     rejectExistingFiles(paths)
     const pair = createCertificate({
       ca,
-      ...certificateContents({ kind, datacenter, node: flags.string('node') }, flags),
+      ...buildCertificateFields({ kind, datacenter, node: flags.string('node') }, flags),
     })
     if (kind === 'server') print(SERVER_WARNING)
     print(`==> Using ${caFile} and ${keyFile}`)

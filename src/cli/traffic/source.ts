@@ -3,11 +3,11 @@
  * from a server pod.
  */
 import { HanseError } from '#base'
-import { type Query, TRAFFIC } from '#client'
+import { type QueryParams, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import type { TrafficSummary } from '#codec'
 import type { ClusterTools } from '#kubernetes'
-import { type AgentApi, withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { type CommandContext, type FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -15,7 +15,7 @@ const MIN_WINDOW_MS = 5_000
 const MAX_WINDOW_MS = 3_600_000
 
 export const TRAFFIC_SOURCE_FLAGS: FlagSpecs = {
-  ...CLIENT_FLAGS,
+  ...HTTP_CLIENT_FLAGS,
   context: {
     kind: 'string',
     value: 'name',
@@ -43,11 +43,11 @@ export function parseWindowFlag(flags: Flags, fallback: string): string {
  * Returns the kubectl wrapper for the cluster that `-context` selects, or undefined without that flag.
  * @throws ARGUMENTS
  */
-export async function selectedCluster({ flags, signal }: CommandContext): Promise<ClusterTools | undefined> {
+export async function kubectlFromContextFlag({ flags, signal }: CommandContext): Promise<ClusterTools | undefined> {
   if (!flags.has('context')) return undefined
   // Reject client flags such as -token instead of ignoring them. With -context, the query runs in a server pod with the
   // management token, and the user might wrongly assume that -token restricted the result.
-  const ignored = Object.keys(CLIENT_FLAGS).find((name) => flags.has(name))
+  const ignored = Object.keys(HTTP_CLIENT_FLAGS).find((name) => flags.has(name))
   if (ignored !== undefined) throw cliError('ARGUMENTS', { message: `-context cannot be combined with -${ignored}` })
   const { ClusterTools: Tools } = await import('#kubernetes')
   return new Tools({
@@ -58,19 +58,19 @@ export async function selectedCluster({ flags, signal }: CommandContext): Promis
 }
 
 /**
- * Like `withAgent()`, but never forwards requests to another datacenter. In the traffic commands, `-datacenter` only
+ * Like `withAgentApi()`, but never forwards requests to another datacenter. In the traffic commands, `-datacenter` only
  * filters the results.
  */
-export function withLocalAgent(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
-  const given = Object.keys(CLIENT_FLAGS).filter((name) => context.flags.has(name))
+export function withLocalAgentApi(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
+  const given = Object.keys(HTTP_CLIENT_FLAGS).filter((name) => context.flags.has(name))
   const flags = new Flags(new Map(given.map((name) => [name, context.flags.list(name)])))
-  return withAgent({ ...context, flags }, run)
+  return withAgentApi({ ...context, flags }, run)
 }
 
 /** Fetches the traffic summary from the agent. @throws REQUEST_FAILED */
-export function readTraffic(agent: AgentApi, query: Query): Promise<TrafficSummary> {
+export function fetchTrafficSummary(agent: AgentApi, query: QueryParams): Promise<TrafficSummary> {
   const doing = 'Error querying traffic'
-  return agent.get(doing, TRAFFIC, query).catch((error: unknown) => {
+  return agent.get(doing, TRAFFIC_SUMMARY_RESOURCE, query).catch((error: unknown) => {
     const cause = error instanceof HanseError ? error.cause : undefined
     if (!(cause instanceof HanseError) || cause.facts['statusCode'] !== 404) throw error
     const reason = 'the agent does not collect traffic data, because it runs Consul or an earlier release of Hanse'

@@ -19,7 +19,7 @@ export function displayServiceName(qualified: string): string {
 
 export const formatTimestamp = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 
-export const formatPeriod = (startMs: number, endMs: number): string =>
+export const formatTimeRange = (startMs: number, endMs: number): string =>
   `${formatTimestamp(startMs)} to ${formatTimestamp(endMs)} (${humanDuration((endMs - startMs) / 1_000)})`
 
 const threeDigits = (value: number): string => String(value >= 100 ? Math.round(value) : Number(value.toPrecision(3)))
@@ -69,7 +69,7 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
 }
 
 /** Returns notes that explain which calls are missing from a traffic summary, and why. */
-export function describeMissingTraffic({ Datacenters }: TrafficSummary): string[] {
+export function describeTrafficDataGaps({ Datacenters }: TrafficSummary): string[] {
   const all = Datacenters ?? []
   const filtered = all.filter(({ IsFiltered }) => IsFiltered).map(({ Datacenter }) => Datacenter)
   const where = filtered.length < all.length ? ` in ${filtered.join(', ')}` : ''
@@ -85,13 +85,13 @@ export function describeMissingTraffic({ Datacenters }: TrafficSummary): string[
  * A datacenter whose data covers only part of the queried period, because one of its servers did not start collecting
  * traffic data until `SinceMs`.
  */
-export type LateCollectionStart = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
+export type PartialTrafficCoverage = Pick<TrafficCoverage, 'Datacenter' | 'SinceMs'>
 
 /**
  * Lists the datacenters that started collecting traffic data partway through a summary's period. Removes the duplicates
  * that overlapping summaries produce.
  */
-export function findLateCollectionStarts(summaries: readonly TrafficSummary[]): LateCollectionStart[] {
+export function findPartialTrafficCoverage(summaries: readonly TrafficSummary[]): PartialTrafficCoverage[] {
   const starts = summaries.flatMap(({ Datacenters, StartMs }) =>
     (Datacenters ?? [])
       .filter(({ SinceMs }) => SinceMs > StartMs)
@@ -100,7 +100,7 @@ export function findLateCollectionStarts(summaries: readonly TrafficSummary[]): 
   return [...new Map(starts.map((each) => [JSON.stringify(each), each])).values()]
 }
 
-export const formatLateCollectionStart = ({ Datacenter, SinceMs }: LateCollectionStart): string =>
+export const formatPartialTrafficCoverage = ({ Datacenter, SinceMs }: PartialTrafficCoverage): string =>
   `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server only started collecting traffic data at that time`
 
 export function formatTrafficSummary(summary: TrafficSummary, view: 'services' | 'edges'): string {
@@ -123,7 +123,7 @@ export function formatTrafficSummary(summary: TrafficSummary, view: 'services' |
   // Sorting by name keeps each row in its place under -watch.
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
   rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
-  const period = formatPeriod(StartMs, EndMs)
+  const period = formatTimeRange(StartMs, EndMs)
   // The services table can be empty although there are edges, if the selected services make calls but receive none.
   const empty =
     (summary.Edges ?? []).length === 0
@@ -132,8 +132,8 @@ export function formatTrafficSummary(summary: TrafficSummary, view: 'services' |
   const table =
     rows.length === 0 ? empty : `Calls from ${period}\n\n${formatColumns([[...titles, ...FIGURE_TITLES], ...rows])}`
   const notes = [
-    ...describeMissingTraffic(summary),
-    ...findLateCollectionStarts([summary]).map(formatLateCollectionStart),
+    ...describeTrafficDataGaps(summary),
+    ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),
   ]
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`
 }

@@ -2,13 +2,27 @@
  * `hanse traffic`: shows the calls that the proxies of all datacenters have reported, grouped by service or by edge (a
  * pair of caller and callee).
  */
-import { escapeControlCharacters, foldCase, isNamespaceName, messageOf, qualifiedName, sleep, systemClock } from '#base'
+import {
+  errorMessageOf,
+  escapeControlCharacters,
+  foldCase,
+  isNamespaceName,
+  qualifiedName,
+  sleep,
+  systemClock,
+} from '#base'
 import { encodeGoJson, TrafficSummary } from '#codec'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { parseNamespaceFlag } from '../namespaces.ts'
 import { writeChunk } from '../output.ts'
-import { parseWindowFlag, readTraffic, selectedCluster, TRAFFIC_SOURCE_FLAGS, withLocalAgent } from './source.ts'
+import {
+  fetchTrafficSummary,
+  kubectlFromContextFlag,
+  parseWindowFlag,
+  TRAFFIC_SOURCE_FLAGS,
+  withLocalAgentApi,
+} from './source.ts'
 import { formatTrafficSummary } from './text.ts'
 
 const JSON_INDENT = '    '
@@ -67,7 +81,7 @@ async function watch(
       await sleep(systemClock, intervalMs, signal)
       const text = await next().catch((error: unknown) => {
         signal.throwIfAborted()
-        warn(messageOf(error))
+        warn(errorMessageOf(error))
       })
       if (text !== undefined) await writeChunk(stdout, text, signal)
     }
@@ -125,12 +139,15 @@ are missing. A token sees only the services that it may read.`,
       else print(pretty(await read()))
       return 0
     }
-    const cluster = await selectedCluster(context)
-    if (cluster === undefined) return withLocalAgent(context, (agent) => show(() => readTraffic(agent, query)))
-    const { runInServer } = await import('#kubernetes')
+    const cluster = await kubectlFromContextFlag(context)
+    if (cluster === undefined)
+      return withLocalAgentApi(context, (agent) => show(() => fetchTrafficSummary(agent, query)))
+    const { runHanseInServerPod } = await import('#kubernetes')
     const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
     return show(async () =>
-      TrafficSummary.fromJson(await runInServer(words, flags.string('release'), cluster), '', { unknownKeys: 'skip' }),
+      TrafficSummary.fromJson(await runHanseInServerPod(words, flags.string('release'), cluster), '', {
+        unknownKeys: 'skip',
+      }),
     )
   },
 }

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
@@ -19,7 +19,7 @@ test('the first line names the broken hop of a call, followed by the command tha
   const run = terminalOf(server)
   const folder = mkdtempSync(join(tmpdir(), 'hanse-call-'))
   context.after(() => rmSync(folder, { recursive: true }))
-  const [webPort, apiPort, bindPort] = await freePorts(3)
+  const [webPort, apiPort, bindPort] = await findFreePorts(3)
 
   const register = async (service: object) => {
     const file = join(folder, 'service.json')

@@ -3,10 +3,10 @@
  * hop.
  */
 import { escapeControlCharacters } from '#base'
-import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
+import { CALL_DIAGNOSIS_RESOURCE, type CallDiagnosis } from '#client'
 import { encodeGoJson } from '#codec'
-import { withAgent } from '../agent-api.ts'
-import { CLIENT_FLAGS } from '../api-flags.ts'
+import { withAgentApi } from '../agent-api.ts'
+import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
 
@@ -27,7 +27,7 @@ function hopLines({ State, Text, Hint, Command }: Hop): readonly string[] {
 }
 
 /** Formats a diagnosis for the terminal. */
-export function prettyDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string {
+export function formatCallDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string {
   const first = Hops.find(({ State }) => State === Verdict)
   const remedy = Verdict === 'works' || !first ? [] : [first.Hint, first.Command && `$ ${first.Command}`]
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
@@ -47,7 +47,7 @@ permission to check it.`,
   flagsAnywhere: true,
   exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
   flags: {
-    ...CLIENT_FLAGS,
+    ...HTTP_CLIENT_FLAGS,
     datacenter: {
       kind: 'string',
       value: 'name',
@@ -70,14 +70,14 @@ permission to check it.`,
       // datacenter, where the calling service runs.
       dc: '',
     }
-    return withAgent(context, async (agent) => {
+    return withAgentApi(context, async (agent) => {
       const doing = 'Error tracing the call'
       const [source, destination] = await resolveServiceArguments(agent, doing, args)
-      const found = await agent.get(doing, CALL_DIAGNOSIS, { source, destination, ...query })
+      const found = await agent.get(doing, CALL_DIAGNOSIS_RESOURCE, { source, destination, ...query })
       print(
         format === 'json'
-          ? encodeGoJson(CALL_DIAGNOSIS.kind.toJson(found), { indent: JSON_INDENT })
-          : prettyDiagnosis(found),
+          ? encodeGoJson(CALL_DIAGNOSIS_RESOURCE.kind.toJson(found), { indent: JSON_INDENT })
+          : formatCallDiagnosis(found),
       )
       return diagnosisExitStatus(found)
     })

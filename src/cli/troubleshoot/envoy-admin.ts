@@ -7,7 +7,7 @@ import { any, int, pointer, string, struct } from '#codec'
 import type { CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 
-export const ADMIN_FLAGS: FlagSpecs = {
+export const ENVOY_ADMIN_FLAGS: FlagSpecs = {
   'envoy-admin-endpoint': {
     kind: 'string',
     value: 'address:port',

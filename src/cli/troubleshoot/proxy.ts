@@ -4,7 +4,7 @@
 import { escapeControlCharacters, systemClock } from '#base'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envoy-admin.ts'
+import { ENVOY_ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envoy-admin.ts'
 
 interface Finding {
   readonly isGood: boolean
@@ -79,7 +79,7 @@ export const command: Command = {
   help: 'Queries an Envoy to check that it has the listener, the clusters and healthy endpoints for an upstream service. Uses Envoy’s admin API.',
   exits: { 1: 'a check failed' },
   flags: {
-    ...ADMIN_FLAGS,
+    ...ENVOY_ADMIN_FLAGS,
     'upstream-envoy-id': { kind: 'string', value: 'id', help: 'Name of an explicit upstream' },
     'upstream-ip': { kind: 'string', value: 'address', help: 'IP address of the upstream, in transparent proxy mode' },
   },

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { freePorts } from '#local'
+import { findFreePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
@@ -14,7 +14,7 @@ test('data hidden from the token is reported as unknown, and a sidecar token wit
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
   const server = await (await testServers(context, { bootstrap_expect: 1, acl })).start('s1')
   const run = terminalOf(server, MANAGEMENT)
-  const [webPort, apiPort, bindPort] = await freePorts(3)
+  const [webPort, apiPort, bindPort] = await findFreePorts(3)
   const register = (Name: string, SidecarService: object) =>
     server.client.expect('PUT', '/v1/agent/service/register', {
       token: MANAGEMENT,

@@ -3,13 +3,13 @@
  */
 import { escapeControlCharacters } from '#base'
 import type { Command } from '../command.ts'
-import { ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
+import { ENVOY_ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
 
 export const command: Command = {
   name: 'troubleshoot upstreams',
   help: `Lists an Envoy's upstreams, using its admin API. To check one of them, run \`hanse troubleshoot proxy\` and pass a name from the
 list as -upstream-envoy-id. In transparent proxy mode, pass an IP address from the list as -upstream-ip instead.`,
-  flags: ADMIN_FLAGS,
+  flags: ENVOY_ADMIN_FLAGS,
   async run(context) {
     const { upstreams } = await queryEnvoyAdmin(context)
     const named = upstreams.filter(({ id }) => id !== '')

@@ -11,23 +11,23 @@ import { filterError } from './bexpr-errors.ts'
  * Maximum evaluation steps of one filter across all records of a list, equivalent to about 100 ms. For comparison,
  * matching a short pattern against 10,000 service instances takes about 200,000 steps.
  */
-export const MAX_FILTER_STEPS = 4_000_000
+export const MAX_FILTER_EVALUATION_STEPS = 4_000_000
 /**
  * Maximum number of automaton states across all regular expressions in a filter, counted after `{n,m}` repetitions are
  * expanded.
  */
-export const MAX_FILTER_STATES = 10_000
+export const MAX_FILTER_REGEX_STATES = 10_000
 /** Characters searched or compared per step. */
 const CHARACTERS_PER_STEP = 16
 
 /** Counts the steps of one filter on one list, and throws when they exceed the limit. */
-export class FilterBudget {
+export class FilterEvaluationBudget {
   readonly #limit: number
   #steps = 0
   #states = 0
 
   /** @param limit - maximum steps across all records */
-  constructor(limit = MAX_FILTER_STEPS) {
+  constructor(limit = MAX_FILTER_EVALUATION_STEPS) {
     this.#limit = limit
   }
 
@@ -50,6 +50,6 @@ export class FilterBudget {
   /** Adds a pattern's automaton states to the filter's total. Returns false if the state limit is exceeded. */
   addStates(states: number): boolean {
     this.#states += states
-    return this.#states <= MAX_FILTER_STATES
+    return this.#states <= MAX_FILTER_REGEX_STATES
   }
 }

@@ -27,9 +27,9 @@ export type FilterOperator =
   | 'Not Matches'
 
 /** The syntax tree of a filter. A selector is the path to a field, with one name per level. */
-export type FilterNode =
-  | { readonly type: 'and' | 'or'; readonly left: FilterNode; readonly right: FilterNode }
-  | { readonly type: 'not'; readonly inner: FilterNode }
+export type FilterAstNode =
+  | { readonly type: 'and' | 'or'; readonly left: FilterAstNode; readonly right: FilterAstNode }
+  | { readonly type: 'not'; readonly inner: FilterAstNode }
   | {
       readonly type: 'match'
       readonly selector: readonly string[]
@@ -41,7 +41,7 @@ export type FilterNode =
  * Parses a filter expression into a syntax tree.
  * @throws FilterSyntaxError with the text that follows `Failed to create boolean expression evaluator: `
  */
-export function parseFilter(text: string): FilterNode {
+export function parseFilter(text: string): FilterAstNode {
   if (text.length > MAX_FILTER_CHARACTERS) {
     throw new FilterSyntaxError(`filter of ${text.length} characters is longer than ${MAX_FILTER_CHARACTERS}`)
   }
@@ -76,7 +76,7 @@ class FilterParser {
     this.#text = text
   }
 
-  parse(): FilterNode {
+  parse(): FilterAstNode {
     this.#skipWhitespace()
     const node = this.#or()
     if (node) {
@@ -87,7 +87,7 @@ class FilterParser {
     throw new FilterSyntaxError(this.#noMatch())
   }
 
-  #or(): FilterNode | undefined {
+  #or(): FilterAstNode | undefined {
     let left = this.#and()
     while (left && this.#connective('or')) {
       const right = this.#and()
@@ -96,7 +96,7 @@ class FilterParser {
     return left
   }
 
-  #and(): FilterNode | undefined {
+  #and(): FilterAstNode | undefined {
     let left = this.#not()
     while (left && this.#connective('and')) {
       const right = this.#not()
@@ -112,11 +112,11 @@ class FilterParser {
     return false
   }
 
-  #not(): FilterNode | undefined {
+  #not(): FilterAstNode | undefined {
     const start = this.#at
     if (++this.#depth > MAX_FILTER_DEPTH)
       throw new FilterSyntaxError(`filter nests deeper than ${MAX_FILTER_DEPTH} levels`)
-    let node: FilterNode | undefined
+    let node: FilterAstNode | undefined
     if (this.#literal('not') && this.#skipWhitespace()) {
       const inner = this.#not()
       node = inner && { type: 'not', inner }
@@ -133,7 +133,7 @@ class FilterParser {
     return node
   }
 
-  #parenthesis(): FilterNode | undefined {
+  #parenthesis(): FilterAstNode | undefined {
     if (!this.#literal('(')) return undefined
     this.#skipWhitespace()
     const inner = this.#or()
@@ -142,7 +142,7 @@ class FilterParser {
   }
 
   /** Parses a comparison: `selector operator [value]`, or `value [not] in selector`. */
-  #match(): FilterNode | undefined {
+  #match(): FilterAstNode | undefined {
     const start = this.#at
     const selector = this.#pointer() ?? this.#selector()
     if (selector) {
@@ -159,7 +159,7 @@ class FilterParser {
     return container && { type: 'match', selector: container, operator: negated ? 'Not In' : 'In', value }
   }
 
-  #selectorMatch(selector: readonly string[]): FilterNode | undefined {
+  #selectorMatch(selector: readonly string[]): FilterAstNode | undefined {
     const afterSelector = this.#at
     for (const { words, operator, takesValue } of OPERATORS) {
       this.#at = afterSelector

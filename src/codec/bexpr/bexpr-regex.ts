@@ -2,12 +2,12 @@
  * RE2 regular expressions, matched by re2js in linear time and within a work budget.
  *
  * Linear time is not cheap enough for a client-supplied pattern: one character can cost as many steps as the pattern
- * has states. re2js has no budget, so this file charges a `FilterBudget` for each DFA state that re2js builds. A
+ * has states. re2js has no budget, so this file charges a `FilterEvaluationBudget` for each DFA state that re2js builds. A
  * character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
  */
 
 import { type ParsedRegex, parseRegex, RegexCompileError, type RegexLimits } from '../regex/re2-parse.ts'
-import { FilterBudget } from './bexpr-budget.ts'
+import { FilterEvaluationBudget } from './bexpr-budget.ts'
 
 /** Size limits for the regular expressions in filters, user events, prepared queries and templates. */
 export const FILTER_REGEX_LIMITS: RegexLimits = { characters: 1000, states: 5000, byteStates: 1_000_000 }
@@ -24,10 +24,10 @@ const STEPS_PER_INSTRUCTION = 6
  *   budget is exhausted
  * @throws RegexCompileError
  */
-export function compileRegex(pattern: string, work = new FilterBudget()): (text: string) => boolean {
+export function compileRegex(pattern: string, work = new FilterEvaluationBudget()): (text: string) => boolean {
   const parsed = parseRegex(pattern, { limits: FILTER_REGEX_LIMITS, work })
   if (!work.addStates(parsed.states + 1)) throw new RegexCompileError('expression too large')
-  const matches = meteredMatcher(parsed)
+  const matches = createCostLimitedMatcher(parsed)
   return (text) => matches(text, work)
 }
 
@@ -35,10 +35,13 @@ export function compileRegex(pattern: string, work = new FilterBudget()): (text:
  * Compiles a parsed pattern into a match function. That function charges the `work` budget passed to it, and throws
  * FILTER_TOO_COSTLY when the budget is exhausted.
  */
-export function meteredMatcher({ set, states }: ParsedRegex): (text: string, work: FilterBudget) => boolean {
+export function createCostLimitedMatcher({
+  set,
+  states,
+}: ParsedRegex): (text: string, work: FilterEvaluationBudget) => boolean {
   set.compile()
   const { dfa } = set
-  let charged = new FilterBudget()
+  let charged = new FilterEvaluationBudget()
   let characters = 0
   const closure = dfa.closure.bind(dfa)
   dfa.closure = (from, flags) => {

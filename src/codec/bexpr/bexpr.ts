@@ -8,9 +8,9 @@
  */
 
 import { RegexCompileError } from '../regex/re2-parse.ts'
-import { FilterBudget } from './bexpr-budget.ts'
+import { FilterEvaluationBudget } from './bexpr-budget.ts'
 import { filterError } from './bexpr-errors.ts'
-import { type FilterNode, type FilterOperator, FilterSyntaxError, parseFilter } from './bexpr-parse.ts'
+import { type FilterAstNode, type FilterOperator, FilterSyntaxError, parseFilter } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
 
 /**
@@ -22,7 +22,7 @@ import { compileRegex } from './bexpr-regex.ts'
  * - `[{…}]`: a list of objects, which matches if any element matches
  * - `{'*': …}`: a map whose values have the given type
  */
-export type FilterField =
+export type FilterFieldType =
   | 'string'
   | 'number'
   | 'float'
@@ -33,11 +33,11 @@ export type FilterField =
   | readonly [FilterFields]
 /** The fields that a filter may select, with their types. */
 export interface FilterFields {
-  readonly [name: string]: FilterField
+  readonly [name: string]: FilterFieldType
 }
 
 /** Returns true if the record matches. Throws FILTER_TOO_COSTLY when the budget for the list is exhausted. */
-export type Filter = (record: unknown) => boolean
+export type FilterPredicate = (record: unknown) => boolean
 
 /**
  * Compiles a filter for one list. All records passed to the predicate share one work budget.
@@ -45,9 +45,9 @@ export type Filter = (record: unknown) => boolean
  * @param text - an empty or blank expression matches every record
  * @throws HanseError FILTER_INVALID with the same message as Consul
  */
-export function compileFilter(text: string, fields: FilterFields): Filter {
+export function compileFilter(text: string, fields: FilterFields): FilterPredicate {
   if (text.trim() === '') return () => true
-  return withFilterError(() => compileNode(parseFilter(text), { fields, work: new FilterBudget() }))
+  return withFilterError(() => compileNode(parseFilter(text), { fields, work: new FilterEvaluationBudget() }))
 }
 
 /**
@@ -70,10 +70,10 @@ function withFilterError<T>(run: () => T): T {
 
 interface CompileContext {
   readonly fields: FilterFields
-  readonly work: FilterBudget
+  readonly work: FilterEvaluationBudget
 }
 
-function compileNode(node: FilterNode, compiling: CompileContext): Filter {
+function compileNode(node: FilterAstNode, compiling: CompileContext): FilterPredicate {
   switch (node.type) {
     case 'and': {
       const left = compileNode(node.left, compiling)
@@ -94,24 +94,24 @@ function compileNode(node: FilterNode, compiling: CompileContext): Filter {
   }
 }
 
-type MatchNode = FilterNode & { type: 'match' }
+type MatchNode = FilterAstNode & { type: 'match' }
 
-function compileMatch(node: MatchNode, { fields, work }: CompileContext): Filter {
+function compileMatch(node: MatchNode, { fields, work }: CompileContext): FilterPredicate {
   const name = node.selector.join('.')
-  let field: FilterField = fields
+  let field: FilterFieldType = fields
   const steps: Step[] = []
   for (const part of node.selector) {
     if (isList(field)) {
       steps.push(EACH)
       field = field[0]
     }
-    const inner: FilterField | undefined = field === 'map' ? 'string' : fieldOf(field, part)
+    const inner: FilterFieldType | undefined = field === 'map' ? 'string' : fieldOf(field, part)
     if (inner === undefined) throw new FilterSyntaxError(`Selector "${name}" is not valid`)
     steps.push({ key: part, optional: field === 'map' || !hasField(field, part) })
     field = inner
   }
   const test = testOf(field, node, { name, work })
-  const counted: Filter = (value) => {
+  const counted: FilterPredicate = (value) => {
     work.takeText(typeof value === 'string' || Array.isArray(value) ? value.length : 0)
     return test(value)
   }
@@ -124,15 +124,15 @@ const EACH = Symbol('each element')
  */
 type Step = typeof EACH | { readonly key: string; readonly optional: boolean }
 
-function hasField(field: FilterField, name: string): boolean {
+function hasField(field: FilterFieldType, name: string): boolean {
   return typeof field === 'object' && Object.hasOwn(field, name)
 }
 
-function isList(field: FilterField): field is readonly [FilterFields] {
+function isList(field: FilterFieldType): field is readonly [FilterFields] {
   return Array.isArray(field)
 }
 
-function fieldOf(field: FilterField, name: string): FilterField | undefined {
+function fieldOf(field: FilterFieldType, name: string): FilterFieldType | undefined {
   if (typeof field === 'string' || isList(field)) return undefined
   if (Object.hasOwn(field, name)) return field[name]
   return Object.hasOwn(field, '*') ? field['*'] : undefined
@@ -143,7 +143,7 @@ function isNegatedOperator(operator: FilterOperator): boolean {
   return operator === 'Not Equal' || operator === 'Not In' || operator === 'Not Matches' || operator === 'Is Empty'
 }
 
-function walk(steps: readonly Step[], at: number, test: Filter, missing: boolean): Filter {
+function walk(steps: readonly Step[], at: number, test: FilterPredicate, missing: boolean): FilterPredicate {
   const step = steps[at]
   if (step === undefined) return test
   const next = walk(steps, at + 1, test, missing)
@@ -172,13 +172,17 @@ const OPERATORS_OF: Readonly<Record<string, readonly FilterOperator[]>> = {
   object: [],
 }
 
-function kindOf(field: FilterField): string {
+function kindOf(field: FilterFieldType): string {
   if (typeof field === 'string') return field
   if (isList(field)) return 'objects'
   return Object.hasOwn(field, '*') ? 'anyMap' : 'object'
 }
 
-function testOf(field: FilterField, node: MatchNode, { name, work }: { name: string; work: FilterBudget }): Filter {
+function testOf(
+  field: FilterFieldType,
+  node: MatchNode,
+  { name, work }: { name: string; work: FilterEvaluationBudget },
+): FilterPredicate {
   const { operator, value } = node
   const kind = kindOf(field)
   if (!OPERATORS_OF[kind]?.includes(operator)) {
@@ -204,11 +208,11 @@ function testOf(field: FilterField, node: MatchNode, { name, work }: { name: str
   }
 }
 
-function inverted(test: Filter): Filter {
+function inverted(test: FilterPredicate): FilterPredicate {
   return (value) => !test(value)
 }
 
-function equals(kind: string, text: string, name: string): Filter {
+function equals(kind: string, text: string, name: string): FilterPredicate {
   if (kind === 'string') return (value) => (value ?? '') === text
   const wanted = coerce(kind, text, name)
   if (kind === 'bool') return (value) => (value ?? false) === wanted
@@ -242,7 +246,7 @@ function coercionProblem(text: string, name: string, parser: string, problem: st
   )
 }
 
-function contains(text: string): Filter {
+function contains(text: string): FilterPredicate {
   return (value) => {
     if (typeof value === 'string' || Array.isArray(value)) return value.includes(text)
     return typeof value === 'object' && value !== null && Object.hasOwn(value, text)
@@ -254,7 +258,7 @@ function isEmpty(value: unknown): boolean {
   return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0
 }
 
-function matches(pattern: string, name: string, work: FilterBudget): Filter {
+function matches(pattern: string, name: string, work: FilterEvaluationBudget): FilterPredicate {
   try {
     const regex = compileRegex(pattern, work)
     return (value) => regex(typeof value === 'string' ? value : '')

@@ -18,7 +18,7 @@ export interface DocumentObject {
 }
 
 /** A 1-based source position. Columns count UTF-16 code units. */
-export interface Position {
+export interface SourcePosition {
   readonly line: number
   readonly column: number
 }
@@ -28,7 +28,7 @@ export interface DocumentSource {
   /** The file name for error messages. */
   readonly file: string
   /** Called with the position of each object key and each list element. */
-  readonly notePlace?: (holder: object, key: string | number, position: Position) => void
+  readonly notePlace?: (holder: object, key: string | number, position: SourcePosition) => void
   /** Called for a duplicate key in a JSON object, before the earlier value and position of that key are overwritten. */
   readonly noteRepeat?: (holder: object, key: string) => void
   /** If true, error messages never quote the file's content. */
@@ -54,7 +54,7 @@ export function isDocumentObject(value: DocumentValue | undefined): value is Doc
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-export function positionAt(text: string, offset: number): Position {
+export function sourcePositionAtOffset(text: string, offset: number): SourcePosition {
   let line = 1
   let start = 0
   for (let next = text.indexOf('\n'); next !== -1 && next < offset; next = text.indexOf('\n', next + 1)) {

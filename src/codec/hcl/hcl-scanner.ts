@@ -7,10 +7,10 @@
  *
  * Source: the HCL 1 syntax description (public README and specification of the language).
  */
-import type { Position } from './hcl-positions.ts'
+import type { SourcePosition } from './hcl-positions.ts'
 
 /** Token types, named as in HCL's error messages. */
-export type TokenType =
+export type HclTokenType =
   | 'EOF'
   | 'IDENT'
   | 'NUMBER'
@@ -25,28 +25,28 @@ export type TokenType =
   | 'COMMA'
   | 'ASSIGN'
 
-export interface Token {
-  readonly type: TokenType
+export interface HclToken {
+  readonly type: HclTokenType
   /** The text as written. */
   readonly text: string
   /** The token's value. Strings and heredocs are unquoted and unescaped. */
   readonly value: string | number | boolean
-  readonly at: Position
+  readonly at: SourcePosition
 }
 
 /** A syntax error, which parseHcl() converts to HCL_SYNTAX with the file name. */
 export class HclSyntaxError extends Error {
-  readonly at: Position
+  readonly at: SourcePosition
   /** The message without any quoted input, for files that may contain secrets. */
   readonly redactedMessage: string
-  constructor(problem: string, at: Position, redactedMessage = problem) {
+  constructor(problem: string, at: SourcePosition, redactedMessage = problem) {
     super(problem)
     this.redactedMessage = redactedMessage
     this.at = at
   }
 }
 
-const PUNCTUATION: Readonly<Record<string, TokenType>> = {
+const PUNCTUATION: Readonly<Record<string, HclTokenType>> = {
   '[': 'LBRACK',
   ']': 'RBRACK',
   '{': 'LBRACE',
@@ -84,7 +84,7 @@ export class HclScanner {
   }
 
   /** Returns the next token, or `EOF` on every call after the end. */
-  next(): Token {
+  next(): HclToken {
     this.#skipBlank()
     const at = this.#position()
     const char = this.#text[this.#at]
@@ -103,7 +103,7 @@ export class HclScanner {
     return this.#number(char, at)
   }
 
-  #number(char: string, at: Position): Token {
+  #number(char: string, at: SourcePosition): HclToken {
     const number = this.#match(NUMBER)
     if (!number) throw new HclSyntaxError(`illegal character ${JSON.stringify(char)}`, at)
     const text = number[0]
@@ -117,7 +117,7 @@ export class HclScanner {
     return this.#token('NUMBER', text, text.startsWith('-') ? -size : size, at)
   }
 
-  #string(at: Position): Token {
+  #string(at: SourcePosition): HclToken {
     const start = this.#at
     let value = ''
     let braces = 0
@@ -164,7 +164,7 @@ export class HclScanner {
     return String.fromCodePoint(code)
   }
 
-  #heredoc(at: Position): Token {
+  #heredoc(at: SourcePosition): HclToken {
     const head = this.#match(HEREDOC)
     if (!head) throw new HclSyntaxError('heredoc expected: << and a marker', at)
     const [opening, dash, marker = ''] = head
@@ -188,7 +188,7 @@ export class HclScanner {
     return { type: 'HEREDOC', text: opening, value, at }
   }
 
-  #token(type: TokenType, text: string, value: string | number | boolean, at: Position): Token {
+  #token(type: HclTokenType, text: string, value: string | number | boolean, at: SourcePosition): HclToken {
     this.#at += text.length
     return { type, text, value, at }
   }
@@ -198,7 +198,7 @@ export class HclScanner {
     return pattern.exec(this.#text)
   }
 
-  #position(): Position {
+  #position(): SourcePosition {
     return { line: this.#line, column: this.#at - this.#lineStart + 1 }
   }
 

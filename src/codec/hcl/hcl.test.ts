@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { MAX_DOCUMENT_DEPTH, parseHcl } from './hcl.ts'
-import { isDocumentObject, MAX_DOCUMENT_CHARACTERS, type Position } from './hcl-positions.ts'
+import { isDocumentObject, MAX_DOCUMENT_CHARACTERS, type SourcePosition } from './hcl-positions.ts'
 
 const source = { file: 'server.hcl' }
 const parse = (text: string) => parseHcl(text, source)
@@ -65,7 +65,7 @@ test('parseHcl() makes a list of repeated objects and nests labels', () => {
 })
 
 test('parseHcl() reads JSON, the alternative syntax of HCL, and reports source positions', () => {
-  const places: [string | number, Position][] = []
+  const places: [string | number, SourcePosition][] = []
   const text = '\ufeff\n{"server": true, "ports": {"http": 1},\n "retry_join": ["a"]}'
   const parsed = parseHcl(text, { file: 'a.hcl', notePlace: (_holder, key, at) => places.push([key, at]) })
   assert.deepEqual(parsed, { server: true, ports: { http: 1 }, retry_join: ['a'] })
@@ -133,7 +133,7 @@ test('parseHcl() reads a block repeated two hundred thousand times', () => {
 })
 
 test('notePlace() receives the positions of keys and elements', () => {
-  const places = new Map<object, Map<string | number, Position>>()
+  const places = new Map<object, Map<string | number, SourcePosition>>()
   const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
   const text = 'a = 1\nports {\n  http = 1\n}\nlist = [\n  "x",\n  "y"]'
   const parsed = parseHcl(text, {

@@ -18,7 +18,7 @@ import {
   MAX_DOCUMENT_VALUES,
   setOwnProperty,
 } from './hcl-positions.ts'
-import { HclScanner, HclSyntaxError, type Token, type TokenType } from './hcl-scanner.ts'
+import { HclScanner, HclSyntaxError, type HclToken, type HclTokenType } from './hcl-scanner.ts'
 
 /** Maximum nesting depth of objects and lists. */
 export const MAX_DOCUMENT_DEPTH = 100
@@ -46,12 +46,12 @@ export function parseHcl(text: string, source: DocumentSource): DocumentObject {
   }
 }
 
-const LITERALS: ReadonlySet<TokenType> = new Set(['NUMBER', 'FLOAT', 'BOOL', 'STRING', 'HEREDOC'])
+const LITERALS: ReadonlySet<HclTokenType> = new Set(['NUMBER', 'FLOAT', 'BOOL', 'STRING', 'HEREDOC'])
 
 class HclParser {
   readonly #scanner: HclScanner
   readonly #source: DocumentSource
-  #token: Token
+  #token: HclToken
   #depth = 0
   #values = 0
   /**
@@ -73,7 +73,7 @@ class HclParser {
     return root
   }
 
-  #items(into: DocumentObject, end: TokenType): void {
+  #items(into: DocumentObject, end: HclTokenType): void {
     while (this.#token.type !== end && this.#token.type !== 'EOF') {
       this.#item(into)
       if (this.#token.type === 'COMMA') this.#advance()
@@ -81,7 +81,7 @@ class HclParser {
   }
 
   #item(into: DocumentObject): void {
-    const keys: Token[] = []
+    const keys: HclToken[] = []
     while (this.#token.type === 'IDENT' || this.#token.type === 'STRING' || this.#token.type === 'BOOL') {
       keys.push(this.#advance())
     }
@@ -153,7 +153,7 @@ class HclParser {
   }
 
   /** Sets a key. A second object under the same key turns the value into a list of both. */
-  #add(into: DocumentObject, key: Token, value: DocumentValue): void {
+  #add(into: DocumentObject, key: HclToken, value: DocumentValue): void {
     const name = String(key.value)
     const before = getOwnProperty(into, name)
     const objects = isDocumentObject(value) ? [value] : isListOfObjects(value) ? value : undefined
@@ -172,7 +172,7 @@ class HclParser {
     this.#source.notePlace?.(into, name, key.at)
   }
 
-  #is(type: TokenType): boolean {
+  #is(type: HclTokenType): boolean {
     return this.#token.type === type
   }
 
@@ -185,7 +185,7 @@ class HclParser {
     if (++this.#values > MAX_DOCUMENT_VALUES) this.#fail(`more than ${MAX_DOCUMENT_VALUES} values`)
   }
 
-  #advance(): Token {
+  #advance(): HclToken {
     const token = this.#token
     this.#token = this.#scanner.next()
     return token

@@ -7,7 +7,7 @@
  *
  * Source: RFC 8259; the documented and observed error messages of Go's standard library.
  */
-import type { DocumentSource, Position } from '../hcl/hcl-positions.ts'
+import type { DocumentSource, SourcePosition } from '../hcl/hcl-positions.ts'
 
 /** Maximum nesting depth. Go allows 10,000, but no API body comes near 200. */
 export const MAX_JSON_DEPTH = 200
@@ -222,7 +222,7 @@ class JsonReader {
    * Converts an offset to a line and column. Offsets are requested in ascending order, so each line is counted only
    * once.
    */
-  #position(offset: number): Position {
+  #position(offset: number): SourcePosition {
     for (let next = this.#text.indexOf('\n', this.#lineStart); next !== -1 && next < offset; ) {
       this.#line++
       this.#lineStart = next + 1

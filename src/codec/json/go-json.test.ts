@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { isDocumentObject, type Position } from '../hcl/hcl-positions.ts'
+import { isDocumentObject, type SourcePosition } from '../hcl/hcl-positions.ts'
 import { encodeGoJson, parseGoJson, parseJson } from './go-json.ts'
 import { MAX_JSON_DEPTH, readJson } from './go-json-reader.ts'
 
@@ -126,7 +126,7 @@ test('parseGoJson() keeps 64-bit integers, odd keys and surrogates', () => {
 })
 
 test('parseJson() reports file, line and column, and the positions of keys', () => {
-  const places = new Map<object, Map<string | number, Position>>()
+  const places = new Map<object, Map<string | number, SourcePosition>>()
   const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
   const parsed = parseJson('{\n  "a": [\n    1],\n  "b": {"c": 2}\n}', {
     file: 'x.json',

@@ -12,7 +12,7 @@ import {
   type DocumentValue,
   MAX_DOCUMENT_CHARACTERS,
   MAX_DOCUMENT_VALUES,
-  positionAt,
+  sourcePositionAtOffset,
 } from '../hcl/hcl-positions.ts'
 import { goJsonError } from './go-json-errors.ts'
 import { JsonSyntaxError, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
@@ -229,7 +229,7 @@ export function parseJson(text: string, source: DocumentSource): DocumentValue {
     if (!(thrown instanceof JsonSyntaxError)) throw thrown
     throw documentParseError('JSON_SYNTAX', {
       file: source.file,
-      ...positionAt(body, thrown.offset),
+      ...sourcePositionAtOffset(body, thrown.offset),
       problem: thrown.message,
     })
   }

@@ -8,7 +8,7 @@ import { codecError } from '../errors.ts'
 import type { MsgpackValue } from './msgpack-value.ts'
 
 /** Maximum nesting depth of a decoded value. */
-export const MAX_DEPTH = 64
+export const MAX_DECODE_DEPTH = 64
 
 /**
  * Limits on what one message may decode to. One byte on the wire can encode an empty record that takes hundreds of
@@ -29,7 +29,7 @@ export const MSGPACK_REQUEST_LIMITS: MsgpackLimits = { records: 16_384, values: 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Receives a list record that failed to decode, together with the error. Decoding continues with the next record. */
-export type OnUndecodableRecord = (record: MsgpackValue, error: unknown) => void
+export type UndecodableRecordHandler = (record: MsgpackValue, error: unknown) => void
 
 /** Sequential msgpack decoder. On invalid input, every method throws a HanseError with a MSGPACK_ code. */
 export class MsgpackReader {
@@ -39,7 +39,7 @@ export class MsgpackReader {
    * Called for each list record that fails to decode with its schema. The callback receives the record as an untyped
    * value, and decoding then continues. If unset, one bad record fails the whole message.
    */
-  onUnreadable: OnUndecodableRecord | undefined
+  onUnreadable: UndecodableRecordHandler | undefined
   readonly #limits: MsgpackLimits
   #records = 0
   #values = 0
@@ -280,7 +280,8 @@ export class MsgpackReader {
 
   /** Reads one value without a schema. Raw strings become text if they are valid UTF-8, and stay bytes otherwise. */
   value(depth = 0): MsgpackValue {
-    if (depth > MAX_DEPTH) throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DEPTH, offset: this.offset })
+    if (depth > MAX_DECODE_DEPTH)
+      throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DECODE_DEPTH, offset: this.offset })
     const code = this.peek()
     if (code === 0xc0) {
       this.offset++

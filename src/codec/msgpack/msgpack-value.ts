@@ -15,7 +15,7 @@ export type MsgpackValue =
   | { readonly [key: string]: MsgpackValue }
 
 /** Encodes a value without a schema. Map keys are sorted, and non-integer numbers become floats. */
-export function writeValue(writer: MsgpackWriter, value: MsgpackValue): void {
+export function writeMsgpackValue(writer: MsgpackWriter, value: MsgpackValue): void {
   if (value === null) writer.nil()
   else if (typeof value === 'boolean') writer.bool(value)
   else if (typeof value === 'bigint') writer.int(value)
@@ -26,13 +26,13 @@ export function writeValue(writer: MsgpackWriter, value: MsgpackValue): void {
   else if (value instanceof Uint8Array) writer.raw(value)
   else if (isArray(value)) {
     writer.arrayHeader(value.length)
-    for (const item of value) writeValue(writer, item)
+    for (const item of value) writeMsgpackValue(writer, item)
   } else {
     const keys = Object.keys(value).sort()
     writer.mapHeader(keys.length)
     for (const key of keys) {
       writer.string(key)
-      writeValue(writer, value[key] ?? null)
+      writeMsgpackValue(writer, value[key] ?? null)
     }
   }
 }

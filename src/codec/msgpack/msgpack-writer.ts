@@ -8,7 +8,12 @@
  * Source: docs/protocol/gossip.md §1, docs/protocol/rpc.md §4.
  */
 
-import { acquireScratch, growScratch, NO_SCRATCH, releaseScratch } from './scratch.ts'
+import {
+  acquireScratchBuffer,
+  copyAndReleaseScratchBuffer,
+  EMPTY_SCRATCH_BUFFER,
+  growScratchBuffer,
+} from './scratch.ts'
 
 /** Maximum length of a string with a one-byte header. */
 const MAX_FIXSTR_LENGTH = 31
@@ -17,13 +22,13 @@ const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Appends msgpack values to a growing buffer. */
 export class MsgpackWriter {
-  #buffer = acquireScratch()
+  #buffer = acquireScratchBuffer()
   #length = 0
 
   /** Returns a copy of the written bytes. The writer must not be used afterwards. */
   finish(): Buffer {
-    const written = releaseScratch(this.#buffer, this.#length)
-    this.#buffer = NO_SCRATCH
+    const written = copyAndReleaseScratchBuffer(this.#buffer, this.#length)
+    this.#buffer = EMPTY_SCRATCH_BUFFER
     this.#length = 0
     return written
   }
@@ -31,7 +36,7 @@ export class MsgpackWriter {
   #reserve(bytes: number): number {
     const at = this.#length
     const need = at + bytes
-    if (need > this.#buffer.length) this.#buffer = growScratch(this.#buffer, at, need)
+    if (need > this.#buffer.length) this.#buffer = growScratchBuffer(this.#buffer, at, need)
     this.#length = need
     return at
   }

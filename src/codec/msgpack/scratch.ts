@@ -12,14 +12,14 @@ const MAX_RETAINED_BYTES = 262_144
 let spare: Buffer | undefined
 
 /** Returns a buffer to write to. It may contain bytes of earlier messages. */
-export function acquireScratch(): Buffer {
+export function acquireScratchBuffer(): Buffer {
   const buffer = spare ?? Buffer.allocUnsafeSlow(INITIAL_BYTES)
   spare = undefined
   return buffer
 }
 
 /** Returns a buffer of at least `needed` bytes that starts with the first `length` bytes of `buffer`. */
-export function growScratch(buffer: Buffer, length: number, needed: number): Buffer {
+export function growScratchBuffer(buffer: Buffer, length: number, needed: number): Buffer {
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * buffer.length))
   buffer.copy(larger, 0, 0, length)
   return larger
@@ -29,7 +29,7 @@ export function growScratch(buffer: Buffer, length: number, needed: number): Buf
  * Copies out the first `length` bytes and releases the buffer. The caller must not write to `buffer` afterwards,
  * because the next message reuses it.
  */
-export function releaseScratch(buffer: Buffer, length: number): Buffer {
+export function copyAndReleaseScratchBuffer(buffer: Buffer, length: number): Buffer {
   const written = Buffer.allocUnsafe(length)
   buffer.copy(written, 0, 0, length)
   if (buffer.length <= MAX_RETAINED_BYTES) spare = buffer
@@ -37,4 +37,4 @@ export function releaseScratch(buffer: Buffer, length: number): Buffer {
 }
 
 /** Placeholder for a writer that has released its scratch buffer. */
-export const NO_SCRATCH: Buffer = Buffer.alloc(0)
+export const EMPTY_SCRATCH_BUFFER: Buffer = Buffer.alloc(0)

@@ -6,9 +6,16 @@
  * fields, which Consul always writes. Unknown fields are skipped. Absent lists and maps decode as `null`.
  */
 import { codecError } from '../errors.ts'
-import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
-import { setUntrustedKey } from '../schema/kind.ts'
-import { ProtobufReader, ProtobufWriter, readMapEntry, tagFieldNumber, tagWireType, WIRE_TYPE } from './protobuf.ts'
+import { MAX_DECODE_DEPTH } from '../msgpack/msgpack-reader.ts'
+import { setPropertySafely } from '../schema/kind.ts'
+import {
+  fieldNumberFromTag,
+  ProtobufReader,
+  ProtobufWriter,
+  readMapEntry,
+  WIRE_TYPE,
+  wireTypeFromTag,
+} from './protobuf.ts'
 
 /** Accumulates the occurrences of one field in a message into the field's value. */
 export interface FieldAccumulator<T> {
@@ -39,7 +46,7 @@ export interface ProtobufMessage<T> {
 }
 
 /** The TypeScript type of a schema's decoded messages. */
-export type MessageOf<M> = M extends ProtobufMessage<infer T> ? T : never
+export type InferProtobufMessage<M> = M extends ProtobufMessage<infer T> ? T : never
 
 type Fields = Readonly<Record<string, ProtobufField<unknown>>>
 type Shape<F> = { readonly [K in keyof F]: F[K] extends ProtobufField<infer T> ? T : never }
@@ -64,20 +71,21 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
       return writer.finish()
     },
     decode(bytes, depth = 0) {
-      if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'messages nested too deep', offset: 0 })
+      if (depth > MAX_DECODE_DEPTH)
+        throw codecError('PROTOBUF_INVALID', { what: 'messages nested too deep', offset: 0 })
       // Avoid `{ ...zeros }`: all message types share this call site, and V8 optimizes a spread only if the call site
       // is monomorphic.
       const value: Record<string, unknown> = Object.assign({}, zeros)
       let gathered: Map<string, FieldAccumulator<unknown>> | undefined
       const reader = depth === 0 ? ProtobufReader.outermost(bytes) : new ProtobufReader(bytes)
       for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-        const entry = byNumber[tagFieldNumber(tag)]
+        const entry = byNumber[fieldNumberFromTag(tag)]
         if (entry === undefined) {
-          reader.skip(tagWireType(tag))
+          reader.skip(wireTypeFromTag(tag))
           continue
         }
         const { name, field } = entry
-        reader.expect(tagFieldNumber(tag), tagWireType(tag), field.wire)
+        reader.expect(fieldNumberFromTag(tag), wireTypeFromTag(tag), field.wire)
         if (field.read !== undefined) value[name] = field.read(reader, depth)
         else {
           gathered ??= new Map()
@@ -279,7 +287,7 @@ function mapOf<T>(number: number, value: Single<T>): ProtobufField<Values<T>> {
       const values: Record<string, T> = {}
       const add = (reader: ProtobufReader, depth: number) => {
         const [key, each] = readMapEntry(reader.bytes(), value.zero, (entry) => value.read(entry, depth + 1))
-        setUntrustedKey(values, key, each)
+        setPropertySafely(values, key, each)
       }
       return { add, value: () => values }
     },

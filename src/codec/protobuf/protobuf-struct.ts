@@ -6,16 +6,16 @@
  * Source: protobuf.dev, "Well-known types".
  */
 import { codecError } from '../errors.ts'
-import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
+import { MAX_DECODE_DEPTH } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
-import { setUntrustedKey } from '../schema/kind.ts'
+import { setPropertySafely } from '../schema/kind.ts'
 import {
+  fieldNumberFromTag,
   ProtobufReader,
   type ProtobufWriter,
   readMapEntry,
-  tagFieldNumber,
-  tagWireType,
   WIRE_TYPE,
+  wireTypeFromTag,
 } from './protobuf.ts'
 import type { ProtobufField } from './protobuf-message.ts'
 
@@ -82,7 +82,7 @@ function readMap(bytes: Buffer, depth: number): AnyMap {
   const map: Record<string, MsgpackValue> = {}
   for (const entry of repeatedItems(bytes, depth)) {
     const [key, value] = readMapEntry<MsgpackValue>(entry, null, (reader) => readValue(reader.bytes(), depth + 1))
-    setUntrustedKey(map, key, value)
+    setPropertySafely(map, key, value)
   }
   return map
 }
@@ -91,7 +91,7 @@ function readValue(bytes: Buffer, depth: number): MsgpackValue {
   const reader = new ProtobufReader(bytes)
   let value: MsgpackValue = null
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    const [field, wire] = [tagFieldNumber(tag), tagWireType(tag)]
+    const [field, wire] = [fieldNumberFromTag(tag), wireTypeFromTag(tag)]
     if (field > VALUE.list) reader.skip(wire)
     else {
       reader.expect(field, wire, WIRE_OF_VALUE[field] ?? WIRE_TYPE.bytes)
@@ -119,14 +119,14 @@ function readOne(reader: ProtobufReader, field: number, depth: number): MsgpackV
 
 /** Returns the items of repeated field 1, the only field of both Struct and ListValue. */
 function repeatedItems(bytes: Buffer, depth: number): Buffer[] {
-  if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'values nested too deep', offset: 0 })
+  if (depth > MAX_DECODE_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'values nested too deep', offset: 0 })
   const reader = new ProtobufReader(bytes)
   const found: Buffer[] = []
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tagFieldNumber(tag) === 1) {
-      reader.expect(1, tagWireType(tag), WIRE_TYPE.bytes)
+    if (fieldNumberFromTag(tag) === 1) {
+      reader.expect(1, wireTypeFromTag(tag), WIRE_TYPE.bytes)
       found.push(reader.bytes())
-    } else reader.skip(tagWireType(tag))
+    } else reader.skip(wireTypeFromTag(tag))
   }
   return found
 }

@@ -9,7 +9,7 @@ import {
   CheckServiceNode,
   CheckServiceNodeMessage,
   EventBatch,
-  encodeInstance,
+  encodeCheckServiceNode,
   encodeSubscribeEvent,
   HealthCheck,
   NodeService,
@@ -70,7 +70,7 @@ test('SubscribeEvent round-trips the recorded events and their instances byte fo
   }
 })
 
-test('encodeInstance() produces the recorded bytes from the equivalent table records', () => {
+test('encodeCheckServiceNode() produces the recorded bytes from the equivalent table records', () => {
   for (const bytes of recordedMessages('s2c')) {
     const wanted = SubscribeEvent.decode(bytes).ServiceHealth?.CheckServiceNode
     if (!wanted) continue
@@ -99,7 +99,7 @@ test('encodeInstance() produces the recorded bytes from the equivalent table rec
         Definition: tableCheck.Definition,
       })),
     })
-    assert.deepEqual(encodeInstance(ours), wanted)
+    assert.deepEqual(encodeCheckServiceNode(ours), wanted)
   }
 })
 

@@ -16,7 +16,7 @@ export const WIRE_TYPE = { varint: 0, eightBytes: 1, bytes: 2, fourBytes: 5 } as
  * Maximum number of nested messages and map entries in one message. Without this limit, every two bytes of input could
  * allocate an object.
  */
-export const MAX_PROTOBUF_MESSAGES = 1_000_000
+export const MAX_NESTED_PROTOBUF_MESSAGES = 1_000_000
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 const MAX_UINT32 = 2 ** 32 - 1
@@ -27,9 +27,9 @@ const MAX_VARINT_BYTES = 10
 const SHORT_VARINT_BYTES = 4
 
 /** Returns the field number of a tag. */
-export const tagFieldNumber = (tag: number): number => tag >>> 3
+export const fieldNumberFromTag = (tag: number): number => tag >>> 3
 /** Returns the wire type of a tag, one of WIRE_TYPE. */
-export const tagWireType = (tag: number): number => tag & 7
+export const wireTypeFromTag = (tag: number): number => tag & 7
 
 /** Writes the fields of one message. */
 export class ProtobufWriter {
@@ -88,7 +88,8 @@ export class ProtobufReader {
   constructor(bytes: Uint8Array) {
     this.#buffer = asBuffer(bytes)
     this.#wire = new BinaryReader(this.#buffer)
-    if (++messageCount > MAX_PROTOBUF_MESSAGES) throw this.#invalid(`more than ${MAX_PROTOBUF_MESSAGES} messages`)
+    if (++messageCount > MAX_NESTED_PROTOBUF_MESSAGES)
+      throw this.#invalid(`more than ${MAX_NESTED_PROTOBUF_MESSAGES} messages`)
   }
 
   /** Creates the reader for a top-level message, and resets the count of nested messages. */
@@ -97,7 +98,7 @@ export class ProtobufReader {
     return new ProtobufReader(bytes)
   }
 
-  /** Reads the next field's tag (see tagFieldNumber and tagWireType). Returns 0 at the end of the message. */
+  /** Reads the next field's tag (see fieldNumberFromTag and wireTypeFromTag). Returns 0 at the end of the message. */
   tag(): number {
     if (this.#wire.pos >= this.#buffer.length) return 0
     const tag = this.uint()
@@ -190,12 +191,12 @@ export function readMapEntry<T>(bytes: Buffer, none: T, readValue: (reader: Prot
   let key = ''
   let value = none
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tagFieldNumber(tag) > 2) {
-      reader.skip(tagWireType(tag))
+    if (fieldNumberFromTag(tag) > 2) {
+      reader.skip(wireTypeFromTag(tag))
       continue
     }
-    reader.expect(tagFieldNumber(tag), tagWireType(tag), WIRE_TYPE.bytes)
-    if (tagFieldNumber(tag) === 1) key = reader.string()
+    reader.expect(fieldNumberFromTag(tag), wireTypeFromTag(tag), WIRE_TYPE.bytes)
+    if (fieldNumberFromTag(tag) === 1) key = reader.string()
     else value = readValue(reader)
   }
   return [key, value]

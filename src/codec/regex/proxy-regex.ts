@@ -3,8 +3,8 @@
  * compiles them with re2js, so a pattern is valid only if both engines accept it.
  */
 
-import { FilterBudget } from '../bexpr/bexpr-budget.ts'
-import { meteredMatcher } from '../bexpr/bexpr-regex.ts'
+import { FilterEvaluationBudget } from '../bexpr/bexpr-budget.ts'
+import { createCostLimitedMatcher } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 
 /**
@@ -35,7 +35,7 @@ const MAX_BYTE = 0xff
  * @param work - budget charged for the check; share one budget to bound the work across many patterns
  * @throws RegexCompileError
  */
-export function checkProxyRegex(pattern: string, work = new FilterBudget()): void {
+export function checkProxyRegex(pattern: string, work = new FilterEvaluationBudget()): void {
   parseRegex(pattern, { limits: LIMITS, work })
   for (const [sequence, unicodeClass = '', hex = '0', octal = '0'] of pattern.matchAll(ESCAPE)) {
     if (UNKNOWN_TO_ENVOY.has(unicodeClass))
@@ -58,7 +58,7 @@ const MAX_CACHED_PATTERNS = 128
 const MAX_CACHED_STATES = 200_000
 
 interface CachedRegex {
-  readonly matches: ReturnType<typeof meteredMatcher> | RegexCompileError
+  readonly matches: ReturnType<typeof createCostLimitedMatcher> | RegexCompileError
   readonly states: number
 }
 
@@ -76,7 +76,7 @@ let cachedStates = 0
 export function proxyRegexMatches(pattern: string, text: string): boolean {
   const { matches } = cachedRegex(pattern)
   if (matches instanceof RegexCompileError) throw matches
-  return matches(text, new FilterBudget())
+  return matches(text, new FilterEvaluationBudget())
 }
 
 function cachedRegex(pattern: string): CachedRegex {
@@ -95,11 +95,11 @@ function compileWhole(pattern: string): CachedRegex {
   try {
     const parsed = parseRegex(pattern, {
       limits: LIMITS,
-      work: new FilterBudget(),
+      work: new FilterEvaluationBudget(),
       whole: true,
       cacheBytes: DFA_CACHE_BYTES,
     })
-    return { matches: meteredMatcher(parsed), states: parsed.states }
+    return { matches: createCostLimitedMatcher(parsed), states: parsed.states }
   } catch (thrown) {
     if (!(thrown instanceof RegexCompileError)) throw thrown
     return { matches: thrown, states: 0 }

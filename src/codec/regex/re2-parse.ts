@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { lazy } from '#base'
-import type { FilterBudget } from '../bexpr/bexpr-budget.ts'
+import type { FilterEvaluationBudget } from '../bexpr/bexpr-budget.ts'
 import type * as Engine from './re2-engine.ts'
 
 /** A pattern that cannot be compiled. The message is RE2's: ``missing closing ]: `[a` ``. */
@@ -44,7 +44,7 @@ export interface ParsedRegex extends RegexSize {
 interface ParseOptions {
   readonly limits: RegexLimits
   /** Budget charged for parsing and compiling. */
-  readonly work: FilterBudget
+  readonly work: FilterEvaluationBudget
   /** Whether the pattern must match the entire text. */
   readonly whole?: boolean
   /** Size of the DFA state cache in bytes. */

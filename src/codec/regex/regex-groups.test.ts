@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { RegexCompileError } from './re2-parse.ts'
-import { compileCapturingRegex, MAX_CAPTURING_INPUT_LENGTH } from './regex-groups.ts'
+import { compileCapturingRegex, MAX_CAPTURING_REGEX_INPUT_LENGTH } from './regex-groups.ts'
 
 test('compileCapturingRegex() returns the whole match and each group, greedy or lazy as the pattern specifies', () => {
   const cases: [pattern: string, text: string, groups: string[] | undefined][] = [
@@ -25,7 +25,7 @@ test('compileCapturingRegex() returns the whole match and each group, greedy or 
 test('compileCapturingRegex() has limits for pattern and text', () => {
   assert.throws(() => compileCapturingRegex('(a{1000}){2}'), RegexCompileError)
   assert.throws(() => compileCapturingRegex('(a'), RegexCompileError)
-  assert.equal(compileCapturingRegex('a')('a'.repeat(MAX_CAPTURING_INPUT_LENGTH + 1)), undefined)
+  assert.equal(compileCapturingRegex('a')('a'.repeat(MAX_CAPTURING_REGEX_INPUT_LENGTH + 1)), undefined)
 })
 
 test('compileCapturingRegex() fuzz: agrees with the JavaScript engine on random patterns that both support', () => {

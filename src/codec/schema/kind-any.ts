@@ -3,9 +3,9 @@
  */
 
 import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
-import { type MsgpackValue, writeValue } from '../msgpack/msgpack-value.ts'
+import { type MsgpackValue, writeMsgpackValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
-import { checkNestingDepth, type Json, type Kind, setUntrustedKey } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setPropertySafely } from './kind.ts'
 import { rawJson } from './kind-scalars.ts'
 
 /**
@@ -24,7 +24,7 @@ export const any: Kind<MsgpackValue> = {
 
 function writeAny(writer: MsgpackWriter, value: MsgpackValue): void {
   if (typeof value === 'number') writer.float(value)
-  else if (value === null || typeof value !== 'object' || value instanceof Uint8Array) writeValue(writer, value)
+  else if (value === null || typeof value !== 'object' || value instanceof Uint8Array) writeMsgpackValue(writer, value)
   else if (isList(value)) {
     writer.arrayHeader(value.length)
     for (const item of value) writeAny(writer, item)
@@ -52,7 +52,7 @@ function readAny(reader: MsgpackReader, depth: number): MsgpackValue {
     const count = reader.mapHeader()
     for (let i = 0; i < count; i++) {
       const key = reader.string()
-      setUntrustedKey(out, key, readAny(reader, depth + 1))
+      setPropertySafely(out, key, readAny(reader, depth + 1))
     }
     return out
   }
@@ -69,7 +69,7 @@ function anyToJson(value: MsgpackValue): Json {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
   if (isList(value)) return value.map(anyToJson)
   const out: Record<string, Json> = {}
-  for (const key of Object.keys(value).sort()) setUntrustedKey(out, key, anyToJson(value[key] ?? null))
+  for (const key of Object.keys(value).sort()) setPropertySafely(out, key, anyToJson(value[key] ?? null))
   return out
 }
 
@@ -79,6 +79,6 @@ function anyFromJson(json: unknown): MsgpackValue {
     return json
   if (Array.isArray(json)) return json.map(anyFromJson)
   const out: Record<string, MsgpackValue> = {}
-  for (const [key, entry] of Object.entries(json)) setUntrustedKey(out, key, anyFromJson(entry))
+  for (const [key, entry] of Object.entries(json)) setPropertySafely(out, key, anyFromJson(entry))
   return out
 }

@@ -2,7 +2,7 @@
  * Codecs for lists, maps and pointers. Go's nil is null, because nil and empty encode differently in both msgpack and
  * JSON.
  */
-import { checkNestingDepth, type Json, type Kind, setUntrustedKey, throwJsonTypeError } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setPropertySafely, throwJsonTypeError } from './kind.ts'
 
 /** Codec for a list. Go's nil slice is represented as null. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
@@ -61,14 +61,14 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
       const out: Record<string, T> = {}
       for (let i = 0; i < count; i++) {
         const key = reader.string()
-        setUntrustedKey(out, key, item.read(reader, depth + 1))
+        setPropertySafely(out, key, item.read(reader, depth + 1))
       }
       return out
     },
     toJson: (value) => {
       if (value === null) return null
       const out: Record<string, Json> = {}
-      for (const key of Object.keys(value).sort()) setUntrustedKey(out, key, item.toJson(value[key]!))
+      for (const key of Object.keys(value).sort()) setPropertySafely(out, key, item.toJson(value[key]!))
       return out
     },
     fromJson: (json, path, options) => {
@@ -76,7 +76,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
       if (typeof json !== 'object' || Array.isArray(json)) return throwJsonTypeError('object', json, path)
       const out: Record<string, T> = {}
       for (const [key, entry] of Object.entries(json))
-        setUntrustedKey(out, key, item.fromJson(entry, `${path}.${key}`, options))
+        setPropertySafely(out, key, item.fromJson(entry, `${path}.${key}`, options))
       return out
     },
   }

@@ -5,7 +5,7 @@
  * Source: docs/protocol/gossip.md §1 (reading rules), docs/protocol/rpc.md §4.
  */
 import { codecError } from '../errors.ts'
-import { MAX_DEPTH, type MsgpackReader } from '../msgpack/msgpack-reader.ts'
+import { MAX_DECODE_DEPTH, type MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 
 /** A value for JSON.stringify. 64-bit integers are JSON.rawJSON objects. */
@@ -25,7 +25,7 @@ export interface Kind<T> {
   toJson(value: T): Json
   /** Converts parsed JSON to a typed value. @throws HanseError JSON_TYPE, with `path` in the message */
   fromJson(json: unknown, path: string, options: JsonReadOptions): T
-  readonly traits?: FieldTraits
+  readonly traits?: FieldEncodingOptions
   /** The inner structure, for code that introspects schemas: an object's fields, or the item kind of a list or map. */
   readonly inside?: KindStructure
 }
@@ -37,7 +37,7 @@ export type KindStructure =
   | { readonly map: Kind<unknown> }
 
 /** Per-field overrides, like Go struct tags: the JSON name, and when the field is omitted. */
-export interface FieldTraits {
+export interface FieldEncodingOptions {
   /** Omit the field from msgpack when it is empty, like Go's `omitempty`. */
   readonly wireOmitEmpty?: boolean
   readonly jsonOmitEmpty?: boolean
@@ -63,7 +63,7 @@ export function throwJsonTypeError(wanted: string, json: unknown, path: string):
 }
 
 /** Sets an untrusted key safely: "__proto__" becomes an ordinary key. */
-export function setUntrustedKey<T>(target: Record<string, T>, key: string, value: T): void {
+export function setPropertySafely<T>(target: Record<string, T>, key: string, value: T): void {
   if (key === '__proto__')
     Object.defineProperty(target, key, { value, enumerable: true, writable: true, configurable: true })
   else target[key] = value
@@ -71,5 +71,6 @@ export function setUntrustedKey<T>(target: Record<string, T>, key: string, value
 
 /** Throws if the nesting depth exceeds the limit. */
 export function checkNestingDepth(reader: MsgpackReader, depth: number): void {
-  if (depth > MAX_DEPTH) throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DEPTH, offset: reader.offset })
+  if (depth > MAX_DECODE_DEPTH)
+    throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DECODE_DEPTH, offset: reader.offset })
 }

@@ -18,7 +18,7 @@ import {
   string,
 } from '../index.ts'
 import { MAX_JSON_OBJECTS } from '../json/go-json-reader.ts'
-import { MAX_PROTOBUF_MESSAGES } from '../protobuf/protobuf.ts'
+import { MAX_NESTED_PROTOBUF_MESSAGES } from '../protobuf/protobuf.ts'
 import { message, repeatedMessage, textField } from '../protobuf/protobuf-message.ts'
 
 const { records, values } = MSGPACK_REQUEST_LIMITS
@@ -66,7 +66,10 @@ test('a protobuf message holds a bounded number of nested messages', () => {
   const all = message({ Items: repeatedMessage(1, item) })
   const empties = (count: number) => Buffer.alloc(2 * count, Buffer.from([0x0a, 0x00]))
   assert.equal(all.decode(empties(1000)).Items?.length, 1000)
-  assert.throws(() => all.decode(empties(MAX_PROTOBUF_MESSAGES)), { code: 'PROTOBUF_INVALID', message: /more than/ })
+  assert.throws(() => all.decode(empties(MAX_NESTED_PROTOBUF_MESSAGES)), {
+    code: 'PROTOBUF_INVALID',
+    message: /more than/,
+  })
   assert.equal(all.decode(empties(1000)).Items?.length, 1000)
 })
 

@@ -10,24 +10,24 @@
  */
 import { lazy } from '#base'
 import { codecError } from '../errors.ts'
-import { type MsgpackLimits, MsgpackReader, type OnUndecodableRecord } from '../msgpack/msgpack-reader.ts'
+import { type MsgpackLimits, MsgpackReader, type UndecodableRecordHandler } from '../msgpack/msgpack-reader.ts'
 import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import {
   checkNestingDepth,
-  type FieldTraits,
+  type FieldEncodingOptions,
   type Json,
   type JsonReadOptions,
   type Kind,
   throwJsonTypeError,
 } from './kind.ts'
 
-export type { FieldTraits, Infer, Json, JsonReadOptions, Kind } from './kind.ts'
+export type { FieldEncodingOptions, Infer, Json, JsonReadOptions, Kind } from './kind.ts'
 export { any } from './kind-any.ts'
 export { list, map, pointer } from './kind-containers.ts'
 export { bool, bytes, clampedInt, float, int, int64, string, uint, uint64 } from './kind-scalars.ts'
 export { time, timeFromBytes, timeToBytes, ZERO_TIME } from './kind-time.ts'
 
-function withTraits<T>(kind: Kind<T>, traits: FieldTraits): Kind<T> {
+function withTraits<T>(kind: Kind<T>, traits: FieldEncodingOptions): Kind<T> {
   return { ...kind, traits: { ...kind.traits, ...traits } }
 }
 
@@ -52,7 +52,7 @@ function encodedName(field: string): Uint8Array {
 
 type Fields = Readonly<Record<string, Kind<unknown>>>
 /** The object type that a set of fields describes. */
-export type Shape<F> = { readonly [K in keyof F]: F[K] extends Kind<infer T> ? T : never }
+export type StructValue<F> = { readonly [K in keyof F]: F[K] extends Kind<infer T> ? T : never }
 
 /** The schema of an object. `of()` creates an instance, with zero values for omitted fields. */
 export interface Struct<T> extends Kind<T> {
@@ -91,8 +91,8 @@ function jsonForm(fields: Fields) {
 }
 
 /** Declares a struct. List the fields in JSON order; on the wire they are sorted by name. */
-export function struct<F extends Fields>(name: string, declared: F): Struct<Shape<F>> {
-  type T = Shape<F>
+export function struct<F extends Fields>(name: string, declared: F): Struct<StructValue<F>> {
+  type T = StructValue<F>
   // Widening the type is safe: each field's codec is looked up by field name, so it always matches the field's value.
   const fields: Fields = declared
   const entries = Object.entries(fields)
@@ -205,7 +205,7 @@ export function decode<T>(
   kind: Kind<T>,
   encoded: Uint8Array,
   limits?: MsgpackLimits,
-  onUnreadable?: OnUndecodableRecord,
+  onUnreadable?: UndecodableRecordHandler,
 ): T {
   const reader = new MsgpackReader(encoded, 0, limits)
   reader.onUnreadable = onUnreadable

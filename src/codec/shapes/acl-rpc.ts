@@ -79,13 +79,13 @@ const expansion = {
   ResolvedByAgent: string,
 }
 /** The fields of IndexedCARoots that identify a primary datacenter. */
-export const PrimaryRoots = struct('PrimaryRoots', {
+export const PrimaryCARoots = struct('PrimaryRoots', {
   TrustDomain: string,
   DataSet: string,
   DataOrigin: string,
   Roots: list(struct('RootID', { ID: string, Active: bool })),
 })
-export type PrimaryRoots = ReturnType<typeof PrimaryRoots.of>
+export type PrimaryCARoots = ReturnType<typeof PrimaryCARoots.of>
 
 /** Response to a token read. The token is null if not found; the `Expanded…` fields are set only on request. */
 export const ACLTokenResponse = struct('ACLTokenResponse', {
@@ -96,7 +96,7 @@ export const ACLTokenResponse = struct('ACLTokenResponse', {
    * Hanse extension: the IndexedCARoots fields that identified the responding datacenter at the time of the read. Null
    * if the server does not send them.
    */
-  SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryRoots))),
+  SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryCARoots))),
   ...expansion,
   ...queryMeta,
 })
@@ -217,7 +217,7 @@ export type ACLLoginParams = ReturnType<typeof ACLLoginParams.of>
  * identity for the bare ServiceAccount name, because an unqualified name refers to a service in the `default`
  * namespace.
  */
-export const NAMESPACED_LOGIN_META = 'hanse-namespaced'
+export const NAMESPACED_LOGIN_META_KEY = 'hanse-namespaced'
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>

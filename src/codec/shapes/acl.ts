@@ -26,14 +26,14 @@ import {
   wireOnly,
   withJsonCodec,
 } from '../schema/schema.ts'
-import { raftIndex, waitNs } from './common.ts'
+import { clampedDurationNs, raftIndex } from './common.ts'
 
 /**
  * A TTL in nanoseconds. Values above 2^53 (104 days) are rounded. JSON uses "1h30m" or a number of nanoseconds. Errors
  * use Go's wording, as in the test vectors.
  */
 const ttlNs: Kind<number> = {
-  ...waitNs,
+  ...clampedDurationNs,
   write: (writer, value) => writer.int(Number.isSafeInteger(value) ? value : BigInt(Math.trunc(value))),
   read: (reader) => (reader.nil() ? 0 : Number(reader.integer())),
 }

@@ -8,13 +8,13 @@ import { parseDuration } from '#base'
 import { goJsonError } from '../json/go-json.ts'
 import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, withJsonCodec } from '../schema/schema.ts'
 import { ConnectProxyConfig, Locality, ServiceAddress, ServicePort, Weights } from './catalog.ts'
-import { waitNs } from './common.ts'
+import { clampedDurationNs } from './common.ts'
 
 /**
  * A duration in nanoseconds. In JSON it is a string with a unit, or a number of nanoseconds. Parse errors use Go's
  * wording.
  */
-const definitionDuration: Kind<number> = withJsonCodec(waitNs, {
+const definitionDuration: Kind<number> = withJsonCodec(clampedDurationNs, {
   toJson: (value) => `${value}ns`,
   fromJson: (json) => {
     if (json === null || json === '') return 0

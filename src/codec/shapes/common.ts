@@ -9,7 +9,7 @@ import { bool, clampedInt, int, int64, type Kind, map, string, struct, wireOnly 
 /** A duration in nanoseconds, exact over the full 64-bit range. For values that are stored and returned. */
 export const durationNs: Kind<Nanoseconds> = { ...int64, kindName: 'duration' }
 /** A wait time or maximum staleness in nanoseconds. Clamped, because Consul sends values as large as 10 years. */
-export const waitNs: Kind<number> = { ...clampedInt, kindName: 'duration' }
+export const clampedDurationNs: Kind<number> = { ...clampedInt, kindName: 'duration' }
 
 /** The origin of a query, for sorting results by network distance. */
 export const QuerySource = struct('QuerySource', {
@@ -26,14 +26,14 @@ export type QuerySource = ReturnType<typeof QuerySource.of>
 export const queryOptions = {
   Token: string,
   MinQueryIndex: clampedInt,
-  MaxQueryTime: waitNs,
+  MaxQueryTime: clampedDurationNs,
   AllowStale: bool,
   RequireConsistent: bool,
   UseCache: bool,
-  MaxStaleDuration: waitNs,
-  MaxAge: waitNs,
+  MaxStaleDuration: clampedDurationNs,
+  MaxAge: clampedDurationNs,
   MustRevalidate: bool,
-  StaleIfError: waitNs,
+  StaleIfError: clampedDurationNs,
   Filter: string,
   AllowNotModifiedResponse: bool,
 }
@@ -41,7 +41,7 @@ export const queryOptions = {
 /** Query metadata, embedded in each response. The HTTP API returns it as headers. */
 export const queryMeta = {
   Index: wireOnly(clampedInt),
-  LastContact: wireOnly(waitNs),
+  LastContact: wireOnly(clampedDurationNs),
   KnownLeader: wireOnly(bool),
   ConsistencyLevel: wireOnly(string),
   NotModified: wireOnly(bool),

@@ -1,14 +1,13 @@
 /**
  * Config entry schemas for the API gateway: listeners, the routes bound to them, and certificates.
  */
-import { checkNestingDepth, type Kind, setUntrustedKey } from '../schema/kind.ts'
+import { checkNestingDepth, type Kind, setPropertySafely } from '../schema/kind.ts'
 import { pointer } from '../schema/schema.ts'
 import { ServiceName } from './catalog-replies.ts'
-import { commonTrailingEntryFields } from './config-entries-defaults.ts'
+import { commonConfigEntryFields } from './config-entries-defaults.ts'
 import { JwtRequirement } from './config-entries-intentions.ts'
 import {
   constant,
-  durationNumber,
   lenientBool,
   lenientInt,
   lenientStruct,
@@ -16,6 +15,7 @@ import {
   lenientUint,
   list,
   map,
+  numericDurationNs,
   omitEmpty,
   text,
 } from './config-entry-fields.ts'
@@ -56,7 +56,7 @@ export const ApiGateway = lenientStruct('APIGatewayConfigEntry', {
     }),
   ),
   Status,
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ApiGateway = ReturnType<typeof ApiGateway.of>
 /**
@@ -80,7 +80,7 @@ const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> 
     const out: Record<string, readonly Reference[] | null> = {}
     for (let left = reader.mapHeader(); left > 0; left--) {
       const { Name } = ServiceName.read(reader, depth + 1)
-      setUntrustedKey(out, Name, list(Reference).read(reader, depth + 1))
+      setPropertySafely(out, Name, list(Reference).read(reader, depth + 1))
     }
     return out
   },
@@ -93,7 +93,7 @@ export const BoundApiGateway = lenientStruct('BoundAPIGatewayConfigEntry', {
   Listeners: list(
     lenientStruct('BoundAPIGatewayListener', { Name: text, Routes: list(Reference), Certificates: list(Reference) }),
   ),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type BoundApiGateway = ReturnType<typeof BoundApiGateway.of>
 
@@ -112,7 +112,7 @@ const HttpFilters = lenientStruct('HTTPFilters', {
     ),
   ),
   TimeoutFilter: omitEmpty(
-    pointer(lenientStruct('TimeoutFilter', { RequestTimeout: durationNumber, IdleTimeout: durationNumber })),
+    pointer(lenientStruct('TimeoutFilter', { RequestTimeout: numericDurationNs, IdleTimeout: numericDurationNs })),
   ),
   JWT: omitEmpty(pointer(JwtRequirement)),
 })
@@ -146,7 +146,7 @@ export const HttpRoute = lenientStruct('HTTPRouteConfigEntry', {
   ),
   Hostnames: list(text),
   Status,
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type HttpRoute = ReturnType<typeof HttpRoute.of>
 /** The `tcp-route` entry: routes a listener's connections to a service. */
@@ -156,7 +156,7 @@ export const TcpRoute = lenientStruct('TCPRouteConfigEntry', {
   Parents: list(Reference),
   Services: list(lenientStruct('TCPService', { Name: text })),
   Status,
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type TcpRoute = ReturnType<typeof TcpRoute.of>
 
@@ -166,7 +166,7 @@ export const InlineCertificate = lenientStruct('InlineCertificateConfigEntry', {
   Name: text,
   Certificate: text,
   PrivateKey: text,
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type InlineCertificate = ReturnType<typeof InlineCertificate.of>
 /** The `file-system-certificate` entry: paths to a certificate and its key on the gateway's host. */
@@ -175,6 +175,6 @@ export const FileSystemCertificate = lenientStruct('FileSystemCertificateConfigE
   Name: text,
   Certificate: text,
   PrivateKey: text,
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type FileSystemCertificate = ReturnType<typeof FileSystemCertificate.of>

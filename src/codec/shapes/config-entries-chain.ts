@@ -3,10 +3,10 @@
  */
 import { bool, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema/schema.ts'
 import { Locality } from './catalog.ts'
-import { queryMeta, queryOptions, waitNs } from './common.ts'
+import { clampedDurationNs, queryMeta, queryOptions } from './common.ts'
 import { EnvoyExtension, FailoverPolicy, MeshGatewayMode, TransparentProxySettings } from './config-entries-defaults.ts'
 import { LoadBalancer, ResolverSubset, ServiceRoute, ServiceSplit } from './config-entries-routing.ts'
-import { duration, durationNumber, float32 } from './config-entry-fields.ts'
+import { duration, float32, numericDurationNs } from './config-entry-fields.ts'
 
 /** A target of the chain: a service or service subset in one datacenter. */
 export const DiscoveryTarget = struct('DiscoveryTarget', {
@@ -40,7 +40,7 @@ export const DiscoveryFailover = struct('DiscoveryFailover', {
 export const DiscoveryResolver = struct('DiscoveryResolver', {
   ConnectTimeout: duration,
   Default: jsonOmitEmpty(bool),
-  RequestTimeout: jsonOmitEmpty(durationNumber),
+  RequestTimeout: jsonOmitEmpty(numericDurationNs),
   Target: string,
   Failover: jsonOmitEmpty(pointer(DiscoveryFailover)),
 })
@@ -96,7 +96,7 @@ export const DiscoveryChainRequest = struct('DiscoveryChainRequest', {
   EvaluateInPartition: string,
   OverrideMeshGateway: MeshGatewayMode,
   OverrideProtocol: string,
-  OverrideConnectTimeout: waitNs,
+  OverrideConnectTimeout: clampedDurationNs,
   Datacenter: string,
   ...queryOptions,
 })

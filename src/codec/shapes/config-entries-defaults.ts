@@ -7,25 +7,25 @@ import { withFieldDowngrades } from '../schema/legacy-form.ts'
 import { jsonOnly, pointer, wireOnly } from '../schema/schema.ts'
 import {
   constant,
-  durationNumber,
   lenientBool,
-  lenientIndex,
   lenientInt,
+  lenientRaftIndex,
   lenientStruct,
   lenientUint,
   lenientUint64,
   list,
   map,
+  numericDurationNs,
   omitEmpty,
-  opaque,
+  opaqueMap,
   text,
 } from './config-entry-fields.ts'
 
-export const commonTrailingEntryFields = {
+export const commonConfigEntryFields = {
   Meta: omitEmpty(map(text)),
   Hash: omitEmpty(lenientUint64),
-  CreateIndex: lenientIndex,
-  ModifyIndex: lenientIndex,
+  CreateIndex: lenientRaftIndex,
+  ModifyIndex: lenientRaftIndex,
 }
 
 export const MeshGatewayMode = lenientStruct('MeshGatewayConfig', { Mode: omitEmpty(text) })
@@ -58,7 +58,7 @@ export type AccessLogs = ReturnType<typeof AccessLogs.of>
 export const EnvoyExtension = lenientStruct('EnvoyExtension', {
   Name: text,
   Required: lenientBool,
-  Arguments: opaque,
+  Arguments: opaqueMap,
   ConsulVersion: text,
   EnvoyVersion: text,
 })
@@ -73,7 +73,7 @@ export const PrioritizeByLocality = lenientStruct('ServiceResolverPrioritizeByLo
 export const ProxyDefaults = lenientStruct('ProxyConfigEntry', {
   Kind: constant('proxy-defaults'),
   Name: text,
-  Config: omitEmpty(opaque),
+  Config: omitEmpty(opaqueMap),
   /** A copy of `Config.protocol`, sent on the wire but never set by users. */
   Protocol: wireOnly(text),
   Mode: omitEmpty(text),
@@ -85,7 +85,7 @@ export const ProxyDefaults = lenientStruct('ProxyConfigEntry', {
   EnvoyExtensions: omitEmpty(list(EnvoyExtension)),
   FailoverPolicy: omitEmpty(pointer(FailoverPolicy)),
   PrioritizeByLocality: omitEmpty(pointer(PrioritizeByLocality)),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ProxyDefaults = ReturnType<typeof ProxyDefaults.of>
 
@@ -95,8 +95,8 @@ export const UpstreamLimits = lenientStruct('UpstreamLimits', {
   MaxConcurrentRequests: omitEmpty(pointer(lenientInt)),
 })
 export const PassiveHealthCheck = lenientStruct('PassiveHealthCheck', {
-  Interval: omitEmpty(durationNumber),
-  BaseEjectionTime: omitEmpty(pointer(durationNumber)),
+  Interval: omitEmpty(numericDurationNs),
+  BaseEjectionTime: omitEmpty(pointer(numericDurationNs)),
   MaxFailures: omitEmpty(lenientUint),
   EnforcingConsecutive5xx: omitEmpty(pointer(lenientUint)),
   MaxEjectionPercent: omitEmpty(pointer(lenientUint)),
@@ -156,7 +156,7 @@ const serviceDefaults = lenientStruct('ServiceConfigEntry', {
   BalanceInboundConnections: omitEmpty(text),
   RateLimits: omitEmpty(pointer(RateLimits)),
   EnvoyExtensions: omitEmpty(list(EnvoyExtension)),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 const serviceDefaultsBytes = withFieldDowngrades(serviceDefaults, {
   // Send `RateLimits` under another name, because a Consul secondary datacenter does not replicate an entry in which
@@ -188,7 +188,7 @@ export const RequestNormalization = lenientStruct('RequestNormalizationMeshConfi
 export type RequestNormalization = ReturnType<typeof RequestNormalization.of>
 
 /** The `mesh` entry: mesh-wide settings. It has no name, and its kind appears only in JSON. */
-export const Mesh = lenientStruct('MeshConfigEntry', {
+export const MeshConfigEntry = lenientStruct('MeshConfigEntry', {
   Kind: jsonOnly(constant('mesh')),
   TransparentProxy: lenientStruct('TransparentProxyMeshConfig', { MeshDestinationsOnly: lenientBool }),
   AllowEnablingPermissiveMutualTLS: omitEmpty(lenientBool),
@@ -216,6 +216,6 @@ export const Mesh = lenientStruct('MeshConfigEntry', {
   ),
   Peering: omitEmpty(pointer(lenientStruct('PeeringMeshConfig', { PeerThroughMeshGateways: lenientBool }))),
   ValidateClusters: omitEmpty(lenientBool),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
-export type Mesh = ReturnType<typeof Mesh.of>
+export type MeshConfigEntry = ReturnType<typeof MeshConfigEntry.of>

@@ -6,18 +6,18 @@
  * here, because decoding drops entries of unknown kinds.
  */
 import { jsonOnly, pointer, bytes as rawBytes, withJsonCodec } from '../schema/schema.ts'
-import { commonTrailingEntryFields, PassiveHealthCheck } from './config-entries-defaults.ts'
+import { commonConfigEntryFields, PassiveHealthCheck } from './config-entries-defaults.ts'
 import { HeaderModifiers } from './config-entries-routing.ts'
 import {
   constant,
   duration,
-  durationNumber,
   lenientBool,
   lenientInt,
   lenientStruct,
   lenientUint,
   list,
   map,
+  numericDurationNs,
   omitEmpty,
   text,
 } from './config-entry-fields.ts'
@@ -60,7 +60,7 @@ export const IngressGateway = lenientStruct('IngressGatewayConfigEntry', {
   TLS: GatewayTls,
   Listeners: list(IngressListener),
   Defaults: omitEmpty(pointer(lenientStruct('IngressServiceConfig', limits))),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type IngressGateway = ReturnType<typeof IngressGateway.of>
 
@@ -78,7 +78,7 @@ export const TerminatingGateway = lenientStruct('TerminatingGatewayConfigEntry',
       DisableAutoHostRewrite: omitEmpty(lenientBool),
     }),
   ),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type TerminatingGateway = ReturnType<typeof TerminatingGateway.of>
 
@@ -106,7 +106,7 @@ export const ExportedServices = lenientStruct('ExportedServicesConfigEntry', {
       }),
     ),
   ),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ExportedServices = ReturnType<typeof ExportedServices.of>
 /** The `sameness-group` entry: partitions and peers in which services with the same name are treated as one service. */
@@ -116,7 +116,7 @@ export const SamenessGroup = lenientStruct('SamenessGroupConfigEntry', {
   DefaultForFailover: omitEmpty(lenientBool),
   IncludeLocal: omitEmpty(lenientBool),
   Members: list(lenientStruct('SamenessGroupMember', { Partition: omitEmpty(text), Peer: omitEmpty(text) })),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type SamenessGroup = ReturnType<typeof SamenessGroup.of>
 
@@ -144,7 +144,7 @@ const JwksTls = lenientStruct('JWKSTLSCertificate', {
 const RemoteJwks = lenientStruct('RemoteJWKS', {
   URI: omitEmpty(text),
   RequestTimeoutMs: omitEmpty(lenientInt),
-  CacheDuration: omitEmpty(durationNumber),
+  CacheDuration: omitEmpty(numericDurationNs),
   FetchAsynchronously: omitEmpty(lenientBool),
   RetryPolicy: omitEmpty(
     pointer(
@@ -153,8 +153,8 @@ const RemoteJwks = lenientStruct('RemoteJWKS', {
         RetryPolicyBackOff: omitEmpty(
           pointer(
             lenientStruct('RetryPolicyBackOff', {
-              BaseInterval: omitEmpty(durationNumber),
-              MaxInterval: omitEmpty(durationNumber),
+              BaseInterval: omitEmpty(numericDurationNs),
+              MaxInterval: omitEmpty(numericDurationNs),
             }),
           ),
         ),
@@ -209,6 +209,6 @@ export const JwtProvider = lenientStruct('JWTProviderConfigEntry', {
   ),
   ClockSkewSeconds: omitEmpty(lenientInt),
   CacheConfig: omitEmpty(pointer(lenientStruct('JWTCacheConfig', { Size: omitEmpty(lenientInt) }))),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type JwtProvider = ReturnType<typeof JwtProvider.of>

@@ -19,7 +19,7 @@ import {
   wireOmitEmpty,
 } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
-import { commonTrailingEntryFields } from './config-entries-defaults.ts'
+import { commonConfigEntryFields } from './config-entries-defaults.ts'
 import {
   constant,
   lenientBool,
@@ -110,11 +110,11 @@ const entry = lenientStruct('ServiceIntentionsConfigEntry', {
   Name: text,
   Sources: list(pointer(SourceIntention)),
   JWT: omitEmpty(pointer(JwtRequirement)),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 
 /** Whether an intention allows its source without any condition. */
-export const allowsEveryCall = ({ Action }: { readonly Action: string }, jwt: JwtRequirement | null): boolean =>
+export const isUnconditionalAllow = ({ Action }: { readonly Action: string }, jwt: JwtRequirement | null): boolean =>
   Action === 'allow' && jwt === null
 
 /**
@@ -127,7 +127,7 @@ function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entr
   const left = downgradeNamespaceIntentions(Sources, {
     // Only sources are downgraded here. Namespace wildcards in destinations are handled in legacy-intention-entries.ts.
     endsOf: (source) => (source.Peer === '' ? { source: source.Name, destination: '' } : undefined),
-    allowsAll: (source) => allowsEveryCall(source, JWT),
+    allowsAll: (source) => isUnconditionalAllow(source, JWT),
     denied: (source) => ({ ...source, Name: '*', Datacenter: '', Action: 'deny', Permissions: null }),
   })
   return left?.length === 0 ? [SourceIntention.of({ ...NO_SOURCE, Precedence: Name === '*' ? 6 : 9 })] : left
@@ -283,7 +283,7 @@ const intentionsWithoutNamespaces = (intentions: readonly (Intention | null)[] |
   downgradeNamespaceIntentions(intentions, {
     endsOf: ({ SourcePeer, SourceName, DestinationName }) =>
       SourcePeer === '' ? { source: SourceName, destination: DestinationName } : undefined,
-    allowsAll: (intention) => allowsEveryCall(intention, intention.JWT),
+    allowsAll: (intention) => isUnconditionalAllow(intention, intention.JWT),
     denied: (intention, { source, destination }) => ({
       ...intention,
       ...{ SourceName: source, SourceDatacenter: '', DestinationName: destination },

@@ -2,17 +2,17 @@
  * Config entry schemas for traffic management: service-router, service-splitter and service-resolver.
  */
 import { pointer } from '../schema/schema.ts'
-import { commonTrailingEntryFields, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
+import { commonConfigEntryFields, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
 import {
   constant,
   duration,
-  durationNumber,
   float32,
   lenientBool,
   lenientStruct,
   lenientUint,
   list,
   map,
+  numericDurationNs,
   omitEmpty,
   text,
 } from './config-entry-fields.ts'
@@ -81,7 +81,7 @@ export const ServiceRouter = lenientStruct('ServiceRouterConfigEntry', {
   Kind: constant('service-router'),
   Name: text,
   Routes: list(ServiceRoute),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ServiceRouter = ReturnType<typeof ServiceRouter.of>
 
@@ -101,7 +101,7 @@ export const ServiceSplitter = lenientStruct('ServiceSplitterConfigEntry', {
   Kind: constant('service-splitter'),
   Name: text,
   Splits: list(ServiceSplit),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ServiceSplitter = ReturnType<typeof ServiceSplitter.of>
 
@@ -151,7 +151,7 @@ const HashPolicy = lenientStruct('HashPolicy', {
     pointer(
       lenientStruct('CookieConfig', {
         Session: omitEmpty(lenientBool),
-        TTL: omitEmpty(durationNumber),
+        TTL: omitEmpty(numericDurationNs),
         Path: omitEmpty(text),
       }),
     ),
@@ -187,6 +187,6 @@ export const ServiceResolver = lenientStruct('ServiceResolverConfigEntry', {
   Failover: omitEmpty(map(ResolverFailover)),
   PrioritizeByLocality: omitEmpty(pointer(PrioritizeByLocality)),
   LoadBalancer: omitEmpty(pointer(LoadBalancer)),
-  ...commonTrailingEntryFields,
+  ...commonConfigEntryFields,
 })
 export type ServiceResolver = ReturnType<typeof ServiceResolver.of>

@@ -40,7 +40,7 @@ import {
   ServiceConfigRequest,
   ServiceConfigResponse,
   string,
-  writeValue,
+  writeMsgpackValue,
 } from '../index.ts'
 
 const SHAPES: Record<string, readonly [Kind<unknown>, Kind<unknown>]> = {
@@ -237,9 +237,9 @@ test('an undecodable entry is reported with its kind and name, and the other ent
     ['service-resolver', 'last', 2n ** 63n - 1n],
   ] as const) {
     writer.string(kind)
-    writeValue(writer, { Kind: kind, Name: name, ConnectTimeout: timeout })
+    writeMsgpackValue(writer, { Kind: kind, Name: name, ConnectTimeout: timeout })
   }
-  writeValue(writer, { Index: 7 })
+  writeMsgpackValue(writer, { Index: 7 })
   const body = new MsgpackWriter()
   body.raw(writer.finish())
   const encoded = body.finish()

@@ -22,7 +22,7 @@ import {
   TcpRoute,
 } from './config-entries-api-gateway.ts'
 import { nestedMsgpackCodec } from './config-entries-body.ts'
-import { Mesh, ProxyDefaults, ServiceDefaults } from './config-entries-defaults.ts'
+import { MeshConfigEntry, ProxyDefaults, ServiceDefaults } from './config-entries-defaults.ts'
 import {
   ExportedServices,
   IngressGateway,
@@ -35,7 +35,7 @@ import { ServiceResolver, ServiceRouter, ServiceSplitter } from './config-entrie
 import type { DecodeProblems, LenientReadOptions } from './config-entry-fields.ts'
 
 /** The schema of each kind, in the order in which Consul 1.21 lists its kinds. */
-export const ENTRY_STRUCTS = {
+export const CONFIG_ENTRY_SCHEMAS = {
   'service-defaults': ServiceDefaults,
   'proxy-defaults': ProxyDefaults,
   'service-router': ServiceRouter,
@@ -44,7 +44,7 @@ export const ENTRY_STRUCTS = {
   'ingress-gateway': IngressGateway,
   'terminating-gateway': TerminatingGateway,
   'service-intentions': ServiceIntentions,
-  mesh: Mesh,
+  mesh: MeshConfigEntry,
   'exported-services': ExportedServices,
   'sameness-group': SamenessGroup,
   'api-gateway': ApiGateway,
@@ -57,22 +57,23 @@ export const ENTRY_STRUCTS = {
 }
 
 /** The values of a config entry's `Kind` field. */
-export type ConfigEntryKind = keyof typeof ENTRY_STRUCTS
+export type ConfigEntryKind = keyof typeof CONFIG_ENTRY_SCHEMAS
 /** The entry type for one kind. */
-export type EntryOf<K extends ConfigEntryKind> = ReturnType<(typeof ENTRY_STRUCTS)[K]['of']>
+export type ConfigEntryOfKind<K extends ConfigEntryKind> = ReturnType<(typeof CONFIG_ENTRY_SCHEMAS)[K]['of']>
 /** A config entry of any kind, discriminated by `Kind`. */
-export type ConfigEntry = { readonly [K in ConfigEntryKind]: EntryOf<K> }[ConfigEntryKind]
+export type ConfigEntry = { readonly [K in ConfigEntryKind]: ConfigEntryOfKind<K> }[ConfigEntryKind]
 
-export const CONFIG_ENTRY_KINDS: readonly ConfigEntryKind[] = Object.keys(ENTRY_STRUCTS).filter(isConfigEntryKind)
+export const CONFIG_ENTRY_KINDS: readonly ConfigEntryKind[] =
+  Object.keys(CONFIG_ENTRY_SCHEMAS).filter(isConfigEntryKind)
 
 /** Whether `kind` is a known config entry kind. */
 export function isConfigEntryKind(kind: string): kind is ConfigEntryKind {
-  return Object.hasOwn(ENTRY_STRUCTS, kind)
+  return Object.hasOwn(CONFIG_ENTRY_SCHEMAS, kind)
 }
 
 /** Returns the schema of a kind. The cast is safe because callers pass the entry's own kind. */
 function structOf(kind: ConfigEntryKind): Struct<ConfigEntry> {
-  return ENTRY_STRUCTS[kind] as Struct<ConfigEntry>
+  return CONFIG_ENTRY_SCHEMAS[kind] as Struct<ConfigEntry>
 }
 
 /**

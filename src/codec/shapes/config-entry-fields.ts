@@ -9,7 +9,7 @@ import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
 import { goJsonError } from '../json/go-json-errors.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
-import { type JsonReadOptions, type Kind, setUntrustedKey } from '../schema/kind.ts'
+import { type JsonReadOptions, type Kind, setPropertySafely } from '../schema/kind.ts'
 import * as schema from '../schema/schema.ts'
 
 /** Decoding problems, with their paths: unknown keys and invalid values. */
@@ -107,7 +107,7 @@ export const lenientUint: Kind<number> = lenient(schema.uint, (json, path, optio
 })
 
 /** A Raft-style index such as `ModifyIndex`, clamped at 2^53. */
-export const lenientIndex: Kind<number> = { ...lenientUint, read: schema.clampedInt.read }
+export const lenientRaftIndex: Kind<number> = { ...lenientUint, read: schema.clampedInt.read }
 
 /** A full 64-bit unsigned integer, as needed for hashes. */
 export const lenientUint64: Kind<number | bigint> = lenient(schema.uint64, (json, path, options) =>
@@ -162,7 +162,7 @@ export const duration: Kind<Nanoseconds> = {
  * A duration that is a number of nanoseconds both on the wire and in JSON. Consul's JSON uses this form for some
  * fields.
  */
-export const durationNumber: Kind<Nanoseconds> = { ...lenient(schema.int64, readDuration), kindName: 'duration' }
+export const numericDurationNs: Kind<Nanoseconds> = { ...lenient(schema.int64, readDuration), kindName: 'duration' }
 
 export const lenientTime: Kind<string> = lenient(schema.time, (json, path, options) => {
   try {
@@ -194,7 +194,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
         continue
       }
       for (const [key, entry] of Object.entries(part)) {
-        setUntrustedKey(out, key, item.fromJson(entry, `${path}[${key}]`, options))
+        setPropertySafely(out, key, item.fromJson(entry, `${path}[${key}]`, options))
       }
     }
     return out
@@ -212,7 +212,7 @@ const normalizeKey = (key: string) => key.replaceAll('_', '').toLowerCase()
 export function lenientStruct<F extends Readonly<Record<string, Kind<unknown>>>>(
   name: string,
   declared: F,
-): schema.Struct<schema.Shape<F>> {
+): schema.Struct<schema.StructValue<F>> {
   const base = schema.struct(name, declared)
   const byKey = new Map(
     Object.entries(base.fields)
@@ -234,13 +234,13 @@ export function lenientStruct<F extends Readonly<Record<string, Kind<unknown>>>>
       else if (isLenient(options)) options.problems.unknown.push(at)
       else if (options.unknownKeys === 'refuse') throw codecError('JSON_UNKNOWN_FIELD', { field: key })
     }
-    return base.of(out as Partial<schema.Shape<F>>)
+    return base.of(out as Partial<schema.StructValue<F>>)
   }
   return { ...base, fromJson: read }
 }
 
 /** A schemaless map, such as user-supplied Envoy configuration. */
-export const opaque: Kind<Readonly<Record<string, MsgpackValue>> | null> = lenient(
+export const opaqueMap: Kind<Readonly<Record<string, MsgpackValue>> | null> = lenient(
   schema.map(schema.any),
   (json, path, options) => {
     const given: unknown = Array.isArray(json) && json.length === 1 ? json[0] : json
@@ -257,7 +257,7 @@ function withoutNull(json: unknown): unknown {
   if (!isObject(json)) return json
   const out: Record<string, unknown> = {}
   for (const [key, member] of Object.entries(json)) {
-    if (!isNullish(member)) setUntrustedKey(out, key, withoutNull(member))
+    if (!isNullish(member)) setPropertySafely(out, key, withoutNull(member))
   }
   return out
 }

@@ -12,12 +12,12 @@ import {
   lenientUint,
   list,
   map,
-  opaque,
+  opaqueMap,
   text,
 } from './config-entry-fields.ts'
 
 const KeyValue = lenientStruct('KeyValue', { Key: text, Value: text })
-const TextMatch = lenientStruct('StringMatcher', {
+const ExtensionStringMatcher = lenientStruct('StringMatcher', {
   Contains: text,
   Exact: text,
   IgnoreCase: lenientBool,
@@ -26,7 +26,7 @@ const TextMatch = lenientStruct('StringMatcher', {
   Suffix: text,
 })
 /** A string matcher, for example for a header name. */
-export type TextMatch = ReturnType<typeof TextMatch.of>
+export type ExtensionStringMatcher = ReturnType<typeof ExtensionStringMatcher.of>
 const ExtensionTarget = lenientStruct('Target', {
   Service: pointer(lenientStruct('ServiceName', { Name: text, Namespace: text, Partition: text })),
   URI: text,
@@ -34,13 +34,13 @@ const ExtensionTarget = lenientStruct('Target', {
 })
 /** The service that an extension calls: a named upstream, or an address on the proxy's host. */
 export type ExtensionTarget = ReturnType<typeof ExtensionTarget.of>
-const GrpcTarget = lenientStruct('GrpcService', {
+const ExtensionGrpcService = lenientStruct('GrpcService', {
   Target: ExtensionTarget,
   Authority: text,
   InitialMetadata: list(KeyValue),
 })
 /** A gRPC service that an extension calls. */
-export type GrpcTarget = ReturnType<typeof GrpcTarget.of>
+export type ExtensionGrpcService = ReturnType<typeof ExtensionGrpcService.of>
 const RetryPolicy = lenientStruct('RetryPolicy', {
   RetryBackOff: pointer(lenientStruct('RetryBackOff', { BaseInterval: duration, MaxInterval: duration })),
   NumRetries: lenientInt,
@@ -59,21 +59,21 @@ export const ExtAuthzArguments = lenientStruct('ext-authz', {
   Config: lenientStruct('ExtAuthzConfig', {
     BootstrapMetadataLabelsKey: text,
     ClearRouteCache: lenientBool,
-    GrpcService: pointer(GrpcTarget),
+    GrpcService: pointer(ExtensionGrpcService),
     HttpService: pointer(
       lenientStruct('HttpService', {
         Target: ExtensionTarget,
         PathPrefix: text,
         AuthorizationRequest: lenientStruct('AuthorizationRequest', {
-          AllowedHeaders: list(TextMatch),
+          AllowedHeaders: list(ExtensionStringMatcher),
           HeadersToAdd: list(KeyValue),
         }),
         AuthorizationResponse: lenientStruct('AuthorizationResponse', {
-          AllowedUpstreamHeaders: list(TextMatch),
-          AllowedUpstreamHeadersToAppend: list(TextMatch),
-          AllowedClientHeaders: list(TextMatch),
-          AllowedClientHeadersOnSuccess: list(TextMatch),
-          DynamicMetadataFromHeaders: list(TextMatch),
+          AllowedUpstreamHeaders: list(ExtensionStringMatcher),
+          AllowedUpstreamHeadersToAppend: list(ExtensionStringMatcher),
+          AllowedClientHeaders: list(ExtensionStringMatcher),
+          AllowedClientHeadersOnSuccess: list(ExtensionStringMatcher),
+          DynamicMetadataFromHeaders: list(ExtensionStringMatcher),
         }),
       }),
     ),
@@ -124,7 +124,7 @@ export const WasmArguments = lenientStruct('wasm', {
       EnvironmentVariables: lenientStruct('EnvironmentVariables', { HostEnvKeys: list(text), KeyValues: map(text) }),
     }),
     Configuration: text,
-    CapabilityRestrictionConfiguration: lenientStruct('Capabilities', { AllowedCapabilities: opaque }),
+    CapabilityRestrictionConfiguration: lenientStruct('Capabilities', { AllowedCapabilities: opaqueMap }),
   }),
 })
 export type WasmArguments = ReturnType<typeof WasmArguments.of>
@@ -145,14 +145,14 @@ export const OtelAccessLoggingArguments = lenientStruct('otel-access-logging', {
   ListenerType: text,
   Config: lenientStruct('AccessLog', {
     LogName: text,
-    GrpcService: pointer(GrpcTarget),
+    GrpcService: pointer(ExtensionGrpcService),
     BufferFlushInterval: duration,
     BufferSizeBytes: lenientInt,
     FilterStateObjectsToLog: list(text),
     RetryPolicy: pointer(RetryPolicy),
     Body: any,
-    Attributes: opaque,
-    ResourceAttributes: opaque,
+    Attributes: opaqueMap,
+    ResourceAttributes: opaqueMap,
   }),
 })
 export type OtelAccessLoggingArguments = ReturnType<typeof OtelAccessLoggingArguments.of>

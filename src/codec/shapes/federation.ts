@@ -10,8 +10,8 @@ import { FederatedKubernetesService } from './kubernetes-service.ts'
 import { ServiceExport } from './multi-cluster.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
-export const ReportingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
-export type ReportingServer = ReturnType<typeof ReportingServer.of>
+export const FederationStateReporter = struct('SpeakingServer', { ID: string, Name: string, Address: string })
+export type FederationStateReporter = ReturnType<typeof FederationStateReporter.of>
 
 /** One datacenter's mesh gateways and services, which the primary distributes to all other datacenters. */
 export const FederationState = struct('FederationState', {
@@ -23,7 +23,7 @@ export const FederationState = struct('FederationState', {
    * Hanse extension: the servers that reported this state. The list is used to distinguish two datacenters with the
    * same name.
    */
-  Servers: wireOnly(wireOmitEmpty(list(ReportingServer))),
+  Servers: wireOnly(wireOmitEmpty(list(FederationStateReporter))),
   /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
@@ -44,8 +44,8 @@ export type FederationState = ReturnType<typeof FederationState.of>
  * Maps local policy and role IDs to the new IDs that those objects were assigned when they were copied to a primary
  * datacenter. Objects whose ID did not change are omitted.
  */
-export const CopiedAclIds = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
-export type CopiedAclIds = ReturnType<typeof CopiedAclIds.of>
+export const AclIdMapping = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
+export type AclIdMapping = ReturnType<typeof AclIdMapping.of>
 
 /**
  * The primary datacenter that a secondary replicates from. A rebuilt primary has the same name but a different cluster
@@ -83,7 +83,7 @@ export const FollowedPrimary = struct('FollowedPrimary', {
    * primary awaits confirmation, these are the objects copied to the rebuilt primary. Otherwise they are the objects
    * copied to the confirmed primary.
    */
-  Copies: wireOnly(pointer(CopiedAclIds)),
+  Copies: wireOnly(pointer(AclIdMapping)),
   ...raftIndex,
 })
 export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>

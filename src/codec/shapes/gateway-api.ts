@@ -159,18 +159,18 @@ export const GatewayRule = struct('GatewayRule', {
 export type GatewayRule = ReturnType<typeof GatewayRule.of>
 
 /** A listener that has accepted a route. */
-export const GatewayParent = struct('GatewayParent', {
+export const GatewayParentRef = struct('GatewayParent', {
   /** The gateway's mesh service name (`KubernetesGateway.Service`). */
   Gateway: string,
   Listener: string,
 })
-export type GatewayParent = ReturnType<typeof GatewayParent.of>
+export type GatewayParentRef = ReturnType<typeof GatewayParentRef.of>
 
 /**
  * A Service or ServiceImport that a route is attached to through a parentRef. The sidecars of the calling services
  * apply the route.
  */
-export const ServiceParent = struct('ServiceParent', {
+export const ServiceParentRef = struct('ServiceParent', {
   Service: string,
   /** The ID of the KubernetesService record; empty for a ServiceImport. */
   Record: string,
@@ -180,7 +180,7 @@ export const ServiceParent = struct('ServiceParent', {
   /** If set, the route applies only to callers in this namespace. */
   CallerNamespace: string,
 })
-export type ServiceParent = ReturnType<typeof ServiceParent.of>
+export type ServiceParentRef = ReturnType<typeof ServiceParentRef.of>
 
 /** An accepted HTTPRoute, GRPCRoute or TCPRoute. */
 export const KubernetesRoute = struct('KubernetesRoute', {
@@ -191,8 +191,8 @@ export const KubernetesRoute = struct('KubernetesRoute', {
   Name: string,
   /** The `creationTimestamp`. Of two routes that match equally well, the older one wins. */
   CreatedAt: string,
-  Gateways: list(GatewayParent),
-  Services: list(ServiceParent),
+  Gateways: list(GatewayParentRef),
+  Services: list(ServiceParentRef),
   Hostnames: list(string),
   Rules: list(GatewayRule),
 })

@@ -8,7 +8,7 @@
 import { isNamespaceWildcard } from '#base'
 import { downgradeNamespaceIntentions } from '../schema/namespace-downgrade.ts'
 import type { ConfigEntry } from './config-entries.ts'
-import { allowsEveryCall, ServiceIntentions, SourceIntention } from './config-entries-intentions.ts'
+import { isUnconditionalAllow, ServiceIntentions, SourceIntention } from './config-entries-intentions.ts'
 
 const isGeneral = (entry: ConfigEntry): entry is ServiceIntentions =>
   entry.Kind === 'service-intentions' && (entry.Name === '*' || isNamespaceWildcard(entry.Name))
@@ -35,7 +35,7 @@ function mergedEntry(
   const items = general.flatMap((entry) => (entry.Sources ?? []).flatMap((source) => (source ? { entry, source } : [])))
   const left = downgradeNamespaceIntentions(items, {
     endsOf: ({ entry, source }) => (source.Peer === '' ? { source: source.Name, destination: entry.Name } : undefined),
-    allowsAll: ({ entry, source }) => allowsEveryCall(source, entry.JWT),
+    allowsAll: ({ entry, source }) => isUnconditionalAllow(source, entry.JWT),
     denied: ({ entry }, { source: Name }) => ({
       entry: { ...entry, Name: '*' },
       source: SourceIntention.of({ Name, Action: 'deny', Type: 'consul', Precedence: Name === '*' ? 5 : 6 }),

@@ -24,13 +24,13 @@ export const ExportedEndpoint = struct('ExportedEndpoint', {
 export type ExportedEndpoint = ReturnType<typeof ExportedEndpoint.of>
 
 /** The endpoints that have the same IP family and the same ports. */
-export const ExportedSlice = struct('ExportedSlice', {
+export const ExportedEndpointSlice = struct('ExportedSlice', {
   /** `IPv4` or `IPv6`. */
   AddressType: string,
   Ports: list(ExportedPort),
   Endpoints: list(ExportedEndpoint),
 })
-export type ExportedSlice = ReturnType<typeof ExportedSlice.of>
+export type ExportedEndpointSlice = ReturnType<typeof ExportedEndpointSlice.of>
 
 /** The properties that a ServiceImport takes from the oldest of its ServiceExports. */
 const serviceProperties = {
@@ -52,7 +52,7 @@ export const ServiceExport = struct('ServiceExport', {
   Ports: list(ExportedPort),
   IPFamilies: list(string),
   ...serviceProperties,
-  Slices: wireOmitEmpty(list(ExportedSlice)),
+  Slices: wireOmitEmpty(list(ExportedEndpointSlice)),
   /** Whether some or all endpoints were omitted from `Slices` to stay within a size limit. */
   EndpointsOmitted: wireOmitEmpty(bool),
 })
@@ -67,14 +67,14 @@ export const ExportConflict = struct('ExportConflict', {
 export type ExportConflict = ReturnType<typeof ExportConflict.of>
 
 /** A datacenter that exports a Service. */
-export const ImportSource = struct('ImportSource', {
+export const ServiceImportSource = struct('ImportSource', {
   Datacenter: string,
   /** The datacenter's name as a DNS label. */
   Cluster: string,
   /** The datacenter's endpoints. Empty while all of its servers have left the WAN gossip pool. */
-  Slices: list(ExportedSlice),
+  Slices: list(ExportedEndpointSlice),
 })
-export type ImportSource = ReturnType<typeof ImportSource.of>
+export type ServiceImportSource = ReturnType<typeof ServiceImportSource.of>
 
 /** The merged exports of all Services that have the same namespace and name. */
 export const ServiceImport = struct('ServiceImport', {
@@ -87,7 +87,7 @@ export const ServiceImport = struct('ServiceImport', {
   ...serviceProperties,
   Conflicts: list(ExportConflict),
   /** The exporting datacenters, ordered by the age of their ServiceExport, oldest first. */
-  Sources: list(ImportSource),
+  Sources: list(ServiceImportSource),
 })
 export type ServiceImport = ReturnType<typeof ServiceImport.of>
 

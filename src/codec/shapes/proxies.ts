@@ -16,8 +16,8 @@ export const ProxyNack = struct('ProxyRefusal', {
 export type ProxyNack = ReturnType<typeof ProxyNack.of>
 
 /** Endpoint counts for one cluster, as sent to a proxy. */
-export const ProxyCluster = struct('ProxyCluster', { Name: string, Endpoints: int, Healthy: int })
-export type ProxyCluster = ReturnType<typeof ProxyCluster.of>
+export const ProxyClusterStatus = struct('ProxyCluster', { Name: string, Endpoints: int, Healthy: int })
+export type ProxyClusterStatus = ReturnType<typeof ProxyClusterStatus.of>
 
 /** One upstream, as sent to a proxy. */
 export const ProxyUpstream = struct('ProxyUpstream', {
@@ -25,7 +25,7 @@ export const ProxyUpstream = struct('ProxyUpstream', {
   ID: string,
   /** The listener address, as host:port or the path of a Unix socket. */
   Listener: string,
-  Clusters: list(ProxyCluster),
+  Clusters: list(ProxyClusterStatus),
 })
 export type ProxyUpstream = ReturnType<typeof ProxyUpstream.of>
 

@@ -66,19 +66,19 @@ export type AutopilotSetConfigRequest = ReturnType<typeof AutopilotSetConfigRequ
  * and storage engine changes. Servers with different IDs belong to different datacenters, even if the datacenter names
  * are equal. `SinceMs` is the creation time in Unix milliseconds.
  */
-export const DataSet = struct('DataSet', {
+export const StoreIdentity = struct('DataSet', {
   ID: string,
   SinceMs: uint,
   /**
-   * For data restored from a snapshot, the ID of the store in which the data was first created, or UNKNOWN_ORIGIN.
+   * For data restored from a snapshot, the ID of the store in which the data was first created, or UNKNOWN_DATA_ORIGIN.
    * Empty if the data was created in this store.
    */
   Origin: wireOmitEmpty(string),
   ...raftIndex,
 })
-export type DataSet = ReturnType<typeof DataSet.of>
+export type StoreIdentity = ReturnType<typeof StoreIdentity.of>
 /** The `Origin` value for data written by an earlier Hanse version that did not record where data was first created. */
-export const UNKNOWN_ORIGIN = 'unknown'
+export const UNKNOWN_DATA_ORIGIN = 'unknown'
 
 /**
  * The Raft-style statistics that a server reports about itself. `LastContact` is the maximum staleness of the server's
@@ -123,8 +123,12 @@ export const LeadershipTransferRequest = struct('LeadershipTransferRequest', {
 export type LeadershipTransferRequest = ReturnType<typeof LeadershipTransferRequest.of>
 
 /** Prevents a server from becoming the leader for a period. */
-export const StandDownRequest = struct('StandDownRequest', { Datacenter: string, HoldOffMs: uint, Token: string })
-export type StandDownRequest = ReturnType<typeof StandDownRequest.of>
+export const LeadershipHoldOffRequest = struct('StandDownRequest', {
+  Datacenter: string,
+  HoldOffMs: uint,
+  Token: string,
+})
+export type LeadershipHoldOffRequest = ReturnType<typeof LeadershipHoldOffRequest.of>
 
 /** The health of one server. `SerfStatus` is 1 for alive, 2 for leaving, 3 for left and 4 for failed. */
 export const AutopilotServerHealth = struct('AutopilotServerHealth', {

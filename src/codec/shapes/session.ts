@@ -7,18 +7,18 @@
 import { parseDuration } from '#base'
 import { goJsonError } from '../json/go-json-errors.ts'
 import { jsonOmitEmpty, type Kind, list, string, struct, withJsonCodec } from '../schema/schema.ts'
-import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
+import { clampedDurationNs, queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** A lock-delay number in JSON input is read as seconds if it is below this threshold, and as nanoseconds otherwise. */
 const MIN_LOCK_DELAY_NS = 1000
 const NS_PER_SECOND = 1_000_000_000
 
-const lockDelay: Kind<number> = withJsonCodec(waitNs, {
+const lockDelay: Kind<number> = withJsonCodec(clampedDurationNs, {
   toJson: (value) => value,
   fromJson: (json, path, options) => {
     if (typeof json === 'number') {
       const ns = json < MIN_LOCK_DELAY_NS ? json * NS_PER_SECOND : json
-      return waitNs.fromJson(Math.round(ns), path, options)
+      return clampedDurationNs.fromJson(Math.round(ns), path, options)
     }
     if (json === null || json === '') return 0
     const ns = typeof json === 'string' ? parseDuration(json) : undefined

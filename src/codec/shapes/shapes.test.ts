@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import * as codec from '../index.ts'
-import { encode, type Kind, MsgpackReader, MsgpackWriter, writeValue } from '../index.ts'
+import { encode, type Kind, MsgpackReader, MsgpackWriter, writeMsgpackValue } from '../index.ts'
 
 interface Call {
   readonly method: string
@@ -173,7 +173,7 @@ test('every recorded request of the acl, catalog, health, kv, coordinate and fed
   assert.ok(checked >= 80, `only ${checked} calls were checked`)
 })
 
-test('writeValue() encodes plain values as the recorded dialect does', () => {
+test('writeMsgpackValue() encodes plain values as the recorded dialect does', () => {
   const { vectors } = vector<{ vectors: { name: string; hex: string }[] }>('msgpack.json')
   let checked = 0
   for (const { name, hex } of vectors) {
@@ -183,7 +183,7 @@ test('writeValue() encodes plain values as the recorded dialect does', () => {
     assert.equal(reader.offset, encoded.length, `${name}: skip() ends at the end`)
     if (/float|time/.test(name)) continue
     const writer = new MsgpackWriter()
-    writeValue(writer, new MsgpackReader(encoded).value())
+    writeMsgpackValue(writer, new MsgpackReader(encoded).value())
     assert.equal(writer.finish().toString('hex'), sorted(encoded).toString('hex'), name)
     checked++
   }

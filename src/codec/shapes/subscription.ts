@@ -11,8 +11,8 @@
 import {
   boolField,
   bytesField,
+  type InferProtobufMessage,
   int32,
-  type MessageOf,
   message,
   messageMap,
   nested,
@@ -27,10 +27,10 @@ import {
 import { structField } from '../protobuf/protobuf-struct.ts'
 import type { CheckServiceNode, HealthCheck, Node, NodeService } from './catalog.ts'
 
-export const TOPIC = { serviceHealth: 1, serviceHealthConnect: 2 } as const
+export const SUBSCRIPTION_TOPIC = { serviceHealth: 1, serviceHealthConnect: 2 } as const
 
 /** Topic names by number, for error messages. */
-export const TOPIC_NAMES: readonly string[] = [
+export const SUBSCRIPTION_TOPIC_NAMES: readonly string[] = [
   'Unknown',
   'ServiceHealth',
   'ServiceHealthConnect',
@@ -65,7 +65,7 @@ export const SubscribeRequest = message({
   WildcardSubject: boolField(9),
   NamedSubject: optional(10, NamedSubject),
 })
-export type SubscribeRequest = MessageOf<typeof SubscribeRequest>
+export type SubscribeRequest = InferProtobufMessage<typeof SubscribeRequest>
 
 /** A message that was always empty in the recorded Consul traffic. */
 const EmptyMessage = message({})
@@ -158,7 +158,7 @@ export const CheckServiceNodeMessage = message({
   Checks: repeatedMessage(3, HealthCheckMessage),
 })
 
-export const HEALTH_OP = { register: 0, deregister: 1 } as const
+export const SERVICE_HEALTH_UPDATE_OP = { register: 0, deregister: 1 } as const
 
 /** An instance that was registered, updated or deregistered, as an encoded CheckServiceNodeMessage. */
 export const ServiceHealthUpdate = message({ Op: uintField(1), CheckServiceNode: bytesField(2) })
@@ -171,7 +171,7 @@ export const SubscribeEvent = message({
   EventBatch: bytesField(4),
   ServiceHealth: optional(10, ServiceHealthUpdate),
 })
-export type SubscribeEvent = MessageOf<typeof SubscribeEvent>
+export type SubscribeEvent = InferProtobufMessage<typeof SubscribeEvent>
 
 const NO_EVENT: SubscribeEvent = {
   Index: 0,
@@ -190,7 +190,7 @@ export function encodeSubscribeEvent(given: Partial<SubscribeEvent>): Buffer {
 export const EventBatch = message({ Events: repeatedBytes(1) })
 
 /** Encodes an instance as a CheckServiceNodeMessage. */
-export function encodeInstance({ Node, Service, Checks }: CheckServiceNode): Buffer {
+export function encodeCheckServiceNode({ Node, Service, Checks }: CheckServiceNode): Buffer {
   return CheckServiceNodeMessage.encode({
     Node: Node && nodeMessage(Node),
     Service: Service && serviceMessage(Service),
@@ -198,11 +198,11 @@ export function encodeInstance({ Node, Service, Checks }: CheckServiceNode): Buf
   })
 }
 
-function nodeMessage(node: Node): MessageOf<typeof NodeMessage> {
+function nodeMessage(node: Node): InferProtobufMessage<typeof NodeMessage> {
   return { ...node, RaftIndex: node }
 }
 
-function serviceMessage(service: NodeService): MessageOf<typeof NodeServiceMessage> {
+function serviceMessage(service: NodeService): InferProtobufMessage<typeof NodeServiceMessage> {
   return {
     ...service,
     Proxy: {
@@ -217,6 +217,6 @@ function serviceMessage(service: NodeService): MessageOf<typeof NodeServiceMessa
   }
 }
 
-function checkMessage(check: HealthCheck): MessageOf<typeof HealthCheckMessage> {
+function checkMessage(check: HealthCheck): InferProtobufMessage<typeof HealthCheckMessage> {
   return { ...check, Definition: DEFINITION, RaftIndex: check, EnterpriseMeta: EMPTY_MESSAGE_VALUE }
 }

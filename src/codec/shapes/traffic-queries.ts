@@ -3,7 +3,7 @@
  * merged.
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
-import { EdgeCounters } from './traffic.ts'
+import { TrafficEdgeCounters } from './traffic.ts'
 
 /**
  * The filter fields of a traffic query. A source or destination service matches if it satisfies every non-empty field.
@@ -11,7 +11,7 @@ import { EdgeCounters } from './traffic.ts'
 const filter = { Service: string, Namespace: string, InDatacenter: string }
 
 /** A client's query for the traffic in a time window. An `EndMs` of 0 means that the window ends now. */
-export const TrafficRequest = struct('TrafficRequest', {
+export const TrafficQueryRequest = struct('TrafficRequest', {
   Token: string,
   ...filter,
   WindowMs: uint,
@@ -19,10 +19,10 @@ export const TrafficRequest = struct('TrafficRequest', {
   /** Whether to aggregate traffic by source and destination datacenter instead of by service. */
   IsGroupedByDatacenter: bool,
 })
-export type TrafficRequest = ReturnType<typeof TrafficRequest.of>
+export type TrafficQueryRequest = ReturnType<typeof TrafficQueryRequest.of>
 
 /** Requests the partial result of a traffic query from one datacenter or one server. */
-export const PartialTrafficRequest = struct('TrafficPartRequest', {
+export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
   Token: string,
   ...filter,
   /**
@@ -32,7 +32,7 @@ export const PartialTrafficRequest = struct('TrafficPartRequest', {
   BoundsMs: list(uint),
   MaxTallies: uint,
 })
-export type PartialTrafficRequest = ReturnType<typeof PartialTrafficRequest.of>
+export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>
 
 /** The number of a service's registered proxies that report to one server. */
 export const ReportingProxyCount = struct('ReportingService', { Service: string, Proxies: uint })
@@ -43,7 +43,7 @@ export const ServerTrafficResult = struct('ServerTrafficPart', {
   IsDisabled: bool,
   SinceMs: uint,
   Reporting: list(ReportingProxyCount),
-  Tallies: list(EdgeCounters),
+  Tallies: list(TrafficEdgeCounters),
   IsTruncated: bool,
 })
 export type ServerTrafficResult = ReturnType<typeof ServerTrafficResult.of>
@@ -69,6 +69,6 @@ export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
   IsFiltered: bool,
   /** Whether the datacenter evaluated the query with the anonymous token's permissions. */
   IsAnonymous: bool,
-  Tallies: list(EdgeCounters),
+  Tallies: list(TrafficEdgeCounters),
 })
 export type DatacenterTrafficResult = ReturnType<typeof DatacenterTrafficResult.of>

@@ -47,7 +47,7 @@ export type TrafficSample = ReturnType<typeof TrafficSample.of>
  * The traffic counters for one edge (a source and destination service) in one time interval of a query. Servers
  * exchange and merge these records.
  */
-export const EdgeCounters = struct('EdgeTally', {
+export const TrafficEdgeCounters = struct('EdgeTally', {
   Source: string,
   SourceDatacenter: string,
   Destination: string,
@@ -69,7 +69,7 @@ export const EdgeCounters = struct('EdgeTally', {
   /** The latency histogram in its binary encoding. */
   Latency: bytes,
 })
-export type EdgeCounters = ReturnType<typeof EdgeCounters.of>
+export type TrafficEdgeCounters = ReturnType<typeof TrafficEdgeCounters.of>
 
 /** The body of `PUT /v1/internal/proxy-traffic/:id`: the traffic report of a built-in sidecar. */
 export const TrafficReport = struct('TrafficReport', { Samples: list(TrafficSample) })
@@ -161,8 +161,8 @@ export const TrafficSummary = struct('TrafficSummary', {
 export type TrafficSummary = ReturnType<typeof TrafficSummary.of>
 
 /** The traffic statistics for one interval of a time series. */
-export const TrafficStep = struct('TrafficStep', { StartMs: uint, EndMs: uint, Figures: TrafficStats })
-export type TrafficStep = ReturnType<typeof TrafficStep.of>
+export const TrafficSeriesPoint = struct('TrafficStep', { StartMs: uint, EndMs: uint, Figures: TrafficStats })
+export type TrafficSeriesPoint = ReturnType<typeof TrafficSeriesPoint.of>
 
 /**
  * The response of `GET /v1/internal/traffic/series`, with the parameters `service` (required), `datacenter`, `window`
@@ -170,8 +170,8 @@ export type TrafficStep = ReturnType<typeof TrafficStep.of>
  */
 export const TrafficSeries = struct('TrafficSeries', {
   Datacenters: list(TrafficCoverage),
-  Inbound: list(TrafficStep),
-  Outbound: list(TrafficStep),
+  Inbound: list(TrafficSeriesPoint),
+  Outbound: list(TrafficSeriesPoint),
   /** The statistics for the whole window. */
   InboundTotal: TrafficStats,
   OutboundTotal: TrafficStats,

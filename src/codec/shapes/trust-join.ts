@@ -3,19 +3,23 @@
  */
 import { list, pointer, string, struct, time } from '../schema/schema.ts'
 import { FederationTrust } from './trust.ts'
-import { memberAuthFields } from './trust-members.ts'
+import { federationMemberAuthFields } from './trust-members.ts'
 
 /** The HTTP body of `hanse federation invite`. */
-export const InviteBody = struct('InviteBody', { Datacenter: string, TTL: string, ConfigWritePrefixes: list(string) })
+export const FederationInviteBody = struct('InviteBody', {
+  Datacenter: string,
+  TTL: string,
+  ConfigWritePrefixes: list(string),
+})
 
 /** The HTTP body of `hanse federation grant`. */
 export const GrantConfigWriteBody = struct('GrantBody', { Datacenter: string, ConfigWritePrefixes: list(string) })
 
 /** The HTTP body of `hanse federation join`. */
-export const JoinBody = struct('JoinBody', { Invitation: string })
+export const FederationJoinBody = struct('JoinBody', { Invitation: string })
 
 /** Asks the primary for an invitation. */
-export const InviteRequest = struct('InviteRequest', {
+export const FederationInviteRequest = struct('InviteRequest', {
   Datacenter: string,
   Token: string,
   /** The datacenter to invite. */
@@ -28,11 +32,11 @@ export const InviteRequest = struct('InviteRequest', {
    */
   ConfigWritePrefixes: list(string),
 })
-export type InviteRequest = ReturnType<typeof InviteRequest.of>
+export type FederationInviteRequest = ReturnType<typeof FederationInviteRequest.of>
 
-/** Response to InviteRequest. The invitation must be kept secret until it has been redeemed. */
-export const InviteReply = struct('InviteReply', { Invitation: string, Datacenter: string, ExpiresAt: time })
-export type InviteReply = ReturnType<typeof InviteReply.of>
+/** Response to FederationInviteRequest. The invitation must be kept secret until it has been redeemed. */
+export const FederationInviteReply = struct('InviteReply', { Invitation: string, Datacenter: string, ExpiresAt: time })
+export type FederationInviteReply = ReturnType<typeof FederationInviteReply.of>
 
 /**
  * Sets the service name prefixes for which the datacenter `Member` may write config entries, replacing the previous
@@ -47,12 +51,12 @@ export const GrantConfigWriteRequest = struct('GrantRequest', {
 export type GrantConfigWriteRequest = ReturnType<typeof GrantConfigWriteRequest.of>
 
 /** Tells a running datacenter to redeem an invitation. */
-export const JoinRequest = struct('JoinRequest', { Token: string, SecretInvitation: string })
-export type JoinRequest = ReturnType<typeof JoinRequest.of>
+export const FederationJoinRequest = struct('JoinRequest', { Token: string, SecretInvitation: string })
+export type FederationJoinRequest = ReturnType<typeof FederationJoinRequest.of>
 
 /** The datacenter that has joined, and its primary. */
-export const JoinReply = struct('JoinReply', { Datacenter: string, Primary: string })
-export type JoinReply = ReturnType<typeof JoinReply.of>
+export const FederationJoinReply = struct('JoinReply', { Datacenter: string, Primary: string })
+export type FederationJoinReply = ReturnType<typeof FederationJoinReply.of>
 
 /**
  * Redeems an invitation. The joining datacenter sends this request to the primary datacenter without a TLS client
@@ -82,7 +86,7 @@ export type RedeemInvitationReply = ReturnType<typeof RedeemInvitationReply.of>
 
 /** Requests a new server certificate for a member datacenter from the primary datacenter. */
 export const RenewServerCertRequest = struct('RenewRequest', {
-  ...memberAuthFields,
+  ...federationMemberAuthFields,
   CSR: string,
   /** The hash of the next member credential; empty for a member that has no credential. */
   CredentialHash: string,

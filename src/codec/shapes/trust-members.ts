@@ -4,13 +4,13 @@
  */
 import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
 import { queryMeta } from './common.ts'
-import { BlockingDatacenter, FederationTrust, MemberReport, Rotation } from './trust.ts'
+import { BlockingDatacenter, FederationTrust, MemberTrustReport, TrustRotation } from './trust.ts'
 
 /**
  * The request fields that authenticate a member datacenter to the primary datacenter. The member must also present its
  * server certificate.
  */
-export const memberAuthFields = {
+export const federationMemberAuthFields = {
   Datacenter: string,
   /** The calling datacenter. */
   Member: string,
@@ -20,7 +20,7 @@ export const memberAuthFields = {
 
 /** A blocking query for the primary datacenter's trust record (FederationTrust). */
 export const TrustRecordRequest = struct('TrustRecordRequest', {
-  ...memberAuthFields,
+  ...federationMemberAuthFields,
   /** The digest of the last reply. The primary responds as soon as its record has another digest. */
   Digest: string,
   /** `Primary`, `Epoch` and `Version` identify the trust record that the calling datacenter currently has. */
@@ -35,8 +35,11 @@ export const TrustRecordReply = struct('TrustRecordReply', { Trust: pointer(Fede
 export type TrustRecordReply = ReturnType<typeof TrustRecordReply.of>
 
 /** Delivers a member's report to the primary. */
-export const MemberReportRequest = struct('MemberReportRequest', { ...memberAuthFields, Report: MemberReport })
-export type MemberReportRequest = ReturnType<typeof MemberReportRequest.of>
+export const MemberTrustReportRequest = struct('MemberReportRequest', {
+  ...federationMemberAuthFields,
+  Report: MemberTrustReport,
+})
+export type MemberTrustReportRequest = ReturnType<typeof MemberTrustReportRequest.of>
 
 /** The body of `PUT /v1/federation/evict` and `PUT /v1/federation/leave`. */
 export const RemoveMemberBody = struct('RemoveMemberBody', { Datacenter: string })
@@ -46,7 +49,7 @@ export const RemoveMemberRequest = struct('RemoveMemberRequest', { Datacenter: s
 export type RemoveMemberRequest = ReturnType<typeof RemoveMemberRequest.of>
 
 /** The result of removing a datacenter with `federation evict` or `federation leave`. */
-export const RemovedMember = struct('RemovedMember', {
+export const RemoveMemberReply = struct('RemovedMember', {
   Datacenter: string,
   /** "evicted" or "left". */
   Status: string,
@@ -59,7 +62,7 @@ export const RemovedMember = struct('RemovedMember', {
   /** The manual follow-up steps, as sentences to show to the operator. */
   Remaining: list(string),
 })
-export type RemovedMember = ReturnType<typeof RemovedMember.of>
+export type RemoveMemberReply = ReturnType<typeof RemoveMemberReply.of>
 
 /** A security feature of the federation: whether it is in effect and, if not, which datacenters block it. */
 export const SecurityFeatureStatus = struct('Protection', {
@@ -73,7 +76,7 @@ export const SecurityFeatureStatus = struct('Protection', {
 export type SecurityFeatureStatus = ReturnType<typeof SecurityFeatureStatus.of>
 
 /** A summary of a member's latest report. */
-export const MemberReportSummary = struct('MemberReportSummary', {
+export const MemberTrustReportSummary = struct('MemberReportSummary', {
   /**
    * Whether the member is up to date: "current", "behind" or "unsupported". The value is "unknown" when read outside
    * the primary datacenter, and empty for a former member.
@@ -86,10 +89,10 @@ export const MemberReportSummary = struct('MemberReportSummary', {
   SigningSubject: string,
   StaleSecrets: list(string),
 })
-export type MemberReportSummary = ReturnType<typeof MemberReportSummary.of>
+export type MemberTrustReportSummary = ReturnType<typeof MemberTrustReportSummary.of>
 
 /** A member as operators see it, without hashes and certificates. */
-export const MemberSummary = struct('MemberSummary', {
+export const FederationMemberSummary = struct('MemberSummary', {
   Datacenter: string,
   ID: string,
   Status: string,
@@ -101,9 +104,9 @@ export const MemberSummary = struct('MemberSummary', {
   HeldSecret: bool,
   ConfigWritePrefixes: list(string),
   Issuers: list(struct('IssuerSummary', { Subject: string, RootID: string, NotAfter: time, Released: bool })),
-  Report: MemberReportSummary,
+  Report: MemberTrustReportSummary,
 })
-export type MemberSummary = ReturnType<typeof MemberSummary.of>
+export type FederationMemberSummary = ReturnType<typeof FederationMemberSummary.of>
 
 /** The response of `GET /v1/federation/members`. `Primary` is empty while the datacenter has no trust record. */
 export const FederationMembers = struct('FederationMembers', {
@@ -111,9 +114,9 @@ export const FederationMembers = struct('FederationMembers', {
   Epoch: uint,
   Version: uint,
   IssuerBinding: string,
-  Rotation: pointer(Rotation),
+  Rotation: pointer(TrustRotation),
   ServerCAs: list(struct('ServerCASummary', { ID: string, Source: string, Active: bool, NotAfter: time })),
-  Members: list(MemberSummary),
+  Members: list(FederationMemberSummary),
   Protections: list(SecurityFeatureStatus),
   ...queryMeta,
 })

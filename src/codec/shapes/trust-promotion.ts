@@ -2,13 +2,13 @@
  * Schemas of the RPCs behind `hanse federation promote`.
  */
 import { bool, list, map, pointer, string, struct, uint } from '../schema/schema.ts'
-import { BlockingDatacenter, Promotion } from './trust.ts'
+import { BlockingDatacenter, PromotionProof } from './trust.ts'
 
 /**
  * Announces which datacenter has been promoted to primary. The notice is a signed excerpt of the trust record, so any
  * member datacenter can relay it.
  */
-export const PromotionNotice = struct('PromotionNotice', { Primary: string, Epoch: uint, Promotion })
+export const PromotionNotice = struct('PromotionNotice', { Primary: string, Epoch: uint, Promotion: PromotionProof })
 export type PromotionNotice = ReturnType<typeof PromotionNotice.of>
 
 /**
@@ -78,15 +78,15 @@ const promoteFields = {
 }
 
 /** The body of `PUT /v1/federation/promote`. */
-export const PromoteBody = struct('PromoteBody', promoteFields)
-export type PromoteBody = ReturnType<typeof PromoteBody.of>
+export const PromoteDatacenterBody = struct('PromoteBody', promoteFields)
+export type PromoteDatacenterBody = ReturnType<typeof PromoteDatacenterBody.of>
 
-/** A `PromoteBody` with the caller's token, as servers forward it. */
-export const PromoteRequest = struct('PromoteRequest', { ...promoteFields, Token: string })
-export type PromoteRequest = ReturnType<typeof PromoteRequest.of>
+/** A `PromoteDatacenterBody` with the caller's token, as servers forward it. */
+export const PromoteDatacenterRequest = struct('PromoteRequest', { ...promoteFields, Token: string })
+export type PromoteDatacenterRequest = ReturnType<typeof PromoteDatacenterRequest.of>
 
 /** The result of a promotion. */
-export const PromoteReply = struct('PromoteReply', {
+export const PromoteDatacenterReply = struct('PromoteReply', {
   Primary: string,
   Epoch: uint,
   /** The previous primary; empty if the candidate was the primary already. */
@@ -95,4 +95,4 @@ export const PromoteReply = struct('PromoteReply', {
   Following: list(string),
   Pending: list(BlockingDatacenter),
 })
-export type PromoteReply = ReturnType<typeof PromoteReply.of>
+export type PromoteDatacenterReply = ReturnType<typeof PromoteDatacenterReply.of>

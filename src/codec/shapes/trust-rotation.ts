@@ -2,7 +2,7 @@
  * Schemas of the RPCs that plan, start and observe a rotation of the federation's trust material.
  */
 import { bool, list, pointer, string, struct } from '../schema/schema.ts'
-import { Rotation } from './trust.ts'
+import { TrustRotation } from './trust.ts'
 
 const rotationChoice = {
   /** "gossip", "server-ca", "mesh-root", "replication" or "all". */
@@ -62,7 +62,7 @@ export type RotationStatusRequest = ReturnType<typeof RotationStatusRequest.of>
 /** The response of `/v1/federation/rotation`. */
 export const RotationStatus = struct('RotationStatus', {
   /** The rotation that is in progress, or the last one. */
-  Rotation: pointer(Rotation),
+  Rotation: pointer(TrustRotation),
   /** The manual steps that the operator must take after the rotation. */
   Remaining: list(string),
   Plan: pointer(RotationPlan),
@@ -81,9 +81,9 @@ const rotateBody = {
 }
 
 /** The body of PUT /v1/federation/rotation. */
-export const RotateBody = struct('RotateBody', rotateBody)
-export type RotateBody = ReturnType<typeof RotateBody.of>
+export const StartRotationBody = struct('RotateBody', rotateBody)
+export type StartRotationBody = ReturnType<typeof StartRotationBody.of>
 
 /** Requests that the primary datacenter start a rotation of trust material. */
-export const RotateRequest = struct('RotateRequest', { Datacenter: string, Token: string, ...rotateBody })
-export type RotateRequest = ReturnType<typeof RotateRequest.of>
+export const StartRotationRequest = struct('RotateRequest', { Datacenter: string, Token: string, ...rotateBody })
+export type StartRotationRequest = ReturnType<typeof StartRotationRequest.of>

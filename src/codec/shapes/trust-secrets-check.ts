@@ -3,7 +3,7 @@
  * lists the Kubernetes Secrets that are not yet up to date.
  */
 import { bool, list, pointer, string, struct } from '../schema/schema.ts'
-import { Rotation } from './trust.ts'
+import { TrustRotation } from './trust.ts'
 
 const check = {
   /**
@@ -34,7 +34,7 @@ export type SecretsStatusRequest = ReturnType<typeof SecretsStatusRequest.of>
 /** The progress of a rotation, and whether a datacenter's Kubernetes Secrets are up to date with it. */
 export const SecretsStatus = struct('SecretsStatus', {
   /** The rotation that is in progress, or the last one. */
-  Rotation: pointer(Rotation),
+  Rotation: pointer(TrustRotation),
   /** Identifies the current step of the rotation; empty if none is in progress. */
   Step: string,
   /** The controller's latest check; null if no controller has ever sent one. */

@@ -3,7 +3,7 @@
  * for each of them.
  *
  * The primary writes the FederationTrust record, which is the desired state. Every secondary replicates the record,
- * and every datacenter sends the primary a MemberReport, which is the observed state.
+ * and every datacenter sends the primary a MemberTrustReport, which is the observed state.
  */
 import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
 import { raftIndex } from './common.ts'
@@ -134,7 +134,7 @@ export const BlockingDatacenter = struct('RotationWait', { Datacenter: string, R
 export type BlockingDatacenter = ReturnType<typeof BlockingDatacenter.of>
 
 /** The state of the current or most recent rotation of the federation's keys, CAs and credentials. */
-export const Rotation = struct('Rotation', {
+export const TrustRotation = struct('Rotation', {
   ID: string,
   /** Any of "replication", "server-ca", "mesh-root" and "gossip". */
   Targets: list(string),
@@ -148,10 +148,10 @@ export const Rotation = struct('Rotation', {
   Done: uint,
   WaitingFor: list(BlockingDatacenter),
 })
-export type Rotation = ReturnType<typeof Rotation.of>
+export type TrustRotation = ReturnType<typeof TrustRotation.of>
 
 /** The signed proof that the promotion of a new primary datacenter was authorized. */
-export const Promotion = struct('Promotion', {
+export const PromotionProof = struct('Promotion', {
   From: string,
   /** The member ID of the new primary. */
   MemberID: string,
@@ -166,7 +166,7 @@ export const Promotion = struct('Promotion', {
    */
   Signature: string,
 })
-export type Promotion = ReturnType<typeof Promotion.of>
+export type PromotionProof = ReturnType<typeof PromotionProof.of>
 
 /**
  * Records when `rotate -compromised` started. An attacker may have read or created any token that is older than this
@@ -182,7 +182,7 @@ export const FederationTrust = struct('FederationTrust', {
   Epoch: uint,
   /** Increases with each change to this record. Records are ordered by `Epoch` and then by `Version`. */
   Version: uint,
-  Promotion: pointer(Promotion),
+  Promotion: pointer(PromotionProof),
   Members: list(FederationMember),
   /** If the list is empty, each server trusts the CA in its own `tls` settings. */
   ServerCAs: list(ServerCA),
@@ -193,7 +193,7 @@ export const FederationTrust = struct('FederationTrust', {
    * datacenters remove these roots immediately.
    */
   DroppedRoots: list(string),
-  Rotation: pointer(Rotation),
+  Rotation: pointer(TrustRotation),
   TokenExposure: pointer(TokenCompromiseEvent),
   ...raftIndex,
 })
@@ -240,7 +240,7 @@ export const ServerTrustReport = struct('ServerTrustReport', {
 export type ServerTrustReport = ReturnType<typeof ServerTrustReport.of>
 
 /** The trust material that one datacenter is using. */
-export const MemberReport = struct('MemberReport', {
+export const MemberTrustReport = struct('MemberReport', {
   Datacenter: string,
   Servers: list(ServerTrustReport),
   /** The servers that did not respond, or that run a release without these reports. */
@@ -254,7 +254,7 @@ export const MemberReport = struct('MemberReport', {
   LostEvictions: list(string),
   ...raftIndex,
 })
-export type MemberReport = ReturnType<typeof MemberReport.of>
+export type MemberTrustReport = ReturnType<typeof MemberTrustReport.of>
 
 /** Trust material that stays in one datacenter's store, such as a private key or a pending invitation. */
 export const TrustSecret = struct('TrustSecret', { Name: string, SecretValue: string, ...raftIndex })

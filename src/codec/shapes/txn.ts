@@ -20,7 +20,7 @@ import {
   withJsonCodec,
 } from '../schema/schema.ts'
 import { HealthCheck, Node, NodeService } from './catalog.ts'
-import { queryOptions, waitNs } from './common.ts'
+import { clampedDurationNs, queryOptions } from './common.ts'
 import { DirEntry } from './kv.ts'
 import { Session } from './session.ts'
 
@@ -87,7 +87,7 @@ export const TxnReadResponse = struct('TxnReadResponse', {
   Results: list(TxnResult),
   Errors: list(TxnError),
   Index: clampedInt,
-  LastContact: waitNs,
+  LastContact: clampedDurationNs,
   KnownLeader: bool,
   ConsistencyLevel: string,
   NotModified: bool,

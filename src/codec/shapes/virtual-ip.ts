@@ -38,7 +38,7 @@ export const AssignServiceManualVIPsResponse = struct('AssignServiceManualVIPsRe
 export type AssignServiceManualVIPsResponse = ReturnType<typeof AssignServiceManualVIPsResponse.of>
 
 /** An implicit upstream, which a transparent proxy may call without declaring it. */
-export const VirtualUpstream = struct('VirtualUpstream', {
+export const ImplicitUpstream = struct('VirtualUpstream', {
   Service: string,
   /** The name of one of the service's ports, or empty for the service as a whole. */
   Port: wireOmitEmpty(string),
@@ -67,12 +67,12 @@ export const VirtualUpstream = struct('VirtualUpstream', {
    */
   CreateIndex: wireOmitEmpty(raftIndex.CreateIndex),
 })
-export type VirtualUpstream = ReturnType<typeof VirtualUpstream.of>
+export type ImplicitUpstream = ReturnType<typeof ImplicitUpstream.of>
 /** Response with the implicit upstreams of one service. */
-export const IndexedVirtualUpstreams = struct('IndexedVirtualUpstreams', {
-  Upstreams: list(VirtualUpstream),
+export const IndexedImplicitUpstreams = struct('IndexedVirtualUpstreams', {
+  Upstreams: list(ImplicitUpstream),
   /** The ServiceImports that have a virtual IP. */
   ClusterSets: wireOmitEmpty(list(ClusterSetService)),
   ...queryMeta,
 })
-export type IndexedVirtualUpstreams = ReturnType<typeof IndexedVirtualUpstreams.of>
+export type IndexedImplicitUpstreams = ReturnType<typeof IndexedImplicitUpstreams.of>

@@ -91,7 +91,7 @@ export interface DerItem {
  *
  * @throws X509_BAD_DER when a length exceeds the input or has a form that DER does not allow
  */
-export function derItems(bytes: Buffer): DerItem[] {
+export function parseDerItems(bytes: Buffer): DerItem[] {
   const items: DerItem[] = []
   for (let at = 0; at < bytes.length; ) {
     const tag = bytes[at] ?? 0

@@ -13,11 +13,11 @@ import {
   derBitString,
   derBoolean,
   derInteger,
-  derItems,
   derOid,
   derSequence,
   derTime,
   derValue,
+  parseDerItems,
 } from './der.ts'
 import { x509Error } from './x509-errors.ts'
 
@@ -48,13 +48,13 @@ export const SIGNATURE_OID = {
 export const SAN_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
 
 /** An empty Name, the subject of the mesh's leaf and intermediate certificates. */
-export const EMPTY_NAME = derSequence()
+export const EMPTY_DISTINGUISHED_NAME = derSequence()
 
 /**
  * Encodes an X.509 Name with only a common name. The mesh CA encodes the common name as a PrintableString, whereas the
  * `tls` CLI commands use a UTF8String.
  */
-export function distinguishedName(commonName: string, tag: number = DER_TAG.utf8String): Buffer {
+export function encodeDistinguishedName(commonName: string, tag: number = DER_TAG.utf8String): Buffer {
   const pair = derSequence(derOid(OID.commonName), derValue(tag, Buffer.from(commonName)))
   return derSequence(derValue(DER_TAG.set, pair))
 }
@@ -82,14 +82,14 @@ export function encodeAsciiName(argument: string, value: string): Buffer {
 }
 
 /** A certificate's subject alternative names (SANs). */
-export interface AlternativeNames {
+export interface SubjectAltNames {
   readonly dnsNames?: readonly string[]
   readonly ipAddresses?: readonly string[]
   readonly uris?: readonly string[]
 }
 
 /** Encodes the value of a subjectAltName extension. Returns undefined if there are no SANs. */
-export function alternativeNames(options: AlternativeNames): Buffer | undefined {
+export function encodeSubjectAltNames(options: SubjectAltNames): Buffer | undefined {
   const names = (options.dnsNames ?? []).map((dns) => derValue(SAN_TAG.dns, encodeAsciiName('DNS name', dns)))
   for (const uri of options.uris ?? []) names.push(derValue(SAN_TAG.uri, encodeAsciiName('URI', uri)))
   for (const ip of options.ipAddresses ?? []) {
@@ -102,9 +102,9 @@ export function alternativeNames(options: AlternativeNames): Buffer | undefined 
 }
 
 /** SHA-256 of the public key bits, matching the key identifiers of Consul's TLS tools. */
-export function keyIdentifier(publicKey: KeyObject): Buffer {
-  const spki = derItems(publicKey.export({ type: 'spki', format: 'der' }))[0]
-  const bits = spki && derItems(spki.content)[1]
+export function computeKeyIdentifier(publicKey: KeyObject): Buffer {
+  const spki = parseDerItems(publicKey.export({ type: 'spki', format: 'der' }))[0]
+  const bits = spki && parseDerItems(spki.content)[1]
   return createHash('sha256')
     .update(bits?.content.subarray(1) ?? Buffer.alloc(0))
     .digest()
@@ -121,7 +121,7 @@ export function authorityKeyIdExtension(id: Buffer): Buffer {
 }
 
 /** PEM text with lines of 64 characters and a final newline. */
-export function pemText(label: string, der: Uint8Array): string {
+export function encodePem(label: string, der: Uint8Array): string {
   const lines =
     Buffer.from(der)
       .toString('base64')
@@ -130,23 +130,23 @@ export function pemText(label: string, der: Uint8Array): string {
 }
 
 /** The signature AlgorithmIdentifier for a key type and digest. */
-export function signatureAlgorithm(kind: 'ec' | 'rsa', digest: SignatureDigest): Buffer {
+export function encodeSignatureAlgorithm(kind: 'ec' | 'rsa', digest: SignatureDigest): Buffer {
   const oid = derOid(SIGNATURE_OID[kind][digest])
   return kind === 'rsa' ? derSequence(oid, Buffer.from([0x05, 0x00])) : derSequence(oid)
 }
 
 /** Whether a key is RSA or ECDSA, the only supported types. */
-export function keyKind(key: KeyObject): 'ec' | 'rsa' {
+export function keyAlgorithm(key: KeyObject): 'ec' | 'rsa' {
   return key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec'
 }
 
 /**
  * Signs `content` and encodes content, algorithm and signature as PEM: the outer structure of certificates and CSRs.
  */
-export function signedPem(label: string, content: Buffer, signer: KeyObject, digest: SignatureDigest): string {
-  const signature = sign(digest, content, keyKind(signer) === 'rsa' ? signer : { key: signer, dsaEncoding: 'der' })
-  const algorithm = signatureAlgorithm(keyKind(signer), digest)
-  return pemText(label, derSequence(content, algorithm, derBitString(signature)))
+export function signAndEncodePem(label: string, content: Buffer, signer: KeyObject, digest: SignatureDigest): string {
+  const signature = sign(digest, content, keyAlgorithm(signer) === 'rsa' ? signer : { key: signer, dsaEncoding: 'der' })
+  const algorithm = encodeSignatureAlgorithm(keyAlgorithm(signer), digest)
+  return encodePem(label, derSequence(content, algorithm, derBitString(signature)))
 }
 
 /** The contents of a certificate, without the signature. */
@@ -177,6 +177,6 @@ export function encodeTbsCertificate(body: CertificateBody, algorithm: Buffer): 
 
 /** The certificate as PEM, signed by `signer`. */
 export function signCertificate(body: CertificateBody, signer: KeyObject, digest: SignatureDigest = 'sha256'): string {
-  const content = encodeTbsCertificate(body, signatureAlgorithm(keyKind(signer), digest))
-  return signedPem('CERTIFICATE', content, signer, digest)
+  const content = encodeTbsCertificate(body, encodeSignatureAlgorithm(keyAlgorithm(signer), digest))
+  return signAndEncodePem('CERTIFICATE', content, signer, digest)
 }

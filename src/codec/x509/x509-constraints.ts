@@ -5,9 +5,9 @@
  * Source: RFC 5280 §4.2.1.9, §4.2.1.10, §4.2.1.12, §6.1.
  */
 import type { X509Certificate } from 'node:crypto'
-import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
+import { DER_TAG, type DerItem, derOid, parseDerItems } from './der.ts'
 import { OID } from './x509-build.ts'
-import { certificateExtensions, summarizeCertificate } from './x509-read.ts'
+import { parseCertificateExtensions, summarizeCertificate } from './x509-read.ts'
 
 /** Extensions that TLS libraries recognize. TLS libraries reject a chain that contains any other critical extension. */
 const KNOWN_EXTENSIONS = [
@@ -26,12 +26,12 @@ const URI_TAG = 0x86
 
 /** Returns the items of an extension whose value is a SEQUENCE, or undefined if the extension is absent. */
 function itemsOf(certificate: X509Certificate, oid: string): DerItem[] | undefined {
-  const found = certificateExtensions(certificate.raw).find((each) => each.oid.equals(derOid(oid)))
-  return found && derItems(derItems(found.value)[0]?.content ?? Buffer.alloc(0))
+  const found = parseCertificateExtensions(certificate.raw).find((each) => each.oid.equals(derOid(oid)))
+  return found && parseDerItems(parseDerItems(found.value)[0]?.content ?? Buffer.alloc(0))
 }
 
 /** Returns how many intermediates may follow a CA certificate. @throws X509_BAD_DER */
-export function maxPathLength(certificate: X509Certificate): number {
+export function readPathLenConstraint(certificate: X509Certificate): number {
   const limit = itemsOf(certificate, OID.basicConstraints)?.find(({ tag }) => tag === DER_TAG.integer)
   return limit ? limit.content.reduce((sum, byte) => sum * 256 + byte, 0) : Number.POSITIVE_INFINITY
 }
@@ -42,8 +42,8 @@ function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | un
   const hostsIn = (listTag: number) =>
     subtrees
       .filter(({ tag }) => tag === listTag)
-      .flatMap(({ content }) => derItems(content))
-      .flatMap(({ content }) => derItems(content).slice(0, 1))
+      .flatMap(({ content }) => parseDerItems(content))
+      .flatMap(({ content }) => parseDerItems(content).slice(0, 1))
       .filter(({ tag }) => tag === URI_TAG)
       .map(({ content }) => content.toString('latin1').toLowerCase())
   const [permitted, excluded] = [hostsIn(PERMITTED_TAG), hostsIn(EXCLUDED_TAG)]
@@ -69,10 +69,10 @@ export function findCertChainProblem(chain: readonly X509Certificate[], root: X5
   })
   if (!isSigned) return 'certificates that it signs do not verify'
   const isUnknown = (oid: Buffer) => !KNOWN_EXTENSIONS.some((known) => known.equals(oid))
-  if (certificateExtensions(root.raw).some(({ oid, critical }) => critical && isUnknown(oid))) {
+  if (parseCertificateExtensions(root.raw).some(({ oid, critical }) => critical && isUnknown(oid))) {
     return 'it has a critical extension that TLS libraries do not support'
   }
-  const limit = maxPathLength(root)
+  const limit = readPathLenConstraint(root)
   if (limit < chain.length - 1) return `its path length constraint (pathlen:${limit}) allows no intermediate CA`
   const purposes = itemsOf(root, OID.extendedKeyUsage)
   const isAllowed = (purpose: string) => purposes?.some(({ whole }) => whole.equals(derOid(purpose))) ?? true

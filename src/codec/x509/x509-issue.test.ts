@@ -5,17 +5,22 @@ import assert from 'node:assert/strict'
 import { generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { DER_TAG, derItems } from './der.ts'
-import { distinguishedName, EMPTY_NAME, encodeTbsCertificate, signatureAlgorithm } from './x509-build.ts'
+import { DER_TAG, parseDerItems } from './der.ts'
 import {
+  EMPTY_DISTINGUISHED_NAME,
+  encodeDistinguishedName,
+  encodeSignatureAlgorithm,
+  encodeTbsCertificate,
+} from './x509-build.ts'
+import {
+  buildMeshCertificateBody,
   createSigner,
+  digestForSelfSignedRoot,
   issueMeshCertificate,
-  issueSelfSigned,
-  type MeshCertificate,
-  meshCertificateBody,
-  selfSignatureDigest,
+  issueSelfSignedCertificate,
+  type MeshCertificateTemplate,
 } from './x509-issue.ts'
-import { rawSubjectAndKeyIds, summarizeCertificate } from './x509-read.ts'
+import { parseRawSubjectAndKeyIds, summarizeCertificate } from './x509-read.ts'
 
 interface Entry {
   readonly name: string
@@ -28,7 +33,7 @@ const recorded = [...new Set(entries.flatMap(({ certificates }) => certificates 
 const certificates = recorded.map((pem) => new X509Certificate(pem))
 
 /** Reconstructs the template of a recorded certificate. Only the names are taken from its extensions. */
-function templateOf(certificate: X509Certificate): MeshCertificate {
+function templateOf(certificate: X509Certificate): MeshCertificateTemplate {
   const facts = summarizeCertificate(certificate)
   // An empty subject is undefined or '', depending on the Node.js release.
   const isNamed = (certificate.subject ?? '') !== ''
@@ -37,7 +42,7 @@ function templateOf(certificate: X509Certificate): MeshCertificate {
   const named = selfSigned || crossSigned
   return {
     serial: BigInt(`0x${certificate.serialNumber}`),
-    subject: !isNamed ? EMPTY_NAME : printableName(certificate.subject),
+    subject: !isNamed ? EMPTY_DISTINGUISHED_NAME : printableName(certificate.subject),
     publicKey: certificate.publicKey,
     notBeforeMs: facts.notBeforeMs,
     notAfterMs: facts.notAfterMs,
@@ -47,7 +52,7 @@ function templateOf(certificate: X509Certificate): MeshCertificate {
   }
 }
 
-const printableName = (subject: string) => distinguishedName(subject.replace('CN=', ''), DER_TAG.printableString)
+const printableName = (subject: string) => encodeDistinguishedName(subject.replace('CN=', ''), DER_TAG.printableString)
 
 function issuerOf(certificate: X509Certificate): X509Certificate {
   const issuer = certificates.find((other) => other.ca && certificate.verify(other.publicKey))
@@ -55,17 +60,17 @@ function issuerOf(certificate: X509Certificate): X509Certificate {
   return issuer
 }
 
-test('meshCertificateBody() is the recorded content of every root, intermediate, cross-signed root and leaf', () => {
+test('buildMeshCertificateBody() is the recorded content of every root, intermediate, cross-signed root and leaf', () => {
   assert.ok(certificates.length >= 22, `only ${certificates.length} certificates`)
   for (const certificate of certificates) {
     const template = templateOf(certificate)
-    const names = rawSubjectAndKeyIds(issuerOf(certificate).raw)
+    const names = parseRawSubjectAndKeyIds(issuerOf(certificate).raw)
     assert.ok(names.subjectKeyId)
-    const body = meshCertificateBody(template, { subject: names.subject, keyId: names.subjectKeyId })
+    const body = buildMeshCertificateBody(template, { subject: names.subject, keyId: names.subjectKeyId })
     const selfSigned = certificate.verify(certificate.publicKey)
-    const digest = selfSigned ? selfSignatureDigest(certificate.publicKey) : 'sha256'
-    const made = encodeTbsCertificate(body, signatureAlgorithm('ec', digest))
-    const content = derItems(derItems(certificate.raw)[0]?.content ?? Buffer.alloc(0))[0]?.whole
+    const digest = selfSigned ? digestForSelfSignedRoot(certificate.publicKey) : 'sha256'
+    const made = encodeTbsCertificate(body, encodeSignatureAlgorithm('ec', digest))
+    const content = parseDerItems(parseDerItems(certificate.raw)[0]?.content ?? Buffer.alloc(0))[0]?.whole
     assert.equal(made.toString('hex'), content?.toString('hex'), `serial ${certificate.serialNumber}`)
   }
 })
@@ -77,19 +82,19 @@ for (const [type, options] of [
   ['ec', { namedCurve: 'P-521' }],
   ['rsa', { modulusLength: 2048 }],
 ] as const) {
-  test(`issueSelfSigned() and issueMeshCertificate() make a chain with a key of ${type} ${JSON.stringify(options)}`, () => {
+  test(`issueSelfSignedCertificate() and issueMeshCertificate() make a chain with a key of ${type} ${JSON.stringify(options)}`, () => {
     const pair = type === 'ec' ? generateKeyPairSync(type, options) : generateKeyPairSync(type, options)
     const leaf = generateKeyPairSync('ec', { namedCurve: 'P-256' })
     const common = { notBeforeMs: 1_700_000_000_000, notAfterMs: 1_800_000_000_000, uris: ['spiffe://x.consul'] }
-    const rootTemplate: MeshCertificate = {
+    const rootTemplate: MeshCertificateTemplate = {
       ...common,
       serial: 1n,
-      subject: distinguishedName('root'),
+      subject: encodeDistinguishedName('root'),
       publicKey: pair.publicKey,
       use: { authority: true },
       urisCritical: false,
     }
-    const root = new X509Certificate(issueSelfSigned(rootTemplate, pair.privateKey))
+    const root = new X509Certificate(issueSelfSignedCertificate(rootTemplate, pair.privateKey))
     assert.ok(root.verify(root.publicKey) && root.ca)
     const signer = createSigner(root, pair.privateKey, 'root')
     const made = new X509Certificate(
@@ -97,7 +102,7 @@ for (const [type, options] of [
         {
           ...common,
           serial: 300n,
-          subject: EMPTY_NAME,
+          subject: EMPTY_DISTINGUISHED_NAME,
           publicKey: leaf.publicKey,
           use: { authority: false },
           urisCritical: true,

@@ -10,19 +10,19 @@
 import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
 import { DER_TAG, derBitString, derBoolean, derInteger, derOid, derSequence } from './der.ts'
 import {
-  type AlternativeNames,
-  alternativeNames,
   authorityKeyIdExtension,
   type CertificateBody,
-  distinguishedName,
+  encodeDistinguishedName,
   encodeExtension,
+  encodeSubjectAltNames,
   OID,
   type SignatureDigest,
+  type SubjectAltNames,
   signCertificate,
   subjectKeyIdExtension,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x509-read.ts'
+import { certificatesFromPem, parseRawSubjectAndKeyIds, privateKeyFromPem } from './x509-read.ts'
 
 /**
  * The key usage of a CA: digitalSignature, keyCertSign and cRLSign (RFC 5280 §4.2.1.3; bit 0 is the most significant
@@ -33,9 +33,9 @@ const CA_KEY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
 const LEAF_KEY_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
 
 /** The contents of a mesh certificate to issue. */
-export interface MeshCertificate extends AlternativeNames {
+export interface MeshCertificateTemplate extends SubjectAltNames {
   readonly serial: bigint
-  /** A Name in DER: `EMPTY_NAME`, `distinguishedName()`, or the exact subject bytes of another certificate. */
+  /** A Name in DER: `EMPTY_DISTINGUISHED_NAME`, `encodeDistinguishedName()`, or the exact subject bytes of another certificate. */
   readonly subject: Buffer
   readonly publicKey: KeyObject
   /** The subject key identifier to use. Set it to match an existing certificate for the same key. */
@@ -50,13 +50,13 @@ export interface MeshCertificate extends AlternativeNames {
 }
 
 /** The issuer's subject and key identifier, which are copied into the certificates that it signs. */
-export interface IssuerName {
+export interface IssuerSubjectAndKeyId {
   readonly subject: Buffer
   readonly keyId: Buffer
 }
 
 /** A CA certificate with its private key, parsed once and reused for signing. */
-export interface Signer extends IssuerName {
+export interface CertificateSigner extends IssuerSubjectAndKeyId {
   /** The CA's private key, which is a secret. Printing a KeyObject shows no key material. */
   readonly key: KeyObject
   readonly certPem: string
@@ -64,7 +64,7 @@ export interface Signer extends IssuerName {
 }
 
 /** The key identifier of mesh certificates: SHA-256 of the whole public key (SubjectPublicKeyInfo). */
-export function meshKeyIdentifier(publicKey: KeyObject): Buffer {
+export function computeMeshKeyIdentifier(publicKey: KeyObject): Buffer {
   return createHash('sha256')
     .update(publicKey.export({ type: 'spki', format: 'der' }))
     .digest()
@@ -76,16 +76,16 @@ export function encodeMeshSubject(commonName: string): Buffer {
     const reason = 'it contains characters that a PrintableString does not allow'
     throw x509Error('X509_BAD_ARGUMENT', { argument: 'common name', value: commonName, reason })
   }
-  return distinguishedName(commonName, DER_TAG.printableString)
+  return encodeDistinguishedName(commonName, DER_TAG.printableString)
 }
 
 /** A positive integer as big-endian bytes. */
-export function serialBytes(serial: bigint): Buffer {
+export function serialNumberToBytes(serial: bigint): Buffer {
   const hex = serial.toString(16)
   return Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
 }
 
-function basicConstraints(use: MeshCertificate['use']): Buffer {
+function basicConstraints(use: MeshCertificateTemplate['use']): Buffer {
   if (!use.authority) return derSequence()
   if (use.maxPathLength === undefined) return derSequence(derBoolean(true))
   return derSequence(derBoolean(true), derInteger(Buffer.from([use.maxPathLength])))
@@ -96,11 +96,14 @@ function basicConstraints(use: MeshCertificate['use']): Buffer {
  *
  * @throws X509_BAD_ARGUMENT for a name that is not valid in a certificate
  */
-export function meshCertificateBody(certificate: MeshCertificate, issuer: IssuerName): CertificateBody {
+export function buildMeshCertificateBody(
+  certificate: MeshCertificateTemplate,
+  issuer: IssuerSubjectAndKeyId,
+): CertificateBody {
   const { use, urisCritical, publicKey } = certificate
-  const names = alternativeNames(certificate)
+  const names = encodeSubjectAltNames(certificate)
   return {
-    serial: serialBytes(certificate.serial),
+    serial: serialNumberToBytes(certificate.serial),
     issuer: issuer.subject,
     subject: certificate.subject,
     notBeforeMs: certificate.notBeforeMs,
@@ -112,7 +115,7 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
         ? []
         : [encodeExtension(OID.extendedKeyUsage, false, derSequence(derOid(OID.clientAuth), derOid(OID.serverAuth)))]),
       encodeExtension(OID.basicConstraints, true, basicConstraints(use)),
-      subjectKeyIdExtension(certificate.keyId ?? meshKeyIdentifier(publicKey)),
+      subjectKeyIdExtension(certificate.keyId ?? computeMeshKeyIdentifier(publicKey)),
       authorityKeyIdExtension(issuer.keyId),
       ...(names ? [encodeExtension(OID.subjectAltName, urisCritical, names)] : []),
     ],
@@ -122,20 +125,24 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
 /**
  * Issues a certificate as PEM with a final newline. Like Consul, it signs with SHA-256 regardless of the signer's key.
  */
-export function issueMeshCertificate(certificate: MeshCertificate, signer: Signer): string {
-  return signCertificate(meshCertificateBody(certificate, signer), signer.key, 'sha256')
+export function issueMeshCertificate(certificate: MeshCertificateTemplate, signer: CertificateSigner): string {
+  return signCertificate(buildMeshCertificateBody(certificate, signer), signer.key, 'sha256')
 }
 
 /** Selects the digest for a self-signed root from its key size, as Consul does. */
-export function selfSignatureDigest(publicKey: KeyObject): SignatureDigest {
+export function digestForSelfSignedRoot(publicKey: KeyObject): SignatureDigest {
   const curve = publicKey.asymmetricKeyDetails?.namedCurve
   return curve === 'secp384r1' ? 'sha384' : curve === 'secp521r1' ? 'sha512' : 'sha256'
 }
 
 /** Issues a self-signed certificate as PEM. */
-export function issueSelfSigned(certificate: MeshCertificate, key: KeyObject): string {
-  const issuer = { subject: certificate.subject, keyId: meshKeyIdentifier(certificate.publicKey) }
-  return signCertificate(meshCertificateBody(certificate, issuer), key, selfSignatureDigest(certificate.publicKey))
+export function issueSelfSignedCertificate(certificate: MeshCertificateTemplate, key: KeyObject): string {
+  const issuer = { subject: certificate.subject, keyId: computeMeshKeyIdentifier(certificate.publicKey) }
+  return signCertificate(
+    buildMeshCertificateBody(certificate, issuer),
+    key,
+    digestForSelfSignedRoot(certificate.publicKey),
+  )
 }
 
 /**
@@ -144,7 +151,7 @@ export function issueSelfSigned(certificate: MeshCertificate, key: KeyObject): s
  * @param source - the file or setting name for error messages
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_KEY_ENCRYPTED, X509_BAD_KEY, X509_NOT_A_CA, X509_KEY_MISMATCH
  */
-export function signerFromPem(certPem: string, keyPem: string, source: string): Signer {
+export function signerFromPem(certPem: string, keyPem: string, source: string): CertificateSigner {
   const certificate = certificatesFromPem(certPem, source)[0]
   if (!certificate) throw x509Error('X509_NOT_PEM', { source, label: 'CERTIFICATE' })
   const key = privateKeyFromPem(keyPem, source)
@@ -156,15 +163,15 @@ export function signerFromPem(certPem: string, keyPem: string, source: string): 
  *
  * @throws X509_NOT_A_CA, X509_KEY_MISMATCH
  */
-export function createSigner(certificate: X509Certificate | string, key: KeyObject, source: string): Signer {
+export function createSigner(certificate: X509Certificate | string, key: KeyObject, source: string): CertificateSigner {
   const read = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate
   const subject = (read.subject ?? '').replaceAll('\n', ', ')
   if (!read.ca) throw x509Error('X509_NOT_A_CA', { source, subject })
   if (!read.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source, key: source, subject })
-  const names = rawSubjectAndKeyIds(read.raw)
+  const names = parseRawSubjectAndKeyIds(read.raw)
   return {
     subject: names.subject,
-    keyId: names.subjectKeyId ?? meshKeyIdentifier(read.publicKey),
+    keyId: names.subjectKeyId ?? computeMeshKeyIdentifier(read.publicKey),
     key,
     certPem: typeof certificate === 'string' ? certificate : certificate.toString(),
     notAfterMs: read.validToDate.getTime(),

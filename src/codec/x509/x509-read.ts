@@ -7,8 +7,8 @@
  * Source: RFC 7468 (PEM), RFC 5280 §4.1.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { messageOf } from '#base'
-import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
+import { errorMessageOf } from '#base'
+import { DER_TAG, type DerItem, derOid, parseDerItems } from './der.ts'
 import { x509Error } from './x509-errors.ts'
 
 /** Maximum certificates per file. A bundle of system roots has about 150. */
@@ -18,7 +18,7 @@ const AUTHORITY_KEY_ID_OID = derOid('2.5.29.35')
 
 /** Returns the last part of a crypto error message, dropping the library and routine names before it. */
 export function cryptoErrorMessage(error: unknown): string {
-  return messageOf(error).split(':').at(-1)?.trim() ?? 'unreadable'
+  return errorMessageOf(error).split(':').at(-1)?.trim() ?? 'unreadable'
 }
 
 /** Returns all PEM blocks with this label, in order, each with a final newline. */
@@ -159,7 +159,7 @@ export interface RawSubjectAndKeyIds {
 
 function child(item: DerItem | undefined, what: string): DerItem[] {
   if (!item) throw x509Error('X509_BAD_DER', { reason: `it has no ${what}` })
-  return derItems(item.content)
+  return parseDerItems(item.content)
 }
 
 /**
@@ -167,15 +167,15 @@ function child(item: DerItem | undefined, what: string): DerItem[] {
  * in other ways.
  */
 function keyIdIn(value: Buffer): Buffer | undefined {
-  return child(derItems(value)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content
+  return child(parseDerItems(value)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content
 }
 
 function contentOf(der: Buffer): DerItem[] {
-  return child(child(derItems(der)[0], 'certificate')[0], 'content')
+  return child(child(parseDerItems(der)[0], 'certificate')[0], 'content')
 }
 
 /** One extension of a certificate. */
-export interface RawExtension {
+export interface RawCertificateExtension {
   /** The extension's OID in DER, including tag and length. */
   readonly oid: Buffer
   readonly critical: boolean
@@ -183,10 +183,10 @@ export interface RawExtension {
 }
 
 /** The extensions of a certificate in DER. @throws X509_BAD_DER */
-export function certificateExtensions(der: Buffer): RawExtension[] {
+export function parseCertificateExtensions(der: Buffer): RawCertificateExtension[] {
   const holder = contentOf(der).find((item) => item.tag === 0xa3)
-  return (holder ? child(derItems(holder.content)[0], 'extensions') : []).flatMap((extension) => {
-    const parts = derItems(extension.content)
+  return (holder ? child(parseDerItems(holder.content)[0], 'extensions') : []).flatMap((extension) => {
+    const parts = parseDerItems(extension.content)
     const [oid, value] = [parts[0], parts.at(-1)]
     const critical = parts.some(({ tag, content }) => tag === DER_TAG.boolean && content[0] !== 0)
     return oid && value ? [{ oid: oid.whole, critical, value: value.content }] : []
@@ -198,15 +198,15 @@ export function certificateExtensions(der: Buffer): RawExtension[] {
  *
  * @throws X509_BAD_DER
  */
-export function rawSubjectAndKeyIds(der: Buffer): RawSubjectAndKeyIds {
+export function parseRawSubjectAndKeyIds(der: Buffer): RawSubjectAndKeyIds {
   const content = contentOf(der)
   const first = content[0]?.tag === 0xa0 ? 1 : 0
   const subject = content[first + 4]
   if (!subject) throw x509Error('X509_BAD_DER', { reason: 'it has no subject' })
   let subjectKeyId: Buffer | undefined
   let authorityKeyId: Buffer | undefined
-  for (const { oid, value } of certificateExtensions(der)) {
-    if (oid.equals(SUBJECT_KEY_ID_OID)) subjectKeyId = derItems(value)[0]?.content
+  for (const { oid, value } of parseCertificateExtensions(der)) {
+    if (oid.equals(SUBJECT_KEY_ID_OID)) subjectKeyId = parseDerItems(value)[0]?.content
     if (oid.equals(AUTHORITY_KEY_ID_OID)) authorityKeyId = keyIdIn(value)
   }
   return { subject: subject.whole, subjectKeyId, authorityKeyId }

@@ -8,8 +8,8 @@ import { generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { derItems } from './der.ts'
-import { pemText } from './x509-build.ts'
+import { parseDerItems } from './der.ts'
+import { encodePem } from './x509-build.ts'
 import { createCertificateRequest, MAX_CSR_CHARACTERS, MAX_CSR_SANS, parseCertificateRequest } from './x509-request.ts'
 
 interface Entry {
@@ -58,7 +58,7 @@ test('createCertificateRequest() matches the recorded requests byte for byte, ex
   for (const pem of recorded) {
     const { uris, authority } = parseCertificateRequest(pem)
     const made = createCertificateRequest({ key: p256(), uris, authority })
-    const parts = (text: string) => derItems(derItems(derItems(derOf(text))[0]!.content)[0]!.content)
+    const parts = (text: string) => parseDerItems(parseDerItems(parseDerItems(derOf(text))[0]!.content)[0]!.content)
     const [ours, theirs] = [parts(made), parts(pem)]
     for (const at of [0, 1, 3]) assert.equal(ours[at]?.whole.toString('hex'), theirs[at]?.whole.toString('hex'))
     assert.ok(made.endsWith('-----END CERTIFICATE REQUEST-----\n'))
@@ -85,11 +85,11 @@ test('parseCertificateRequest() reads OpenSSL requests, including RSA, and disti
 
 test('parseCertificateRequest() rejects a request that its key did not sign', () => {
   const [first, second] = [derOf(recorded[2]!), derOf(recorded[3]!)]
-  const other = derItems(derItems(second)[0]!.content)[2]!.whole
-  const parts = derItems(derItems(first)[0]!.content)
+  const other = parseDerItems(parseDerItems(second)[0]!.content)[2]!.whole
+  const parts = parseDerItems(parseDerItems(first)[0]!.content)
   const body = Buffer.concat([parts[0]!.whole, parts[1]!.whole, other])
   const outer = Buffer.concat([Buffer.from([0x30, 0x82, body.length >> 8, body.length & 0xff]), body])
-  assert.throws(() => parseCertificateRequest(pemText('CERTIFICATE REQUEST', outer)), {
+  assert.throws(() => parseCertificateRequest(encodePem('CERTIFICATE REQUEST', outer)), {
     message: 'cannot read certificate request: its signature does not verify with its public key',
   })
 })
@@ -125,7 +125,7 @@ test('parseCertificateRequest() throws only X509_ errors on corrupted input', ()
     for (let change = random.int(4); change >= 0; change--) der[random.int(der.length)] = random.int(256)
     const cut = random.int(4) === 0 ? der.subarray(0, random.int(der.length)) : der
     const pem =
-      random.int(5) === 0 ? random.bytes(random.int(400)).toString('latin1') : pemText('CERTIFICATE REQUEST', cut)
+      random.int(5) === 0 ? random.bytes(random.int(400)).toString('latin1') : encodePem('CERTIFICATE REQUEST', cut)
     const code = codeOf(() => parseCertificateRequest(pem))
     assert.ok(['read', 'X509_BAD_REQUEST', 'X509_NO_PEM_DATA'].includes(code), code)
   }

@@ -8,17 +8,17 @@
  */
 import { createPublicKey, type KeyObject, verify } from 'node:crypto'
 import { bytesToIp, type HanseError } from '#base'
-import { DER_TAG, type DerItem, derBoolean, derInteger, derItems, derOid, derSequence, derValue } from './der.ts'
+import { DER_TAG, type DerItem, derBoolean, derInteger, derOid, derSequence, derValue, parseDerItems } from './der.ts'
 import {
-  type AlternativeNames,
-  alternativeNames,
-  EMPTY_NAME,
+  EMPTY_DISTINGUISHED_NAME,
   encodeExtension,
+  encodeSubjectAltNames,
   OID,
   SAN_TAG,
   SIGNATURE_OID,
   type SignatureDigest,
-  signedPem,
+  type SubjectAltNames,
+  signAndEncodePem,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
 import { cryptoErrorMessage } from './x509-read.ts'
@@ -33,7 +33,7 @@ const MAX_RSA_EXPONENT = 0xffff_ffffn
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 
 /** The contents of a CSR to create. The subject is always empty, because mesh identities are URIs. */
-export interface RequestOptions extends AlternativeNames {
+export interface CertificateRequestOptions extends SubjectAltNames {
   /** The private key, which is a secret. Only the public key is included in the CSR. */
   readonly key: KeyObject
   /** Request a CA certificate. */
@@ -57,8 +57,8 @@ export interface CertificateRequest {
  *
  * @throws X509_BAD_ARGUMENT for a name that is not valid in a certificate
  */
-export function createCertificateRequest({ key, authority = false, ...wanted }: RequestOptions): string {
-  const names = alternativeNames(wanted)
+export function createCertificateRequest({ key, authority = false, ...wanted }: CertificateRequestOptions): string {
+  const names = encodeSubjectAltNames(wanted)
   const extensions = [
     ...(authority ? [encodeExtension(OID.basicConstraints, true, derSequence(derBoolean(true)))] : []),
     ...(names ? [encodeExtension(OID.subjectAltName, true, names)] : []),
@@ -66,11 +66,11 @@ export function createCertificateRequest({ key, authority = false, ...wanted }: 
   const attribute = derSequence(derOid(OID.extensionRequest), derValue(DER_TAG.set, derSequence(...extensions)))
   const content = derSequence(
     derInteger(Buffer.from([0])),
-    EMPTY_NAME,
+    EMPTY_DISTINGUISHED_NAME,
     createPublicKey(key).export({ type: 'spki', format: 'der' }),
     derValue(0xa0, attribute),
   )
-  return signedPem('CERTIFICATE REQUEST', content, key, 'sha256')
+  return signAndEncodePem('CERTIFICATE REQUEST', content, key, 'sha256')
 }
 
 function invalidCsr(reason: string): HanseError {
@@ -87,7 +87,7 @@ function requestDer(text: string): Buffer {
 }
 
 function singleItem(bytes: Buffer, tag: number, what: string): Buffer {
-  const items = derItems(bytes)
+  const items = parseDerItems(bytes)
   const first = items[0]
   if (items.length !== 1 || first?.tag !== tag) throw invalidCsr(`its ${what} is malformed`)
   return first.content
@@ -110,7 +110,7 @@ function publicKeyOf(spki: Buffer): KeyObject {
 }
 
 function digestOf(algorithm: Buffer, key: KeyObject): SignatureDigest {
-  const oid = derItems(algorithm)[0]?.whole
+  const oid = parseDerItems(algorithm)[0]?.whole
   const table = SIGNATURE_OID[key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec']
   for (const digest of ['sha256', 'sha384', 'sha512'] as const) if (oid?.equals(derOid(table[digest]))) return digest
   throw invalidCsr('its signature algorithm does not match its key or is not supported')
@@ -137,7 +137,7 @@ interface RequestedNames {
 }
 
 function addNames(wanted: RequestedNames, value: Buffer): void {
-  const names = derItems(singleItem(value, DER_TAG.sequence, 'list of names'))
+  const names = parseDerItems(singleItem(value, DER_TAG.sequence, 'list of names'))
   if (names.length > MAX_CSR_SANS) throw invalidCsr(`it requests more than ${MAX_CSR_SANS} names`)
   for (const { tag, content } of names) {
     const text = content.toString('latin1')
@@ -155,14 +155,14 @@ function addNames(wanted: RequestedNames, value: Buffer): void {
 }
 
 function addExtension(wanted: RequestedNames, item: DerItem): void {
-  const parts = derItems(item.content)
+  const parts = parseDerItems(item.content)
   const [oid, value] = [parts[0]?.whole, parts.at(-1)]
   if (item.tag !== DER_TAG.sequence || parts.length < 2 || parts.length > 3 || value?.tag !== DER_TAG.octetString) {
     throw invalidCsr('it contains a malformed extension')
   }
   if (oid?.equals(derOid(OID.subjectAltName))) addNames(wanted, value.content)
   if (oid?.equals(derOid(OID.basicConstraints))) {
-    const flag = derItems(singleItem(value.content, DER_TAG.sequence, 'basic constraints'))[0]
+    const flag = parseDerItems(singleItem(value.content, DER_TAG.sequence, 'basic constraints'))[0]
     wanted.authority = flag?.tag === DER_TAG.boolean && flag.content[0] === 0xff
   }
 }
@@ -170,22 +170,22 @@ function addExtension(wanted: RequestedNames, item: DerItem): void {
 function requestedNames(attributes: DerItem | undefined): RequestedNames {
   const wanted: RequestedNames = { uris: [], dnsNames: [], ipAddresses: [], otherNames: 0, authority: false }
   if (attributes?.tag !== 0xa0) return wanted
-  for (const attribute of derItems(attributes.content)) {
-    const [oid, values] = derItems(attribute.content)
+  for (const attribute of parseDerItems(attributes.content)) {
+    const [oid, values] = parseDerItems(attribute.content)
     if (!oid?.whole.equals(derOid(OID.extensionRequest)) || !values) continue
-    for (const extensions of derItems(values.content)) {
-      for (const item of derItems(extensions.content)) addExtension(wanted, item)
+    for (const extensions of parseDerItems(values.content)) {
+      for (const item of parseDerItems(extensions.content)) addExtension(wanted, item)
     }
   }
   return wanted
 }
 
 function parse(der: Buffer): CertificateRequest {
-  const [content, algorithm, signature, ...rest] = derItems(singleItem(der, DER_TAG.sequence, 'outer structure'))
+  const [content, algorithm, signature, ...rest] = parseDerItems(singleItem(der, DER_TAG.sequence, 'outer structure'))
   if (!content || !algorithm || signature?.tag !== DER_TAG.bitString || rest.length > 0) {
     throw invalidCsr('its outer structure is malformed')
   }
-  const [version, subject, spki, attributes] = derItems(content.content)
+  const [version, subject, spki, attributes] = parseDerItems(content.content)
   if (version?.whole.equals(derInteger(Buffer.from([0]))) !== true || subject?.tag !== DER_TAG.sequence || !spki) {
     throw invalidCsr('its content is malformed')
   }

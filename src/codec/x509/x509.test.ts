@@ -10,11 +10,11 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createServer, connect as tlsConnect } from 'node:tls'
 import { HanseError, ManualClock, seededRandom, systemClock } from '#base'
-import { derItems } from './der.ts'
+import { parseDerItems } from './der.ts'
 import { createCertificate, createCertificateAuthority } from './x509.ts'
 import { checkTlsIdentity, sanMatchesHost } from './x509-check.ts'
 import { signerFromPem } from './x509-issue.ts'
-import { certificatesFromPem, rawSubjectAndKeyIds, splitPem, summarizeCertificate } from './x509-read.ts'
+import { certificatesFromPem, parseRawSubjectAndKeyIds, splitPem, summarizeCertificate } from './x509-read.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'hanse-x509-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -236,15 +236,15 @@ test('splitPem() finds every block of a chain and skips other text', () => {
   assert.deepEqual(splitPem('-----BEGIN CERTIFICATE-----\nAAA'), [])
 })
 
-test('rawSubjectAndKeyIds() and derItems() throw only X509_BAD_DER on corrupted bytes', () => {
+test('parseRawSubjectAndKeyIds() and parseDerItems() throw only X509_BAD_DER on corrupted bytes', () => {
   const random = seededRandom(7)
   const der = new X509Certificate(leaf.certPem).raw
-  assert.equal(rawSubjectAndKeyIds(der).subjectKeyId?.length, 32)
+  assert.equal(parseRawSubjectAndKeyIds(der).subjectKeyId?.length, 32)
   for (let round = 0; round < 4000; round++) {
     const bytes = round % 4 === 0 ? random.bytes(random.int(200)) : Buffer.from(der)
     for (let change = 0; change < 3 && bytes.length > 0; change++) bytes[random.int(bytes.length)] = random.int(256)
     const cut = random.int(3) === 0 ? bytes.subarray(0, random.int(bytes.length + 1)) : bytes
-    for (const parse of [() => derItems(cut), () => rawSubjectAndKeyIds(cut)]) {
+    for (const parse of [() => parseDerItems(cut), () => parseRawSubjectAndKeyIds(cut)]) {
       assert.ok(['nothing thrown', 'X509_BAD_DER'].includes(codeOfThrown(parse)))
     }
   }

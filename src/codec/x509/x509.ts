@@ -11,23 +11,23 @@ import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypt
 import { type Clock, type Random, systemClock, systemRandom } from '#base'
 import { derBitString, derBoolean, derOid, derSequence, derValue } from './der.ts'
 import {
-  alternativeNames,
   authorityKeyIdExtension,
-  distinguishedName,
+  computeKeyIdentifier,
   encodeAsciiName,
+  encodeDistinguishedName,
   encodeExtension,
-  keyIdentifier,
+  encodeSubjectAltNames,
   OID,
   signCertificate,
   subjectKeyIdExtension,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { certificatesFromPem, privateKeyFromPem, rawSubjectAndKeyIds } from './x509-read.ts'
+import { certificatesFromPem, parseRawSubjectAndKeyIds, privateKeyFromPem } from './x509-read.ts'
 
 /** Default validity of a CA, in days. */
-export const CA_DAYS_DEFAULT = 1825
+export const DEFAULT_CA_VALIDITY_DAYS = 1825
 /** Default validity of a certificate, in days. */
-export const CERTIFICATE_DAYS_DEFAULT = 365
+export const DEFAULT_CERT_VALIDITY_DAYS = 365
 const MAX_DAYS = 365 * 200
 const DAY_MS = 86_400_000
 /** Certificates are backdated to tolerate clock skew between the issuing machine and the others. */
@@ -37,7 +37,7 @@ const BACKDATE_MS = 60_000
 const KEY_USAGE = { ca: Buffer.from([0b1000_0110]), leaf: Buffer.from([0b1010_0000]) }
 
 /** A certificate and its private key as PEM. */
-export interface PemPair {
+export interface PemCertAndKey {
   readonly certPem: string
   /** The private key in SEC 1 or PKCS #8 format. It is a secret, so key files are written with mode 0600. */
   readonly keyPem: string
@@ -58,7 +58,7 @@ export interface CertificateAuthorityOptions {
 
 /** Options for a new certificate: its issuer, common name, SANs and validity. */
 export interface CertificateOptions {
-  readonly ca: PemPair
+  readonly ca: PemCertAndKey
   readonly commonName: string
   readonly dnsNames?: readonly string[]
   readonly ipAddresses?: readonly string[]
@@ -69,7 +69,7 @@ export interface CertificateOptions {
 }
 
 /** The clock and the random source. Tests can override the system defaults. */
-export interface IssuingEnvironment {
+export interface ClockAndRandomSource {
   readonly clock?: Clock
   readonly random?: Random
 }
@@ -108,13 +108,17 @@ function nameConstraints(options: CertificateAuthorityOptions): Buffer | undefin
  */
 export function createCertificateAuthority(
   options: CertificateAuthorityOptions = {},
-  { clock = systemClock, random = systemRandom }: IssuingEnvironment = {},
-): PemPair {
+  { clock = systemClock, random = systemRandom }: ClockAndRandomSource = {},
+): PemCertAndKey {
   const key = newKey()
   const serial = newSerial(random)
-  const subject = distinguishedName(options.commonName ?? `Hanse Agent CA ${BigInt(`0x${serial.toString('hex')}`)}`)
-  const id = keyIdentifier(key.publicKey)
-  const names = options.clusterId ? alternativeNames({ uris: [`spiffe://${options.clusterId}.consul`] }) : undefined
+  const subject = encodeDistinguishedName(
+    options.commonName ?? `Hanse Agent CA ${BigInt(`0x${serial.toString('hex')}`)}`,
+  )
+  const id = computeKeyIdentifier(key.publicKey)
+  const names = options.clusterId
+    ? encodeSubjectAltNames({ uris: [`spiffe://${options.clusterId}.consul`] })
+    : undefined
   const constraints = nameConstraints(options)
   const extensions = [
     encodeExtension(OID.keyUsage, true, derBitString(KEY_USAGE.ca, 1)),
@@ -124,7 +128,7 @@ export function createCertificateAuthority(
     ...(names ? [encodeExtension(OID.subjectAltName, false, names)] : []),
     ...(constraints ? [constraints] : []),
   ]
-  const dates = validity(options.days ?? CA_DAYS_DEFAULT, clock)
+  const dates = validity(options.days ?? DEFAULT_CA_VALIDITY_DAYS, clock)
   const body = { serial, issuer: subject, subject, ...dates, publicKey: key.publicKey, extensions }
   return { certPem: signCertificate(body, key.privateKey), keyPem: key.keyPem }
 }
@@ -135,15 +139,15 @@ interface Issuer {
   readonly key: KeyObject
 }
 
-function issuerFrom(ca: PemPair): Issuer {
+function issuerFrom(ca: PemCertAndKey): Issuer {
   const certificate = certificatesFromPem(ca.certPem, 'ca')[0]
   if (!certificate) throw x509Error('X509_NOT_PEM', { source: 'ca', label: 'CERTIFICATE' })
   const subject = certificate.subject.replaceAll('\n', ', ')
   if (!certificate.ca) throw x509Error('X509_NOT_A_CA', { source: 'ca', subject })
   const key = privateKeyFromPem(ca.keyPem, 'ca')
   if (!certificate.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source: 'ca', key: 'ca', subject })
-  const raw = rawSubjectAndKeyIds(certificate.raw)
-  return { subject: raw.subject, keyId: raw.subjectKeyId ?? keyIdentifier(createPublicKey(key)), key }
+  const raw = parseRawSubjectAndKeyIds(certificate.raw)
+  return { subject: raw.subject, keyId: raw.subjectKeyId ?? computeKeyIdentifier(createPublicKey(key)), key }
 }
 
 /**
@@ -153,28 +157,28 @@ function issuerFrom(ca: PemPair): Issuer {
  */
 export function createCertificate(
   options: CertificateOptions,
-  { clock = systemClock, random = systemRandom }: IssuingEnvironment = {},
-): PemPair {
+  { clock = systemClock, random = systemRandom }: ClockAndRandomSource = {},
+): PemCertAndKey {
   const issuer = issuerFrom(options.ca)
   const key = newKey()
   const uses = [
     ...((options.serverAuth ?? true) ? [derOid(OID.serverAuth)] : []),
     ...((options.clientAuth ?? true) ? [derOid(OID.clientAuth)] : []),
   ]
-  const names = alternativeNames(options)
+  const names = encodeSubjectAltNames(options)
   const extensions = [
     encodeExtension(OID.keyUsage, true, derBitString(KEY_USAGE.leaf, 5)),
     ...(uses.length > 0 ? [encodeExtension(OID.extendedKeyUsage, false, derSequence(...uses))] : []),
     encodeExtension(OID.basicConstraints, true, derSequence()),
-    subjectKeyIdExtension(keyIdentifier(key.publicKey)),
+    subjectKeyIdExtension(computeKeyIdentifier(key.publicKey)),
     authorityKeyIdExtension(issuer.keyId),
     ...(names ? [encodeExtension(OID.subjectAltName, false, names)] : []),
   ]
   const body = {
     serial: newSerial(random),
     issuer: issuer.subject,
-    subject: distinguishedName(options.commonName),
-    ...validity(options.days ?? CERTIFICATE_DAYS_DEFAULT, clock),
+    subject: encodeDistinguishedName(options.commonName),
+    ...validity(options.days ?? DEFAULT_CERT_VALIDITY_DAYS, clock),
     publicKey: key.publicKey,
     extensions,
   }

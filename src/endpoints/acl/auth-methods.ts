@@ -8,12 +8,12 @@
  */
 import {
   aclError,
-  checkLookupId,
-  EXPIRATION_BOUNDS,
-  identitySchemaOf,
+  authMethodIdentitySchema,
   prepareAuthMethod,
   prepareBindingRule,
-  withoutMethodSecrets,
+  redactAuthMethodSecrets,
+  TOKEN_TTL_BOUNDS,
+  validateAclLookupId,
 } from '#acl'
 import {
   ACLAuthMethod,
@@ -33,14 +33,14 @@ import {
   ACLBindingRuleSetRequest,
   bool,
 } from '#codec'
-import type { CallState } from '../acl-preconditions.ts'
+import type { StateAccess } from '../acl-preconditions.ts'
 import { checkCasIndex } from '../check-and-set.ts'
-import { readOperation, writeOperation } from '../operation.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
 import {
-  aclLookupsIn,
+  createAclLookups,
   requireAclRead,
   requireAclWrite,
-  requireLocalTokens,
+  requireLocalTokenSupport,
   sortedByName,
   storedAuthMethodName,
 } from './common.ts'
@@ -48,7 +48,7 @@ import {
 /** Tokens deleted per transaction when their auth method is deleted. */
 const DELETE_BATCH_SIZE = 64
 
-export const authMethodRead = readOperation({
+export const authMethodRead = defineReadOperation({
   name: 'ACL.AuthMethodRead',
   args: ACLAuthMethodGetRequest,
   reply: ACLAuthMethodResponse,
@@ -58,12 +58,12 @@ export const authMethodRead = readOperation({
     ACLAuthMethodResponse.of({ AuthMethod: tx.aclAuthMethods.get(AuthMethodName) ?? null }),
   filter(reply, { allows }) {
     const { AuthMethod } = reply
-    const shown = AuthMethod === null || allows.aclWrite() ? AuthMethod : withoutMethodSecrets(AuthMethod)
+    const shown = AuthMethod === null || allows.aclWrite() ? AuthMethod : redactAuthMethodSecrets(AuthMethod)
     return { reply: { ...reply, AuthMethod: shown }, filtered: false }
   },
 })
 
-export const authMethodList = readOperation({
+export const authMethodList = defineReadOperation({
   name: 'ACL.AuthMethodList',
   args: ACLAuthMethodListRequest,
   reply: ACLAuthMethodListResponse,
@@ -75,14 +75,14 @@ export const authMethodList = readOperation({
     }),
 })
 
-export const authMethodSet = writeOperation({
+export const authMethodSet = defineWriteOperation({
   name: 'ACL.AuthMethodSet',
   args: ACLAuthMethodSetRequest,
   reply: ACLAuthMethod,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { AuthMethod, CAS }) {
-    requireLocalTokens(context)
+    requireLocalTokenSupport(context)
     const { state, datacenter, primaryDatacenter } = context
     const { value } = await state.write((tx) => {
       const before = tx.aclAuthMethods.get(AuthMethod.Name)
@@ -90,7 +90,7 @@ export const authMethodSet = writeOperation({
       const primary = datacenter === primaryDatacenter
       // Keep the letter case of the existing auth method's name, because binding rules and tokens refer to that name.
       const Name = before?.Name ?? AuthMethod.Name
-      const method = prepareAuthMethod({ ...AuthMethod, Name }, { before, primary, bounds: EXPIRATION_BOUNDS })
+      const method = prepareAuthMethod({ ...AuthMethod, Name }, { before, primary, bounds: TOKEN_TTL_BOUNDS })
       tx.putAclAuthMethod(method)
       return method
     })
@@ -99,14 +99,14 @@ export const authMethodSet = writeOperation({
 })
 
 /** Deletes an auth method, its binding rules and all tokens that it issued. */
-export const authMethodDelete = writeOperation({
+export const authMethodDelete = defineWriteOperation({
   name: 'ACL.AuthMethodDelete',
   args: ACLAuthMethodDeleteRequest,
   reply: bool,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { AuthMethodName }) {
-    requireLocalTokens(context)
+    requireLocalTokenSupport(context)
     const { state } = context
     // Catch up with the store first, because another server may have just created the auth method.
     await state.consistent()
@@ -120,7 +120,7 @@ export const authMethodDelete = writeOperation({
   },
 })
 
-async function deleteTokens(state: CallState, method: string): Promise<void> {
+async function deleteTokens(state: StateAccess, method: string): Promise<void> {
   for (;;) {
     const { value: left } = await state.write((tx) => {
       const some = tx.aclTokens.ofAuthMethod(method).slice(0, DELETE_BATCH_SIZE)
@@ -131,19 +131,19 @@ async function deleteTokens(state: CallState, method: string): Promise<void> {
   }
 }
 
-export const bindingRuleRead = readOperation({
+export const bindingRuleRead = defineReadOperation({
   name: 'ACL.BindingRuleRead',
   args: ACLBindingRuleGetRequest,
   reply: ACLBindingRuleResponse,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
-  check: ({ BindingRuleID }) => checkLookupId('binding rule', BindingRuleID),
+  check: ({ BindingRuleID }) => validateAclLookupId('binding rule', BindingRuleID),
   query: (tx, { BindingRuleID }) =>
     ACLBindingRuleResponse.of({ BindingRule: tx.aclBindingRules.get(BindingRuleID) ?? null }),
 })
 
 /** Lists all binding rules, or the rules of one auth method. */
-export const bindingRuleList = readOperation({
+export const bindingRuleList = defineReadOperation({
   name: 'ACL.BindingRuleList',
   args: ACLBindingRuleListRequest,
   reply: ACLBindingRuleListResponse,
@@ -159,24 +159,24 @@ export const bindingRuleList = readOperation({
 })
 
 /** Creates a binding rule, or updates the rule with this ID. */
-export const bindingRuleSet = writeOperation({
+export const bindingRuleSet = defineWriteOperation({
   name: 'ACL.BindingRuleSet',
   args: ACLBindingRuleSetRequest,
   reply: ACLBindingRule,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { BindingRule, CAS }) {
-    requireLocalTokens(context)
+    requireLocalTokenSupport(context)
     const { state, random } = context
     const { value } = await state.write((tx) => {
       const { ID, ModifyIndex } = BindingRule
       if (CAS) checkCasIndex(`binding rule "${ID}"`, tx.aclBindingRules.get(ID), ModifyIndex)
       const shapeOf = (name: string) => {
         const method = tx.aclAuthMethods.get(name)
-        return method && identitySchemaOf(method)
+        return method && authMethodIdentitySchema(method)
       }
       const AuthMethod = storedAuthMethodName(tx, BindingRule.AuthMethod)
-      const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, aclLookupsIn(tx), random)
+      const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, createAclLookups(tx), random)
       tx.putAclBindingRule(rule)
       return rule
     })
@@ -184,15 +184,15 @@ export const bindingRuleSet = writeOperation({
   },
 })
 
-export const bindingRuleDelete = writeOperation({
+export const bindingRuleDelete = defineWriteOperation({
   name: 'ACL.BindingRuleDelete',
   args: ACLBindingRuleDeleteRequest,
   reply: bool,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { BindingRuleID }) {
-    requireLocalTokens(context)
-    checkLookupId('binding rule', BindingRuleID)
+    requireLocalTokenSupport(context)
+    validateAclLookupId('binding rule', BindingRuleID)
     const { value: deleted } = await context.state.write((tx) => tx.deleteAclBindingRule(BindingRuleID))
     if (!deleted) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'binding rule' })
     return true

@@ -5,7 +5,7 @@
 const OBJECTS_PER_READ = 100
 
 /** Reads each distinct ID once and returns the objects that exist. */
-export async function readInBatches<T>(
+export async function readByIdInBatches<T>(
   ids: Iterable<string>,
   read: (some: readonly string[]) => Promise<readonly T[] | null>,
 ): Promise<readonly T[]> {

@@ -6,13 +6,13 @@
  */
 import {
   aclError,
-  anonymousToken,
-  BOOTSTRAP_DESCRIPTION,
+  BOOTSTRAP_TOKEN_DESCRIPTION,
+  buildAnonymousToken,
+  buildManagementToken,
   builtinPolicies,
   checkBootstrapSecret,
   formatGoTimestamp,
   INITIAL_MANAGEMENT_DESCRIPTION,
-  managementToken,
 } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
 import {
@@ -25,11 +25,11 @@ import {
   RemoteACLAuthorizationRequest,
 } from '#codec'
 import type { State } from '#state'
-import { callOperation, writeOperation } from '../operation.ts'
+import { defineCallOperation, defineWriteOperation } from '../operation.ts'
 import { evaluateAuthorizations } from './common.ts'
-import { LOCAL_MANAGEMENT_DESCRIPTION, seedManagementToken } from './configured-tokens.ts'
+import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, seedManagementToken } from './configured-tokens.ts'
 
-export const bootstrapTokens = writeOperation({
+export const bootstrapTokens = defineWriteOperation({
   name: 'ACL.BootstrapTokens',
   args: ACLInitialTokenBootstrapRequest,
   reply: ACLToken,
@@ -48,10 +48,10 @@ export const bootstrapTokens = writeOperation({
       if (BootstrapSecret !== '' && tx.aclTokens.bySecret(BootstrapSecret) !== undefined) {
         throw aclError('TOKEN_INVALID', { problem: 'SecretID is already in use' })
       }
-      const token = managementToken({
+      const token = buildManagementToken({
         accessor: uuid(random),
         secret: BootstrapSecret || uuid(random),
-        description: BOOTSTRAP_DESCRIPTION,
+        description: BOOTSTRAP_TOKEN_DESCRIPTION,
         createTime,
       })
       tx.claimAclSecret(token.SecretID)
@@ -64,7 +64,7 @@ export const bootstrapTokens = writeOperation({
 })
 
 /** Checks permissions of the request's token on behalf of a user interface. */
-export const authorize = callOperation({
+export const authorize = defineCallOperation({
   name: 'ACL.Authorize',
   args: RemoteACLAuthorizationRequest,
   reply: list(ACLAuthorizationResponse),
@@ -77,7 +77,7 @@ export const authorize = callOperation({
   },
 })
 
-export const replicationStatus = callOperation({
+export const replicationStatus = defineCallOperation({
   name: 'ACL.ReplicationStatus',
   args: DCSpecificRequest,
   reply: ACLReplicationStatus,
@@ -103,13 +103,13 @@ export async function seedAcls(
   const createTime = formatGoTimestamp(dependencies.clock.wallMs())
   const { value } = await state.write((tx) => {
     for (const policy of builtinPolicies) if (tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy(policy)
-    const anonymous = anonymousToken(createTime)
+    const anonymous = buildAnonymousToken(createTime)
     if (tx.aclTokens.get(anonymous.AccessorID) === undefined) tx.putAclToken(anonymous)
     const seed = (secret: string, description: string, local: boolean) =>
       seedManagementToken(tx, { secret, description, createTime, local }, dependencies.random)
     const initial = seed(options.primary ? options.initialManagement : '', INITIAL_MANAGEMENT_DESCRIPTION, false)
     if (initial === 'created' && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
-    const local = seed(options.localManagement ?? '', LOCAL_MANAGEMENT_DESCRIPTION, true)
+    const local = seed(options.localManagement ?? '', LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, true)
     return [
       ...(initial === 'barred' ? ['initial_management'] : []),
       ...(local === 'barred' ? ['local_management'] : []),

@@ -2,22 +2,22 @@
  * Helpers shared by the ACL operations: permission checks, and the table lookups used to validate new objects.
  */
 
-import { type AclObjectLookup, type Authorizer, aclError, isExpired } from '#acl'
+import { type AclObjectLookup, type Authorizer, aclError, isTokenExpired } from '#acl'
 import {
   type ACLAuthorizationRequest,
   ACLAuthorizationResponse,
   type ACLPolicy,
   type ACLRole,
   ACLTokenGetRequest,
-  type CopiedAclIds,
+  type AclIdMapping,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { hasTokenReplication } from '../acl-port.ts'
+import { hasTokenReplication } from '../acl-settings.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
-import { findPresentedToken } from './presented-token.ts'
+import { findTokenByCredential } from './presented-token.ts'
 
 /** Requires `acl:read`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
 export function requireAclRead(permissions: AclPermissions, { acl }: AuthorizationContext): void {
@@ -32,7 +32,7 @@ export function requireAclWrite(permissions: AclPermissions, { acl }: Authorizat
 }
 
 /** Returns ACL lookups bound to the write transaction, so that validation and write are atomic. */
-export function aclLookupsIn(tx: ReadTx): AclObjectLookup {
+export function createAclLookups(tx: ReadTx): AclObjectLookup {
   return {
     policyById: (id) => tx.aclPolicies.get(id),
     policyByName: (name) => tx.aclPolicies.byName(name),
@@ -53,7 +53,7 @@ export function aclLookupsIn(tx: ReadTx): AclObjectLookup {
  * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
  */
 export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): AclObjectLookup {
-  const stored = aclLookupsIn(tx)
+  const stored = createAclLookups(tx)
   const followed = datacenter === primaryDatacenter ? undefined : tx.followedPrimary()
   if (followed?.Offered !== '' || followed.Copies === null) return stored
   const { Policies, Roles } = followed.Copies
@@ -70,7 +70,7 @@ export function aclLookupsForTokenWrite(tx: ReadTx, { datacenter, primaryDatacen
 
 function copyOf<T extends { readonly ID: string }>(
   own: T | undefined,
-  copies: CopiedAclIds['Policies'],
+  copies: AclIdMapping['Policies'],
   byId: (id: string) => T | undefined,
 ): T | undefined {
   const id = own && copies?.[own.ID]
@@ -86,7 +86,7 @@ export function storedAuthMethodName(tx: ReadTx, name: string): string {
 }
 
 /** Maximum number of authorization checks in one request. */
-export const MAX_AUTHORIZATIONS = 64
+export const MAX_AUTHORIZATIONS_PER_REQUEST = 64
 
 /**
  * Evaluates a batch of authorization checks. @throws HanseError PERMISSION_REFUSED, RESOURCE_UNKNOWN, ACCESS_UNKNOWN
@@ -95,9 +95,9 @@ export function evaluateAuthorizations(
   authorizer: Authorizer,
   requests: readonly ACLAuthorizationRequest[] | null,
 ): ACLAuthorizationResponse[] {
-  if (requests !== null && requests.length > MAX_AUTHORIZATIONS) {
+  if (requests !== null && requests.length > MAX_AUTHORIZATIONS_PER_REQUEST) {
     throw aclError('PERMISSION_REFUSED', {
-      reason: `more than ${MAX_AUTHORIZATIONS} authorization checks in one request`,
+      reason: `more than ${MAX_AUTHORIZATIONS_PER_REQUEST} authorization checks in one request`,
     })
   }
   return (requests ?? []).map((request) => {
@@ -115,7 +115,7 @@ export function sortedByName<T extends { readonly Name: string }>(items: readonl
  * replication.
  * @throws HanseError ACL_DISABLED, INVALID_REQUEST
  */
-export function requireLocalTokens(context: CallContext): void {
+export function requireLocalTokenSupport(context: CallContext): void {
   if (!context.acl.enabled) throw aclError('ACL_DISABLED', {})
   if (supportsLocalTokens(context)) return
   throw endpointError('INVALID_REQUEST', { text: 'Token replication is required for auth methods to function' })
@@ -145,8 +145,8 @@ export async function resolveTokenLinks(
   secret: string,
 ): Promise<PerTokenResult<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }>> {
   const { value, index } = state.read((tx) => {
-    const token = findPresentedToken(tx, secret, clock.wallMs())
-    return token === undefined || isExpired(token, clock.wallMs()) ? undefined : expandTokenLinks(tx, token)
+    const token = findTokenByCredential(tx, secret, clock.wallMs())
+    return token === undefined || isTokenExpired(token, clock.wallMs()) ? undefined : expandTokenLinks(tx, token)
   })
   const meta = { Index: Math.max(1, index), KnownLeader: true } as const
   if (datacenter === primaryDatacenter || !acl.enabled || acl.replicatesTokens) {

@@ -2,12 +2,12 @@
  * The management tokens that a server's configuration defines: `acl.tokens.initial_management` and
  * `acl.tokens.local_management`.
  */
-import { managementToken, tokenHash } from '#acl'
+import { buildManagementToken, tokenHash } from '#acl'
 import { type Random, tokenLookupHash, uuid } from '#base'
 import type { ACLToken } from '#codec'
 import type { WriteTx } from '#state'
 
-export const LOCAL_MANAGEMENT_DESCRIPTION = 'Local Management Token'
+export const LOCAL_MANAGEMENT_TOKEN_DESCRIPTION = 'Local Management Token'
 const BARRED_PREFIX = 'barred-token/'
 
 /**
@@ -30,7 +30,7 @@ export function seedManagementToken(
   const { secret, local: Local } = token
   if (secret === '' || tx.aclTokens.bySecret(secret) !== undefined) return 'unneeded'
   if (tx.trustSecrets.get(BARRED_PREFIX + tokenLookupHash(secret)) !== undefined) return 'barred'
-  const made = { ...managementToken({ ...token, accessor: uuid(random) }), Local }
+  const made = { ...buildManagementToken({ ...token, accessor: uuid(random) }), Local }
   tx.claimAclSecret(secret)
   tx.putAclToken({ ...made, Hash: tokenHash(made) })
   return 'created'

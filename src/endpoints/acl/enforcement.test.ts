@@ -20,7 +20,7 @@ import {
 } from '#codec'
 import { eventFire } from '../internal.ts'
 import type { AnyOperation } from '../operation.ts'
-import { allOperations } from '../operations.ts'
+import { allRpcOperations } from '../operations.ts'
 import { type Federation, federation } from '../testing/fixture.ts'
 import { seedAcls } from './bootstrap.ts'
 
@@ -98,7 +98,7 @@ const REFUSED = /^refused .*Permission denied/
 const REFUSED_ERROR = { code: 'PERMISSION_REFUSED' }
 
 test('every operation declares its ACL check, or a reason why it is public', () => {
-  for (const { name, authorize, publicReason, ...rest } of allOperations) {
+  for (const { name, authorize, publicReason, ...rest } of allRpcOperations) {
     const filter = 'filter' in rest ? rest.filter : undefined
     assert.ok(authorize !== undefined || filter !== undefined || publicReason !== undefined, `${name} has no ACL check`)
     if (publicReason !== undefined)
@@ -110,7 +110,9 @@ test('every operation declares its ACL check, or a reason why it is public', () 
 const BY_ARGUMENTS =
   /^(?:ConfigEntry|Intention)\.|^(?:AutoEncrypt|ConnectCA)\.Sign$|^PreparedQuery\.(?:Apply|Explain|Get)$|^Internal\.GatewayIntentions$|^Hanse\.(?:Own)?Proxies$|^Hanse\.\w*Traffic/
 
-const guarded = allOperations.filter(({ publicReason, name }) => publicReason === undefined && !BY_ARGUMENTS.test(name))
+const guarded = allRpcOperations.filter(
+  ({ publicReason, name }) => publicReason === undefined && !BY_ARGUMENTS.test(name),
+)
 
 for (const operation of guarded) {
   test(`${operation.name} denies or filters out anonymous, unknown and insufficient tokens, and serves a valid token`, async () => {
@@ -148,7 +150,7 @@ test('firing an event requires permission on the event name that receivers will 
 })
 
 test('only the listed operations are public', () => {
-  const open = allOperations.flatMap(({ name, publicReason }) => (publicReason === undefined ? [] : [name]))
+  const open = allRpcOperations.flatMap(({ name, publicReason }) => (publicReason === undefined ? [] : [name]))
   const known = [
     'ACL.Authorize',
     'ACL.BootstrapTokens',

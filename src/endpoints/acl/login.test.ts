@@ -23,7 +23,7 @@ import * as catalog from '../catalog/catalog.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import * as acl from './acl.ts'
 import { seedAcls } from './bootstrap.ts'
-import { LOGIN_LIMITS } from './login.ts'
+import { LOGIN_CONCURRENCY_LIMITS } from './login.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const dependencies = { clock: systemClock, random: systemRandom }
@@ -204,7 +204,7 @@ test('concurrent requests to an identity provider are limited, however many logi
   const full = Promise.withResolvers<void>()
   const asked = async () => {
     most = Math.max(most, ++asking)
-    if (asking === LOGIN_LIMITS.running) full.resolve()
+    if (asking === LOGIN_CONCURRENCY_LIMITS.running) full.resolve()
     await full.promise
     asking--
   }
@@ -214,10 +214,10 @@ test('concurrent requests to an identity provider are limited, however many logi
       const Config = { Host, CACert: ca.certPem, ServiceAccountJWT: 'aaa.bbb.ccc' }
       await method(dc1, { Type: 'kubernetes', Config }, `\${serviceaccount.name}`)
       const tokens = await Promise.all(
-        Array.from({ length: LOGIN_LIMITS.running + 20 }, () => login(dc1, 'ddd.eee.fff')),
+        Array.from({ length: LOGIN_CONCURRENCY_LIMITS.running + 20 }, () => login(dc1, 'ddd.eee.fff')),
       )
       assert.equal(new Set(tokens.map(({ SecretID }) => SecretID)).size, tokens.length)
     }, asked),
   )
-  assert.equal(most, LOGIN_LIMITS.running)
+  assert.equal(most, LOGIN_CONCURRENCY_LIMITS.running)
 })

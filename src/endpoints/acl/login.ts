@@ -10,18 +10,18 @@
 import {
   type AuthMethod,
   aclError,
+  addPodToRenewalMeta,
   applyBindingRules,
   buildLoginToken,
   chooseRenewalToken,
   createAuthMethod,
   httpsTransport,
-  isExpired,
   isPodBindingRule,
   isServiceAccountBindingRule,
+  isTokenExpired,
   type LoginIdentity,
-  matchingRules,
-  RENEWAL_LOGIN_META,
-  renewalLoginMeta,
+  matchingBindingRules,
+  TOKEN_RENEWAL_META_KEY,
 } from '#acl'
 import { type Clock, clientNetworkKey } from '#base'
 import {
@@ -31,16 +31,16 @@ import {
   ACLLogoutRequest,
   ACLToken,
   bool,
-  NAMESPACED_LOGIN_META,
+  NAMESPACED_LOGIN_META_KEY,
 } from '#codec'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
-import { writeOperation } from '../operation.ts'
+import { defineWriteOperation } from '../operation.ts'
 import { requireNoWriteFence } from '../write-fence.ts'
-import { aclLookupsForTokenWrite, requireLocalTokens } from './common.ts'
-import { isLoginDeniedAfterCompromise } from './exposure.ts'
+import { aclLookupsForTokenWrite, requireLocalTokenSupport } from './common.ts'
+import { isLoginDeniedAfterCompromise } from './compromise-cutoff.ts'
 
 /** Limits on running and queued logins per auth method. */
-export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
+export const LOGIN_CONCURRENCY_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
 
 interface InstantiatedAuthMethod {
   readonly method: AuthMethod
@@ -58,7 +58,7 @@ function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): Instantiate
   if (known !== undefined) return known
   const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
   const method = createAuthMethod(stored, { transport: httpsTransport, clock })
-  const made = { method, turns: new FairSemaphore(LOGIN_LIMITS, refusal) }
+  const made = { method, turns: new FairSemaphore(LOGIN_CONCURRENCY_LIMITS, refusal) }
   authMethodCache.set(stored, made)
   return made
 }
@@ -79,14 +79,14 @@ function namespacedRules(method: string, rules: readonly ACLBindingRule[], { pod
   return rules.filter((rule) => !isServiceAccountBindingRule(rule))
 }
 
-export const login = writeOperation({
+export const login = defineWriteOperation({
   name: 'ACL.Login',
   args: ACLLoginRequest,
   reply: ACLToken,
   scope: 'datacenter',
   publicReason: 'a client that logs in has no token yet; the auth method authenticates it',
   async run(context, { Auth }) {
-    requireLocalTokens(context)
+    requireLocalTokenSupport(context)
     const { state, random, clock, datacenter, primaryDatacenter } = context
     const name = Auth?.AuthMethod ?? ''
     const method = state.read((tx) => tx.aclAuthMethods.get(name)).value
@@ -104,8 +104,8 @@ export const login = writeOperation({
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = aclLookupsForTokenWrite(tx, context)
       const all = tx.aclBindingRules.ofAuthMethod(method.Name)
-      const isNamespaced = Auth.Meta?.[NAMESPACED_LOGIN_META] === 'true'
-      const matching = matchingRules(isNamespaced ? namespacedRules(name, all, identity) : all, identity, shape)
+      const isNamespaced = Auth.Meta?.[NAMESPACED_LOGIN_META_KEY] === 'true'
+      const matching = matchingBindingRules(isNamespaced ? namespacedRules(name, all, identity) : all, identity, shape)
       // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
@@ -114,8 +114,8 @@ export const login = writeOperation({
       // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
       if (TokenLocality === 'global') requireNoWriteFence(tx, datacenter)
-      const isRenewal = Auth.Meta?.[RENEWAL_LOGIN_META] === 'true'
-      const meta = isRenewal ? renewalLoginMeta(Auth.Meta, identity) : Auth.Meta
+      const isRenewal = Auth.Meta?.[TOKEN_RENEWAL_META_KEY] === 'true'
+      const meta = isRenewal ? addPodToRenewalMeta(Auth.Meta, identity) : Auth.Meta
       const dependencies = { stored, random, wallMs: clock.wallMs() }
       const fresh = buildLoginToken({ ...method, TokenLocality }, links, meta, dependencies)
       if (isLoginDeniedAfterCompromise(tx, method, Auth.BearerToken, fresh)) {
@@ -131,7 +131,7 @@ export const login = writeOperation({
 })
 
 /** Deletes the token that the request was made with. */
-export const logout = writeOperation({
+export const logout = defineWriteOperation({
   name: 'ACL.Logout',
   args: ACLLogoutRequest,
   reply: bool,
@@ -145,7 +145,7 @@ export const logout = writeOperation({
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     await state.write((tx) => {
       const token = tx.aclTokens.bySecret(Token)
-      if (token === undefined || isExpired(token, clock.wallMs())) throw aclError('LOGOUT_UNKNOWN_TOKEN', {})
+      if (token === undefined || isTokenExpired(token, clock.wallMs())) throw aclError('LOGOUT_UNKNOWN_TOKEN', {})
       if (token.AuthMethod === '') throw aclError('PERMISSION_REFUSED', { reason: "token wasn't created via login" })
       tx.deleteAclToken(token.AccessorID)
     })

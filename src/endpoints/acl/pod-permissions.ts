@@ -6,19 +6,23 @@
  * registration that grants permissions requires `node:write` on its node (registration-acl.ts). A registration is also
  * ignored unless it is on the node where the pod runs.
  */
-import { isPodBindingRule, podPolicies } from '#acl'
+import { isPodBindingRule, podServiceAclPolicies } from '#acl'
 import { foldCase } from '#base'
 import type { ACLPolicy, ACLToken, NodeService } from '#codec'
-import { POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META, splitQualifiedName } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE, POD_UID_META_KEY, splitQualifiedName, VIRTUAL_NODE_NAME_SUFFIX } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
 
 /** Whether a registration on this node grants permissions to the pod whose UID is in the service meta. */
 export function grantsPodPermissions(node: string, meta: NodeService['Meta'] | undefined): boolean {
-  return foldCase(node).endsWith(POD_NODE_SUFFIX) && meta?.['managed-by'] === POD_MANAGED_BY && !!meta[POD_UID_META]
+  return (
+    foldCase(node).endsWith(VIRTUAL_NODE_NAME_SUFFIX) &&
+    meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE &&
+    !!meta[POD_UID_META_KEY]
+  )
 }
 
 /** Whether this datacenter has pod-bound tokens, or a binding rule that creates them. */
-export function hasPodBindings(tx: ReadTx): boolean {
+export function usesPodBoundTokens(tx: ReadTx): boolean {
   return (
     tx.aclBindingRules.all().some(isPodBindingRule) || tx.aclTokens.all().some((token) => token.KubernetesPod !== null)
   )
@@ -31,7 +35,10 @@ const serviceOf = ({ Kind, Service, Proxy: proxy }: NodeService): string =>
  * Returns the registrations that a token's permissions derive from. The read watches only the registrations of the
  * token's pod.
  */
-export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: ACLToken): readonly ServiceInstance[] {
+export function readTokenPodRegistrations(
+  tx: ReadTx,
+  { KubernetesPod: pod, Local }: ACLToken,
+): readonly ServiceInstance[] {
   if (pod === null || !Local) return []
   return tx.services.ofPod(pod.UID).filter(({ node, service }) => {
     const name = serviceOf(service)
@@ -39,7 +46,7 @@ export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: AC
     return (
       grantsPodPermissions(node.Node, service.Meta) &&
       // `pod.Node` is empty before Kubernetes 1.30, because older ServiceAccount tokens do not include the node.
-      (pod.Node === '' || foldCase(node.Node) === foldCase(`${pod.Node}${POD_NODE_SUFFIX}`)) &&
+      (pod.Node === '' || foldCase(node.Node) === foldCase(`${pod.Node}${VIRTUAL_NODE_NAME_SUFFIX}`)) &&
       service.Meta?.['k8s-namespace'] === pod.Namespace &&
       (service.Kind === '' ||
         service.Kind === 'connect-proxy' ||
@@ -52,7 +59,7 @@ export function podRegistrationsOf(tx: ReadTx, { KubernetesPod: pod, Local }: AC
 }
 
 /** Returns the policies that a token has through its pod; none if it is not bound to a pod. */
-export function podPoliciesOf(tx: ReadTx, token: ACLToken): readonly ACLPolicy[] {
+export function derivePodTokenPolicies(tx: ReadTx, token: ACLToken): readonly ACLPolicy[] {
   if (token.KubernetesPod === null) return []
-  return podPolicies(podRegistrationsOf(tx, token).map(({ service }) => serviceOf(service)))
+  return podServiceAclPolicies(readTokenPodRegistrations(tx, token).map(({ service }) => serviceOf(service)))
 }

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
-import { aclError, checkLookupId, checkPolicyDelete, preparePolicy } from '#acl'
+import { aclError, assertPolicyDeletable, preparePolicy, validateAclLookupId } from '#acl'
 import {
   ACLPolicy,
   ACLPolicyBatchGetRequest,
@@ -18,18 +18,18 @@ import {
   string,
 } from '#codec'
 import { checkCasIndex } from '../check-and-set.ts'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { aclLookupsIn, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
+import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { createAclLookups, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
 
 /** Reads a policy by ID or name. `Policy` is null if it does not exist. */
-export const policyRead = readOperation({
+export const policyRead = defineReadOperation({
   name: 'ACL.PolicyRead',
   args: ACLPolicyGetRequest,
   reply: ACLPolicyResponse,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   check({ PolicyID, PolicyName }) {
-    if (PolicyID !== '' || PolicyName === '') checkLookupId('policy', PolicyID)
+    if (PolicyID !== '' || PolicyName === '') validateAclLookupId('policy', PolicyID)
   },
   query(tx, { PolicyID, PolicyName }) {
     const found = PolicyID === '' ? tx.aclPolicies.byName(PolicyName) : tx.aclPolicies.get(PolicyID)
@@ -37,7 +37,7 @@ export const policyRead = readOperation({
   },
 })
 
-export const policyList = readOperation({
+export const policyList = defineReadOperation({
   name: 'ACL.PolicyList',
   args: ACLPolicyListRequest,
   reply: ACLPolicyListResponse,
@@ -50,7 +50,7 @@ export const policyList = readOperation({
 })
 
 /** Reads policies by ID, omitting unknown IDs. */
-export const policyBatchRead = readOperation({
+export const policyBatchRead = defineReadOperation({
   name: 'ACL.PolicyBatchRead',
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
@@ -64,7 +64,7 @@ export const policyBatchRead = readOperation({
  * Reads the requested policies that are linked to the request's own token. Secondaries use this to resolve a token's
  * permissions.
  */
-export const policyResolve = callOperation({
+export const policyResolve = defineCallOperation({
   name: 'ACL.PolicyResolve',
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
@@ -77,7 +77,7 @@ export const policyResolve = callOperation({
 })
 
 /** Creates a policy, or updates the policy with this ID. */
-export const policySet = writeOperation({
+export const policySet = defineWriteOperation({
   name: 'ACL.PolicySet',
   args: ACLPolicySetRequest,
   reply: ACLPolicy,
@@ -86,7 +86,7 @@ export const policySet = writeOperation({
   async run({ state, random }, { Policy, CAS }) {
     const { value } = await state.write((tx) => {
       if (CAS) checkCasIndex(`policy "${Policy.Name}"`, tx.aclPolicies.get(Policy.ID), Policy.ModifyIndex)
-      const policy = preparePolicy(Policy, aclLookupsIn(tx), random)
+      const policy = preparePolicy(Policy, createAclLookups(tx), random)
       tx.putAclPolicy(policy)
       return policy
     })
@@ -95,15 +95,15 @@ export const policySet = writeOperation({
 })
 
 /** Deletes a policy. Tokens and roles keep their links to the deleted policy, but those links grant nothing. */
-export const policyDelete = writeOperation({
+export const policyDelete = defineWriteOperation({
   name: 'ACL.PolicyDelete',
   args: ACLPolicyDeleteRequest,
   reply: string,
   scope: 'primary',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state }, { PolicyID }) {
-    checkLookupId('policy', PolicyID)
-    checkPolicyDelete(PolicyID)
+    validateAclLookupId('policy', PolicyID)
+    assertPolicyDeletable(PolicyID)
     const { value } = await state.write((tx) => {
       const name = tx.aclPolicies.get(PolicyID)?.Name
       tx.deleteAclPolicy(PolicyID)

@@ -4,7 +4,7 @@
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
-import { aclError, checkLookupId, linksWithCurrentNames, prepareRole } from '#acl'
+import { aclError, prepareRole, refreshAclLinks, validateAclLookupId } from '#acl'
 import {
   ACLRole,
   ACLRoleBatchGetRequest,
@@ -18,23 +18,23 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { checkCasIndex } from '../check-and-set.ts'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { aclLookupsIn, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
+import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { createAclLookups, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
 
 /** Returns the role with the current names of its policies. */
 function withCurrentLinks(tx: ReadTx, role: ACLRole): ACLRole {
-  return { ...role, Policies: linksWithCurrentNames(role.Policies, (id) => tx.aclPolicies.get(id)) }
+  return { ...role, Policies: refreshAclLinks(role.Policies, (id) => tx.aclPolicies.get(id)) }
 }
 
 /** Reads a role by ID or name. `Role` is null if it does not exist. */
-export const roleRead = readOperation({
+export const roleRead = defineReadOperation({
   name: 'ACL.RoleRead',
   args: ACLRoleGetRequest,
   reply: ACLRoleResponse,
   scope: 'datacenter',
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   check({ RoleID, RoleName }) {
-    if (RoleID !== '' || RoleName === '') checkLookupId('role', RoleID)
+    if (RoleID !== '' || RoleName === '') validateAclLookupId('role', RoleID)
   },
   query(tx, { RoleID, RoleName }) {
     const found = RoleID === '' ? tx.aclRoles.byName(RoleName) : tx.aclRoles.get(RoleID)
@@ -43,7 +43,7 @@ export const roleRead = readOperation({
 })
 
 /** Lists all roles, or the roles that link to `Policy`. */
-export const roleList = readOperation({
+export const roleList = defineReadOperation({
   name: 'ACL.RoleList',
   args: ACLRoleListRequest,
   reply: ACLRoleListResponse,
@@ -56,7 +56,7 @@ export const roleList = readOperation({
 })
 
 /** Reads roles by ID, omitting unknown IDs. */
-export const roleBatchRead = readOperation({
+export const roleBatchRead = defineReadOperation({
   name: 'ACL.RoleBatchRead',
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
@@ -69,7 +69,7 @@ export const roleBatchRead = readOperation({
 })
 
 /** Reads the requested roles that are linked to the request's own token. */
-export const roleResolve = callOperation({
+export const roleResolve = defineCallOperation({
   name: 'ACL.RoleResolve',
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
@@ -82,7 +82,7 @@ export const roleResolve = callOperation({
 })
 
 /** Creates a role, or updates the role with this ID. */
-export const roleSet = writeOperation({
+export const roleSet = defineWriteOperation({
   name: 'ACL.RoleSet',
   args: ACLRoleSetRequest,
   reply: ACLRole,
@@ -91,7 +91,7 @@ export const roleSet = writeOperation({
   async run({ state, random }, { Role, CAS }) {
     const { value } = await state.write((tx) => {
       if (CAS) checkCasIndex(`role "${Role.Name}"`, tx.aclRoles.get(Role.ID), Role.ModifyIndex)
-      const role = prepareRole(Role, aclLookupsIn(tx), random)
+      const role = prepareRole(Role, createAclLookups(tx), random)
       tx.putAclRole(role)
       return role
     })
@@ -104,14 +104,14 @@ export const roleSet = writeOperation({
 })
 
 /** Deletes a role. Tokens keep their links to the deleted role, but those links grant nothing. */
-export const roleDelete = writeOperation({
+export const roleDelete = defineWriteOperation({
   name: 'ACL.RoleDelete',
   args: ACLRoleDeleteRequest,
   reply: string,
   scope: 'primary',
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state }, { RoleID }) {
-    checkLookupId('role', RoleID)
+    validateAclLookupId('role', RoleID)
     const { value } = await state.write((tx) => {
       const name = tx.aclRoles.get(RoleID)?.Name
       tx.deleteAclRole(RoleID)

@@ -10,17 +10,17 @@
  */
 import {
   aclError,
-  checkLookupId,
-  checkTokenDelete,
-  EXPIRATION_BOUNDS,
+  assertTokenDeletable,
   HIDDEN_SECRET,
-  hashedToken,
-  isExpired,
-  linksWithCurrentNames,
-  parseAssertion,
-  prepareChangedToken,
+  isTokenExpired,
+  parseTokenAssertion,
   prepareNewToken,
   prepareTokenClone,
+  prepareTokenUpdate,
+  refreshAclLinks,
+  replaceSecretWithVerifier,
+  TOKEN_TTL_BOUNDS,
+  validateAclLookupId,
 } from '#acl'
 import { foldCase } from '#base'
 import {
@@ -34,14 +34,14 @@ import {
   ACLTokenListStub,
   ACLTokenResponse,
   ACLTokenSetRequest,
-  type PrimaryRoots,
+  type PrimaryCARoots,
   string,
 } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { readCARoots } from '../ca/connect-ca.ts'
 import { checkCasIndex } from '../check-and-set.ts'
-import { type CallContext, readOperation, writeOperation } from '../operation.ts'
-import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../permissions.ts'
+import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import type { AclFilteredReply, AuthorizationContext, TokenAgnosticPermissions } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
 import {
   aclLookupsForTokenWrite,
@@ -50,7 +50,7 @@ import {
   storedAuthMethodName,
   supportsLocalTokens,
 } from './common.ts'
-import { findPresentedToken } from './presented-token.ts'
+import { findTokenByCredential } from './presented-token.ts'
 
 const BY_SECRET = 'secret'
 
@@ -62,14 +62,15 @@ function tokenForResponse(tx: ReadTx, token: ACLToken, SecretID = token.SecretID
   return { ...withCurrentLinks(tx, token), SecretID, Verifier: null }
 }
 
-const seesSecrets = ({ allows, withholdsSecrets }: SharedPermissions): boolean => allows.aclWrite() && !withholdsSecrets
+const seesSecrets = ({ allows, withholdsSecrets }: TokenAgnosticPermissions): boolean =>
+  allows.aclWrite() && !withholdsSecrets
 
 /** Returns the token with the current names of its policies and roles. */
 function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
   return {
     ...token,
-    Policies: linksWithCurrentNames(token.Policies, (id) => tx.aclPolicies.get(id)),
-    Roles: linksWithCurrentNames(token.Roles, (id) => tx.aclRoles.get(id)),
+    Policies: refreshAclLinks(token.Policies, (id) => tx.aclPolicies.get(id)),
+    Roles: refreshAclLinks(token.Roles, (id) => tx.aclRoles.get(id)),
   }
 }
 
@@ -77,7 +78,7 @@ function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
  * Returns this datacenter's current identity (trust domain, store ID, CA roots), for the secondaries that replicate
  * from it.
  */
-function readSourceIdentity(tx: ReadTx): PrimaryRoots {
+function readSourceIdentity(tx: ReadTx): PrimaryCARoots {
   const { TrustDomain, DataSet, DataOrigin, Roots } = readCARoots(tx)
   return { TrustDomain, DataSet, DataOrigin, Roots: Roots?.map(({ ID, Active }) => ({ ID, Active })) ?? null }
 }
@@ -88,7 +89,7 @@ const readsInPrimary = ({ acl }: AuthorizationContext): boolean => acl.enabled &
 /**
  * Reads a token by accessor ID or by secret. Reading by secret requires no permission. @throws HanseError ACL_NOT_FOUND
  */
-export const tokenRead = readOperation({
+export const tokenRead = defineReadOperation({
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
   reply: ACLTokenResponse,
@@ -101,16 +102,16 @@ export const tokenRead = readOperation({
     else if (!facts.acl.enabled) throw aclError('ACL_DISABLED', {})
   },
   check(args) {
-    if (args.TokenIDType !== BY_SECRET) checkLookupId('token', args.TokenID)
+    if (args.TokenIDType !== BY_SECRET) validateAclLookupId('token', args.TokenID)
   },
   query(tx, args, context) {
     const { TokenID } = args
     const isBySecret = args.TokenIDType === BY_SECRET
-    const found = isBySecret ? findPresentedToken(tx, TokenID, context.wallMs()) : tx.aclTokens.get(TokenID)
-    if (found === undefined || isExpired(found, context.wallMs())) {
+    const found = isBySecret ? findTokenByCredential(tx, TokenID, context.wallMs()) : tx.aclTokens.get(TokenID)
+    if (found === undefined || isTokenExpired(found, context.wallMs())) {
       throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
     }
-    const presented = parseAssertion(TokenID) === undefined ? TokenID : HIDDEN_SECRET
+    const presented = parseTokenAssertion(TokenID) === undefined ? TokenID : HIDDEN_SECRET
     const result = {
       Token: isBySecret ? tokenForResponse(tx, found, presented) : tokenForResponse(tx, found),
       SourceDatacenter: context.datacenter,
@@ -133,7 +134,7 @@ export const tokenRead = readOperation({
 })
 
 /** Lists the tokens that match the filters, with their links but without the expanded rules. */
-export const tokenList = readOperation({
+export const tokenList = defineReadOperation({
   name: 'ACL.TokenList',
   args: ACLTokenListRequest,
   reply: ACLTokenListResponse,
@@ -146,7 +147,7 @@ export const tokenList = readOperation({
     const both = args.IncludeLocal === args.IncludeGlobal
     const tokens = candidates(tx, args)
       .filter(({ Local }) => both || Local === args.IncludeLocal)
-      .filter((token) => matches(token, args) && !isExpired(token, context.wallMs()))
+      .filter((token) => matches(token, args) && !isTokenExpired(token, context.wallMs()))
       .sort((a, b) => (a.SecretID < b.SecretID ? -1 : 1))
     return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(tokenForResponse(tx, token))) })
   },
@@ -175,7 +176,7 @@ function matches(token: ACLToken, { Role, AuthMethod, ServiceName }: TokenCondit
 }
 
 /** Reads tokens by accessor ID, omitting unknown IDs. */
-export const tokenBatchRead = readOperation({
+export const tokenBatchRead = defineReadOperation({
   name: 'ACL.TokenBatchRead',
   args: ACLTokenBatchGetRequest,
   reply: ACLTokenBatchResponse,
@@ -186,12 +187,12 @@ export const tokenBatchRead = readOperation({
     // Deduplicate the IDs. Each token returned to an invited datacenter costs a key derivation, so that datacenter
     // could stall this server by repeating an ID.
     const found = [...new Set(args.AccessorIDs?.map(foldCase))].flatMap((accessor) => tx.aclTokens.get(accessor) ?? [])
-    const living = found.filter((token) => !isExpired(token, context.wallMs()))
+    const living = found.filter((token) => !isTokenExpired(token, context.wallMs()))
     return ACLTokenBatchResponse.of({ Tokens: living.map((token) => withCurrentLinks(tx, token)) })
   },
   filter(reply, permissions) {
     if (permissions.member !== undefined || (permissions.withholdsSecrets && permissions.allows.aclWrite())) {
-      return { reply: { ...reply, Tokens: globalTokens(reply.Tokens).map(hashedToken) }, filtered: false }
+      return { reply: { ...reply, Tokens: globalTokens(reply.Tokens).map(replaceSecretWithVerifier) }, filtered: false }
     }
     const kept = withoutSecrets(reply, permissions)
     return { ...kept, reply: { ...kept.reply, Redacted: kept.reply !== reply } }
@@ -205,15 +206,15 @@ function globalTokens<T extends { readonly Local: boolean }>(tokens: readonly T[
 
 function withoutSecrets<T extends { readonly SecretID: string }, R extends { readonly Tokens: readonly T[] | null }>(
   reply: R,
-  permissions: SharedPermissions,
-): FilteredReply<R> {
+  permissions: TokenAgnosticPermissions,
+): AclFilteredReply<R> {
   if (seesSecrets(permissions) || (reply.Tokens ?? []).length === 0) return { reply, filtered: false }
   const Tokens = reply.Tokens?.map((token) => ({ ...token, SecretID: HIDDEN_SECRET, Verifier: null })) ?? null
   return { reply: { ...reply, Tokens }, filtered: false }
 }
 
 /** Creates a token (if `Create` is set or the accessor ID is empty) or updates an existing token. */
-export const tokenSet = writeOperation({
+export const tokenSet = defineWriteOperation({
   name: 'ACL.TokenSet',
   args: ACLTokenSetRequest,
   reply: ACLToken,
@@ -226,12 +227,12 @@ export const tokenSet = writeOperation({
       if (CAS) checkCasIndex(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
       return Create || given.AccessorID === ''
         ? prepareNewToken(given, dependencies)
-        : prepareChangedToken(given, dependencies)
+        : prepareTokenUpdate(given, dependencies)
     }),
 })
 
 /** Creates a token with the same permissions as an existing token. */
-export const tokenClone = writeOperation({
+export const tokenClone = defineWriteOperation({
   name: 'ACL.TokenClone',
   args: ACLTokenSetRequest,
   reply: ACLToken,
@@ -242,7 +243,8 @@ export const tokenClone = writeOperation({
   run: (context, { ACLToken: { AccessorID, Description } }) =>
     write(context, (tx, dependencies) => {
       const source = tx.aclTokens.get(AccessorID)
-      if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
+      if (source === undefined || isTokenExpired(source, context.wallMs()))
+        throw aclError('ACL_NOT_FOUND', { subject: '' })
       return prepareTokenClone(source, Description, dependencies)
     }),
 })
@@ -256,7 +258,7 @@ async function write(
   const localTokens = supportsLocalTokens(context)
   const { value } = await state.write((tx) => {
     const stored = aclLookupsForTokenWrite(tx, context)
-    const token = make(tx, { random, wallMs: clock.wallMs(), bounds: EXPIRATION_BOUNDS, localTokens, stored })
+    const token = make(tx, { random, wallMs: clock.wallMs(), bounds: TOKEN_TTL_BOUNDS, localTokens, stored })
     if (token.SecretID !== '') tx.claimAclSecret(token.SecretID)
     tx.putAclToken(token)
     return token
@@ -278,7 +280,7 @@ function isMissing(accessor: string, { readState: look }: AuthorizationContext):
   return look((tx) => tx.aclTokens.get(accessor)) === undefined
 }
 
-export const tokenDelete = writeOperation({
+export const tokenDelete = defineWriteOperation({
   name: 'ACL.TokenDelete',
   args: ACLTokenDeleteRequest,
   reply: string,
@@ -287,8 +289,8 @@ export const tokenDelete = writeOperation({
   missesRecord: ({ TokenID }, facts) => isMissing(TokenID, facts),
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state, permissions }, { TokenID }) {
-    checkLookupId('token', TokenID)
-    checkTokenDelete(TokenID, permissions.accessor)
+    validateAclLookupId('token', TokenID)
+    assertTokenDeletable(TokenID, permissions.accessor)
     const { value: deleted } = await state.write((tx) => tx.deleteAclToken(TokenID))
     if (!deleted) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'token' })
     return TokenID

@@ -14,8 +14,8 @@ const WINDOW_MS = 60_000
  * Maximum audit log lines per rate-limit window. The read limit applies per token and operation. The failure limit
  * applies per token and outcome (denied or error), across all operations.
  */
-export const MAX_READS_PER_WINDOW = 600
-export const MAX_FAILURES_PER_WINDOW = 120
+export const MAX_AUDITED_READS_PER_WINDOW = 600
+export const MAX_AUDITED_FAILURES_PER_WINDOW = 120
 /** Maximum number of rate-limit counters per window. Beyond this, all additional tokens share one counter. */
 const MAX_COUNTERS = 4096
 
@@ -119,8 +119,9 @@ export class AuditLog {
     const code = error instanceof HanseError ? error.code : 'INTERNAL'
     const isDenied = error instanceof HanseError && error.status === 403
     const outcome = error === undefined ? 'ok' : isDenied ? 'denied' : 'error'
-    if (error !== undefined && !this.#admit({ ...actor, outcome }, MAX_FAILURES_PER_WINDOW)) return
-    if (error === undefined && !isWrite && !this.#admit({ ...actor, operation, outcome }, MAX_READS_PER_WINDOW)) return
+    if (error !== undefined && !this.#admit({ ...actor, outcome }, MAX_AUDITED_FAILURES_PER_WINDOW)) return
+    if (error === undefined && !isWrite && !this.#admit({ ...actor, operation, outcome }, MAX_AUDITED_READS_PER_WINDOW))
+      return
     this.#write({
       operation,
       access: isWrite ? 'write' : 'read',

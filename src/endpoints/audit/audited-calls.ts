@@ -5,25 +5,25 @@
 import { decode } from '#codec'
 import type { State } from '#state'
 import type { CallOptions, RpcCallerContext } from '../endpoints-options.ts'
-import type { AnyOperation, RoutedArgs } from '../operation.ts'
+import type { AnyOperation, OperationArgs } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import type { AuditActor, AuditLog } from './audit-log.ts'
 import {
   auditTargetFromReply,
   auditTargetFromRequest,
-  changesState,
   isAuditedOperation,
+  isMutatingCall,
   isTokenlessOperation,
 } from './audited-operations.ts'
 
 type Caller = CallOptions & Partial<RpcCallerContext>
 
-export interface AuditedCallsDependencies {
+export interface RpcAuditorDependencies {
   readonly audit?: AuditLog | undefined
   readonly state: State
-  readonly permissionsOf: (operation: AnyOperation, args: RoutedArgs, caller: Caller) => Permissions
+  readonly permissionsOf: (operation: AnyOperation, args: OperationArgs, caller: Caller) => Permissions
   /** Returns the datacenter that a call is forwarded to. */
-  readonly forwardingTarget: (operation: AnyOperation, args: RoutedArgs) => string | undefined
+  readonly forwardingTarget: (operation: AnyOperation, args: OperationArgs) => string | undefined
 }
 
 type Permissions = AclPermissions | Promise<AclPermissions>
@@ -32,17 +32,17 @@ type Permissions = AclPermissions | Promise<AclPermissions>
  * Returns the identity to log for a caller: its datacenter if it used a member credential, otherwise its token's
  * accessor ID.
  */
-export function auditActorOf(permissions: Permissions): AuditActor | Promise<AuditActor> {
-  if (permissions instanceof Promise) return permissions.then(auditActorOf)
+export function resolveAuditActor(permissions: Permissions): AuditActor | Promise<AuditActor> {
+  if (permissions instanceof Promise) return permissions.then(resolveAuditActor)
   if (permissions.member !== undefined) return { member: permissions.member }
   return { accessor: permissions.accessor || undefined }
 }
 
 /** Records the RPC calls that one server handles in the audit log. */
-export class AuditedCalls {
-  readonly #dependencies: AuditedCallsDependencies
+export class RpcAuditor {
+  readonly #dependencies: RpcAuditorDependencies
 
-  constructor(dependencies: AuditedCallsDependencies) {
+  constructor(dependencies: RpcAuditorDependencies) {
     this.#dependencies = dependencies
   }
 
@@ -57,10 +57,10 @@ export class AuditedCalls {
    *
    * @param run - returns the reply, which is encoded if the caller came over RPC
    */
-  run<R>(operation: AnyOperation, args: RoutedArgs, caller: Caller, run: () => Promise<R>): Promise<R> {
+  run<R>(operation: AnyOperation, args: OperationArgs, caller: Caller, run: () => Promise<R>): Promise<R> {
     const { audit, state, permissionsOf, forwardingTarget } = this.#dependencies
     if (audit === undefined || !isAuditedOperation(operation.name)) return run()
-    const isWrite = changesState(operation, args)
+    const isWrite = isMutatingCall(operation, args)
     if (!isWrite && caller.remoteAddress === undefined) return run()
     // The state store throws on a key that contains NUL, which would end the call before it is recorded.
     const isAccessor = (id: string) =>
@@ -74,7 +74,9 @@ export class AuditedCalls {
       forwardedTo: forwardingTarget(operation, args),
       actor: () => {
         if (caller.internal) return { internal: true as const }
-        return isTokenlessOperation(operation.name, args) ? {} : auditActorOf(permissionsOf(operation, args, caller))
+        return isTokenlessOperation(operation.name, args)
+          ? {}
+          : resolveAuditActor(permissionsOf(operation, args, caller))
       },
     }
     return audit.record(request, run, (reply) => {

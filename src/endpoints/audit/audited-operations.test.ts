@@ -7,23 +7,23 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ManualClock, Metrics } from '#base'
 import {
-  PromoteReply,
-  PromoteRequest,
-  Promotion,
+  PromoteDatacenterReply,
+  PromoteDatacenterRequest,
   PromotionNotice,
+  PromotionProof,
   RedeemInvitationRequest,
-  RotateRequest,
+  StartRotationRequest,
 } from '#codec'
 import { withState } from '../../state/testing/test-state.ts'
-import { allOperations } from '../operations.ts'
+import { allRpcOperations } from '../operations.ts'
 import { AuditLog } from './audit-log.ts'
-import { AuditedCalls } from './audited-calls.ts'
+import { RpcAuditor } from './audited-calls.ts'
 import {
   auditTargetFromReply,
   auditTargetFromRequest,
-  changesState,
   FEDERATION_AUDIT_CATEGORIES,
   isAuditedOperation,
+  isMutatingCall,
 } from './audited-operations.ts'
 
 test('FEDERATION_AUDIT_CATEGORIES lists exactly the operations of federation trust', () => {
@@ -35,8 +35,8 @@ test('FEDERATION_AUDIT_CATEGORIES lists exactly the operations of federation tru
 })
 
 test('of the other calls, those that issue a certificate or change gossip keys are writes', () => {
-  const calls = allOperations.filter(({ name, access }) => access === 'call' && isAuditedOperation(name))
-  assert.deepEqual(Object.fromEntries(calls.map((each) => [each.name, changesState(each, {})])), {
+  const calls = allRpcOperations.filter(({ name, access }) => access === 'call' && isAuditedOperation(name))
+  assert.deepEqual(Object.fromEntries(calls.map((each) => [each.name, isMutatingCall(each, {})])), {
     'ACL.PolicyResolve': false,
     'ACL.RoleResolve': false,
     'AutoEncrypt.Sign': true,
@@ -47,7 +47,7 @@ test('of the other calls, those that issue a certificate or change gossip keys a
     'Internal.KeyringOperation': true,
   })
   const keyring = calls.find(({ name }) => name === 'Internal.KeyringOperation')
-  assert.equal(keyring && changesState(keyring, { Operation: 'list' }), false)
+  assert.equal(keyring && isMutatingCall(keyring, { Operation: 'list' }), false)
 })
 
 test("a federation command's target names its datacenter or choice, and no secret", () => {
@@ -55,12 +55,24 @@ test("a federation command's target names its datacenter or choice, and no secre
   assert.deepEqual(targetOf('Redeem', RedeemInvitationRequest.of({ Member: 'dc3', Secret: 'secret' })), {
     member: 'dc3',
   })
-  const rotate = RotateRequest.of({ Target: 'all', Compromised: true, ManagementSecretID: 'secret', Token: 'secret' })
+  const rotate = StartRotationRequest.of({
+    Target: 'all',
+    Compromised: true,
+    ManagementSecretID: 'secret',
+    Token: 'secret',
+  })
   assert.deepEqual(targetOf('Rotate', rotate), { rotate: 'all', compromised: true })
-  assert.deepEqual(targetOf('Promote', PromoteRequest.of({ PrimaryLost: true })), { primaryLost: true })
-  const promoted = auditTargetFromReply('Federation.Promote', PromoteReply.of({ Primary: 'dc2', From: 'dc1' }), true)
+  assert.deepEqual(targetOf('Promote', PromoteDatacenterRequest.of({ PrimaryLost: true })), { primaryLost: true })
+  const promoted = auditTargetFromReply(
+    'Federation.Promote',
+    PromoteDatacenterReply.of({ Primary: 'dc2', From: 'dc1' }),
+    true,
+  )
   assert.deepEqual(promoted, { primary: 'dc2', formerPrimary: 'dc1' })
-  const Notice = PromotionNotice.of({ Primary: 'dc2', Promotion: Promotion.of({ AccessorID: 'a', Signature: 's' }) })
+  const Notice = PromotionNotice.of({
+    Primary: 'dc2',
+    Promotion: PromotionProof.of({ AccessorID: 'a', Signature: 's' }),
+  })
   assert.deepEqual(targetOf('Handover', { Notice }), { promote: 'dc2', signedBy: 'a' })
 })
 
@@ -75,13 +87,13 @@ test('a call whose token ID contains NUL is recorded', () =>
       clock: new ManualClock(),
       metrics: new Metrics(),
     })
-    const calls = new AuditedCalls({
+    const calls = new RpcAuditor({
       audit,
       state,
       permissionsOf: () => assert.fail(),
       forwardingTarget: () => undefined,
     })
-    const operation = allOperations.find(({ name }) => name === 'ACL.TokenDelete')!
+    const operation = allRpcOperations.find(({ name }) => name === 'ACL.TokenDelete')!
     const args = { Datacenter: 'dc1', Token: '', TokenID: 'a\0b' }
     const run = async () => state.read((tx) => tx.aclTokens.get(args.TokenID))
     await assert.rejects(async () => calls.run(operation, args, { internal: true }, run), { code: 'STATE_KEY_INVALID' })

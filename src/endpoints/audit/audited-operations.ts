@@ -117,7 +117,7 @@ export const isTokenlessOperation = (name: string, args: object): boolean => isF
 const isFederation = (name: string): boolean => name.startsWith('Federation.')
 
 /** Whether a call changes or issues something, as opposed to reading. */
-export function changesState(operation: AnyOperation, args: object): boolean {
+export function isMutatingCall(operation: AnyOperation, args: object): boolean {
   const listed = FEDERATION_AUDIT_CATEGORIES[operation.name]
   if (listed !== undefined) return listed === 'write'
   if (operation.access !== 'call') return operation.access === 'write'

@@ -6,20 +6,20 @@
  *
  * Source: docs/protocol/federation.md §12; Consul's documentation of `auto_encrypt`.
  */
-import { csrIdentity } from '#ca'
+import { parseCsrIdentity } from '#ca'
 import { CASignRequest, SignedResponse } from '#codec'
 import { endpointError } from '../errors.ts'
-import { callOperation } from '../operation.ts'
+import { defineCallOperation } from '../operation.ts'
 import { readCARoots, requireCA } from './connect-ca.ts'
 
-export const sign = callOperation({
+export const sign = defineCallOperation({
   name: 'AutoEncrypt.Sign',
   args: CASignRequest,
   reply: SignedResponse,
   scope: 'here',
   hasExternalEffects: true,
   authorize({ CSR }, permissions) {
-    const { id } = csrIdentity(CSR)
+    const { id } = parseCsrIdentity(CSR)
     if (id.kind !== 'agent') {
       const text = 'Cannot sign CSR: auto_encrypt issues certificates only to client agents'
       throw endpointError('INVALID_REQUEST', { text })

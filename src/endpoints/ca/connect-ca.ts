@@ -2,12 +2,19 @@
  * ConnectCA.*: the federation's CA roots, the CA configuration, and certificate signing.
  *
  * Roots are read from the state store, so they remain available while the primary is unreachable. The CA is accessed
- * through `CAPort`, because signing depends on keys and time as well as on stored state.
+ * through `DatacenterCA`, because signing depends on keys and time as well as on stored state.
  *
  * Source: docs/protocol/federation.md §9, docs/protocol/rpc.md §10 "ConnectCA".
  */
 import { credentialHash } from '#base'
-import { activeMember, caError, csrIdentity, issuerPolicyOf, readServedRoots, trustDomainOf } from '#ca'
+import {
+  caError,
+  findActiveFederationMember,
+  issuerPolicyFromTrustRecord,
+  parseCsrIdentity,
+  readCARootsForClients,
+  trustDomainForClusterId,
+} from '#ca'
 import {
   any,
   CAConfiguration,
@@ -18,20 +25,26 @@ import {
   IndexedCARoots,
   IssuedCert,
   string,
-  UNKNOWN_ORIGIN,
+  UNKNOWN_DATA_ORIGIN,
 } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { ANY_DATACENTER, type CallContext, callOperation, readOperation, writeOperation } from '../operation.ts'
+import {
+  ANY_DATACENTER,
+  type CallContext,
+  defineCallOperation,
+  defineReadOperation,
+  defineWriteOperation,
+} from '../operation.ts'
+import type { DatacenterCA } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import type { CAPort } from '../ports.ts'
 
 function requireOperatorWrite(permissions: AclPermissions): void {
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 }
 
 /** Returns this datacenter's CA. @throws CONNECT_DISABLED */
-export function requireCA({ ports }: CallContext): CAPort {
+export function requireCA({ ports }: CallContext): DatacenterCA {
   if (!ports.ca) throw endpointError('CONNECT_DISABLED', {})
   return ports.ca
 }
@@ -39,22 +52,22 @@ export function requireCA({ ports }: CallContext): CAPort {
 /** Returns the federation's trusted CA roots. The list is empty until this datacenter has received them. */
 export function readCARoots(tx: ReadTx): IndexedCARoots {
   const { ID = '', Origin = '' } = tx.dataSet() ?? {}
-  const data = { DataSet: ID, DataOrigin: Origin === UNKNOWN_ORIGIN ? '' : Origin || ID }
+  const data = { DataSet: ID, DataOrigin: Origin === UNKNOWN_DATA_ORIGIN ? '' : Origin || ID }
   const stored = tx.caRoots()
   if (!stored) return IndexedCARoots.of(data)
   const { CreateIndex, ModifyIndex } = stored
-  const Roots = readServedRoots(tx).map((root) => CARoot.of({ ...root, CreateIndex, ModifyIndex }))
+  const Roots = readCARootsForClients(tx).map((root) => CARoot.of({ ...root, CreateIndex, ModifyIndex }))
   return IndexedCARoots.of({
     ActiveRootID: Roots.find((root) => root.Active)?.ID ?? '',
-    TrustDomain: stored.ClusterID === '' ? '' : trustDomainOf(stored.ClusterID),
+    TrustDomain: stored.ClusterID === '' ? '' : trustDomainForClusterId(stored.ClusterID),
     Roots,
     ...data,
-    IssuerPolicy: issuerPolicyOf(tx.federationTrust()),
+    IssuerPolicy: issuerPolicyFromTrustRecord(tx.federationTrust()),
     Index: ModifyIndex,
   })
 }
 
-export const roots = readOperation({
+export const roots = defineReadOperation({
   name: 'ConnectCA.Roots',
   args: DCSpecificRequest,
   reply: IndexedCARoots,
@@ -63,7 +76,7 @@ export const roots = readOperation({
   query: readCARoots,
 })
 
-export const configurationGet = callOperation({
+export const configurationGet = defineCallOperation({
   name: 'ConnectCA.ConfigurationGet',
   args: DCSpecificRequest,
   reply: CAConfiguration,
@@ -80,7 +93,7 @@ export const configurationGet = callOperation({
 })
 
 /** Updates the target datacenter's CA configuration. Changing the key type rotates the root or intermediate. */
-export const configurationSet = writeOperation({
+export const configurationSet = defineWriteOperation({
   name: 'ConnectCA.ConfigurationSet',
   args: CARequest,
   reply: any,
@@ -95,14 +108,14 @@ export const configurationSet = writeOperation({
 })
 
 /** Signs a leaf certificate if the token has write permission on the identity in the CSR. */
-export const sign = callOperation({
+export const sign = defineCallOperation({
   name: 'ConnectCA.Sign',
   args: CASignRequest,
   reply: IssuedCert,
   scope: 'datacenter',
   hasExternalEffects: true,
   authorize({ CSR }, permissions) {
-    const { id } = csrIdentity(CSR)
+    const { id } = parseCsrIdentity(CSR)
     const { allows } = permissions
     if (id.kind === 'service') permissions.need(allows.serviceWrite(id.service), 'service:write', id.service)
     else if (id.kind === 'agent') permissions.need(allows.nodeWrite(id.node), 'node:write', id.node)
@@ -116,7 +129,7 @@ export const sign = callOperation({
  * Signs a secondary datacenter's intermediate CA. Only the primary can do this. The intermediate is issued for the
  * datacenter in the caller's TLS certificate, regardless of the datacenter that the request claims.
  */
-export const signIntermediate = callOperation({
+export const signIntermediate = defineCallOperation({
   name: 'ConnectCA.SignIntermediate',
   args: CASignRequest,
   reply: string,
@@ -126,7 +139,7 @@ export const signIntermediate = callOperation({
   authorize: (_, permissions) => requireOperatorWrite(permissions),
   async run(context, { CSR, Token, AcceptsName }) {
     const { callerDatacenter, state } = context
-    const member = activeMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
+    const member = findActiveFederationMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
     // Require an invited datacenter's member credential. The ACL and TLS checks alone do not prove the caller's
     // identity, because anyone with the federation secret has an operator:write token and can forge any server
     // certificate.

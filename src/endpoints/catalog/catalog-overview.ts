@@ -3,11 +3,11 @@
  */
 import { CatalogSummary, DCSpecificRequest, type HealthCheck, HealthSummary } from '#codec'
 import type { ReadTx } from '#state'
-import { callOperation } from '../operation.ts'
+import { defineCallOperation } from '../operation.ts'
 
 type Status = 'Passing' | 'Warning' | 'Critical'
 
-export const catalogOverview = callOperation({
+export const catalogOverview = defineCallOperation({
   name: 'Internal.CatalogOverview',
   args: DCSpecificRequest,
   reply: CatalogSummary,

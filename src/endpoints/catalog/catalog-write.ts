@@ -18,8 +18,8 @@ import {
 import { findIntroducedRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { writeOperation } from '../operation.ts'
-import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH } from './registration-acl.ts'
+import { defineWriteOperation } from '../operation.ts'
+import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH_CHECK_ID } from './registration-acl.ts'
 import { withAllocatedVirtualIps } from './virtual-ips.ts'
 
 /** Maximum health checks in one registration. More would not fit in one transaction. */
@@ -30,7 +30,7 @@ function invalid(text: string): Error {
 }
 
 /** Registers a node and, optionally, a service and checks. Other entries on the node are left unchanged. */
-export const register = writeOperation({
+export const register = defineWriteOperation({
   name: 'Catalog.Register',
   args: RegisterRequest,
   reply: Empty,
@@ -171,7 +171,7 @@ function entriesOfNode(
 /** Rejects a registration whose node name already belongs to a live node with a different node ID. */
 function rejectNameConflict(known: Node | undefined, tx: WriteTx, args: RegisterRequest): void {
   if (known === undefined || known.ID === '' || args.ID === '' || known.ID === args.ID.toLowerCase()) return
-  const alive = tx.checks.get(known.Node, SERF_HEALTH)
+  const alive = tx.checks.get(known.Node, SERF_HEALTH_CHECK_ID)
   if (alive === undefined || alive.Status === 'critical') return
   throw invalid(
     `Error while renaming Node ID: "${args.ID}": Node name ${args.Node} is reserved by node ${known.ID} with name ${known.Node} (${known.Address})`,
@@ -179,7 +179,7 @@ function rejectNameConflict(known: Node | undefined, tx: WriteTx, args: Register
 }
 
 /** Removes a service, a check or a whole node from the catalog. Removing a missing entry is not an error. */
-export const deregister = writeOperation({
+export const deregister = defineWriteOperation({
   name: 'Catalog.Deregister',
   args: DeregisterRequest,
   reply: Empty,

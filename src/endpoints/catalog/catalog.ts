@@ -30,11 +30,11 @@ import {
 } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
-import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
-import { callOperation, readOperation, type SelectContext } from '../operation.ts'
-import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { applyFilterExpression, createTagMatcher, hasMetadata, nearestFirst } from '../selection.ts'
-import { linkedGateways } from './gateway-links.ts'
+import { nodeFilterFields, nodeServiceFilterFields, serviceNodeFilterFields } from '../filter-fields.ts'
+import { defineCallOperation, defineReadOperation, type FilterAndSortContext } from '../operation.ts'
+import { type AclFilteredReply, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
+import { applyFilterExpression, createTagMatcher, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
+import { linkedGatewayNames } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
 export { applyGatewayApi, listGatewayApi } from './gateway-api.ts'
@@ -42,10 +42,10 @@ export { gatewayServices } from './gateway-services.ts'
 export { applyKubernetesServices, listKubernetesServices } from './kubernetes-services.ts'
 export { applyServiceExports, getServiceImport, listMultiClusterServices } from './multi-cluster-services.ts'
 export { virtualIpForService } from './virtual-ips.ts'
-export { virtualUpstreams } from './virtual-upstreams.ts'
+export { listImplicitUpstreams } from './virtual-upstreams.ts'
 
 /** Lists all known datacenters, nearest first, including unreachable ones. */
-export const listDatacenters = callOperation({
+export const listDatacenters = defineCallOperation({
   name: 'Catalog.ListDatacenters',
   args: DatacentersRequest,
   reply: list(string),
@@ -54,25 +54,25 @@ export const listDatacenters = callOperation({
   run: async ({ router }) => [...router.datacenters()],
 })
 
-export const listNodes = readOperation({
+export const listNodes = defineReadOperation({
   name: 'Catalog.ListNodes',
   args: DCSpecificRequest,
   reply: IndexedNodes,
   scope: 'datacenter',
   query: (tx, args) => IndexedNodes.of({ Nodes: args.PeerName === '' ? tx.nodes.all() : [] }),
   filter(reply, permissions) {
-    const { items: Nodes, filtered } = filterVisible(reply.Nodes, ({ Node }) => permissions.allows.nodeRead(Node))
+    const { items: Nodes, filtered } = filterVisibleItems(reply.Nodes, ({ Node }) => permissions.allows.nodeRead(Node))
     return { reply: { ...reply, Nodes }, filtered }
   },
   select(reply, args, context) {
-    const nodes = (reply.Nodes ?? []).filter(({ Meta }) => hasMetadata(args.NodeMetaFilters, Meta))
-    const wanted = applyFilterExpression(nodes, args.Filter, nodeFields)
-    return { ...reply, Nodes: nearestFirst(wanted, args.Source, context, ({ Node }) => Node) }
+    const nodes = (reply.Nodes ?? []).filter(({ Meta }) => matchesMetadataFilter(args.NodeMetaFilters, Meta))
+    const wanted = applyFilterExpression(nodes, args.Filter, nodeFilterFields)
+    return { ...reply, Nodes: sortByNetworkDistance(wanted, args.Source, context, ({ Node }) => Node) }
   },
 })
 
 /** Lists service names, each with the tags of its instances. */
-export const listServices = readOperation({
+export const listServices = defineReadOperation({
   name: 'Catalog.ListServices',
   args: DCSpecificRequest,
   reply: IndexedServices,
@@ -93,17 +93,17 @@ export const listServices = readOperation({
 /** Returns the names and tags of the instances that pass ACL filtering and the request's filters. */
 function namesWithTags(
   args: Pick<DCSpecificRequest, 'NodeMetaFilters' | 'Filter'>,
-  { tx, permissions }: SelectContext,
+  { tx, permissions }: FilterAndSortContext,
 ): ReadonlyMap<string, readonly string[]> {
   const instances = tx.services
     .all()
     .filter(({ node, service }) => canReadInstance(permissions, node.Node, service.Service))
-    .filter(({ node }) => hasMetadata(args.NodeMetaFilters, node.Meta))
+    .filter(({ node }) => matchesMetadataFilter(args.NodeMetaFilters, node.Meta))
   const tags = new Map<string, Set<string>>()
   for (const { ServiceName, ServiceTags } of applyFilterExpression(
     instances.map(serviceNodeOf),
     args.Filter,
-    serviceNodeFields,
+    serviceNodeFilterFields,
   )) {
     const known = tags.get(ServiceName) ?? new Set()
     tags.set(ServiceName, known)
@@ -112,20 +112,20 @@ function namesWithTags(
   return new Map([...tags].map(([name, all]) => [name, [...all]]))
 }
 
-export const serviceList = readOperation({
+export const serviceList = defineReadOperation({
   name: 'Catalog.ServiceList',
   args: DCSpecificRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
   query: (tx) => IndexedServiceList.of({ Services: [...tx.services.names().keys()].map((Name) => ({ Name })) }),
   filter(reply, { allows }) {
-    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisibleItems(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
 
 /** Lists the instances of a service, or its mesh-capable instances. */
-export const serviceNodes = readOperation({
+export const serviceNodes = defineReadOperation({
   name: 'Catalog.ServiceNodes',
   args: ServiceSpecificRequest,
   reply: IndexedServiceNodes,
@@ -143,7 +143,7 @@ export const serviceNodes = readOperation({
     return IndexedServiceNodes.of({ ServiceNodes: shown.map(serviceNodeOf) })
   },
   filter(reply, permissions, args) {
-    const { items: ServiceNodes, filtered } = filterVisible(
+    const { items: ServiceNodes, filtered } = filterVisibleItems(
       reply.ServiceNodes,
       (one) =>
         canReadInstance(permissions, one.Node, one.ServiceName) &&
@@ -156,11 +156,11 @@ export const serviceNodes = readOperation({
   select(reply, args, context) {
     const hasTags = createTagMatcher(args)
     const instances = (reply.ServiceNodes ?? [])
-      .filter(({ NodeMeta }) => hasMetadata(args.NodeMetaFilters, NodeMeta))
+      .filter(({ NodeMeta }) => matchesMetadataFilter(args.NodeMetaFilters, NodeMeta))
       .filter(({ ServiceTags }) => hasTags(ServiceTags))
       .filter((one) => args.ServiceAddress === '' || (one.ServiceAddress || one.Address) === args.ServiceAddress)
-    const wanted = applyFilterExpression(instances, args.Filter, serviceNodeFields)
-    return { ...reply, ServiceNodes: nearestFirst(wanted, args.Source, context, ({ Node }) => Node) }
+    const wanted = applyFilterExpression(instances, args.Filter, serviceNodeFilterFields)
+    return { ...reply, ServiceNodes: sortByNetworkDistance(wanted, args.Source, context, ({ Node }) => Node) }
   },
 })
 
@@ -171,7 +171,7 @@ function instancesFor(
   // Cluster peering is not supported.
   if (args.PeerName !== '') return []
   const before = (kind: 'ingress-gateway' | 'terminating-gateway') => {
-    const gateways = linkedGateways(tx, kind, args.ServiceName)
+    const gateways = linkedGatewayNames(tx, kind, args.ServiceName)
     return gateways.size === 0 ? [] : tx.services.ofKind(kind).filter(({ service }) => gateways.has(service.Service))
   }
   if (args.Ingress) return before('ingress-gateway')
@@ -211,7 +211,7 @@ function serviceNodeOf({ node, service }: ServiceInstance): ServiceNode {
 }
 
 /** Returns a node's services keyed by service ID, or null for an unknown node. */
-export const nodeServices = readOperation({
+export const nodeServices = defineReadOperation({
   name: 'Catalog.NodeServices',
   args: NodeSpecificRequest,
   reply: IndexedNodeServices,
@@ -237,14 +237,14 @@ export const nodeServices = readOperation({
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found === null || Filter === '') return reply
-    const wanted = applyFilterExpression(Object.values(found.Services ?? {}), Filter, nodeServiceFields)
+    const wanted = applyFilterExpression(Object.values(found.Services ?? {}), Filter, nodeServiceFilterFields)
     const Services = Object.fromEntries(wanted.map((service) => [service.ID, service]))
     return { ...reply, NodeServices: { ...found, Services } }
   },
 })
 
 /** Returns a node's services as a list. */
-export const nodeServiceList = readOperation({
+export const nodeServiceList = defineReadOperation({
   name: 'Catalog.NodeServiceList',
   args: NodeSpecificRequest,
   reply: IndexedNodeServiceList,
@@ -265,21 +265,21 @@ export const nodeServiceList = readOperation({
     if (found.Services === null || Filter === '') return reply
     return {
       ...reply,
-      NodeServices: { ...found, Services: applyFilterExpression(found.Services, Filter, nodeServiceFields) },
+      NodeServices: { ...found, Services: applyFilterExpression(found.Services, Filter, nodeServiceFilterFields) },
     }
   },
 })
 
 function visibleServiceList(
   reply: IndexedNodeServiceList,
-  permissions: SharedPermissions,
-): FilteredReply<IndexedNodeServiceList> {
+  permissions: TokenAgnosticPermissions,
+): AclFilteredReply<IndexedNodeServiceList> {
   const found = reply.NodeServices
   if (found.Node === null) return { reply, filtered: false }
   if (!permissions.allows.nodeRead(found.Node.Node)) {
     return { reply: { ...reply, NodeServices: NodeServiceList.of() }, filtered: true }
   }
-  const { items: Services, filtered } = filterVisible(found.Services, ({ Service }) =>
+  const { items: Services, filtered } = filterVisibleItems(found.Services, ({ Service }) =>
     permissions.allows.serviceRead(Service),
   )
   return { reply: { ...reply, NodeServices: { ...found, Services } }, filtered }

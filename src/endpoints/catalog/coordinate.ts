@@ -12,15 +12,15 @@ import {
 } from '#codec'
 import { isValidCoordinate } from '#gossip'
 import { endpointError } from '../errors.ts'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
+import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
 import { toGossipCoordinate } from './distances.ts'
 
 /**
  * Stores a node's coordinate. An update for a node that is not in the catalog yet is dropped, since the node will send
  * another update later.
  */
-export const update = writeOperation({
+export const update = defineWriteOperation({
   name: 'Coordinate.Update',
   args: CoordinateUpdateRequest,
   reply: Empty,
@@ -38,20 +38,20 @@ export const update = writeOperation({
   },
 })
 
-export const listNodes = readOperation({
+export const listNodes = defineReadOperation({
   name: 'Coordinate.ListNodes',
   args: DCSpecificRequest,
   reply: IndexedCoordinates,
   scope: 'datacenter',
   query: (tx) => IndexedCoordinates.of({ Coordinates: tx.coordinates.all() }),
   filter(reply, { allows }) {
-    const { items: Coordinates, filtered } = filterVisible(reply.Coordinates, ({ Node }) => allows.nodeRead(Node))
+    const { items: Coordinates, filtered } = filterVisibleItems(reply.Coordinates, ({ Node }) => allows.nodeRead(Node))
     return { reply: { ...reply, Coordinates }, filtered }
   },
 })
 
 /** Returns a node's coordinates, one per network segment. */
-export const node = readOperation({
+export const node = defineReadOperation({
   name: 'Coordinate.Node',
   args: NodeSpecificRequest,
   reply: IndexedCoordinates,
@@ -64,7 +64,7 @@ export const node = readOperation({
 })
 
 /** Lists the servers of every datacenter with their WAN coordinates. */
-export const listDatacenters = callOperation({
+export const listDatacenters = defineCallOperation({
   name: 'Coordinate.ListDatacenters',
   args: Empty,
   reply: list(DatacenterMap),

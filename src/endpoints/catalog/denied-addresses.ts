@@ -5,19 +5,19 @@
 import { canonicalHost } from '#base'
 import { CLUSTER_SET_DOMAIN, checkIntention, clusterIpsOf, parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
-import { entrySource } from '../config/entry-source.ts'
-import { clusterSetService } from './service-imports.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+import { findClusterSetService } from './service-imports.ts'
 
 /** A service in one datacenter. */
-export interface ServiceAtAddress {
+export interface ServiceInDatacenter {
   readonly service: string
   readonly datacenter: string
 }
 
-type Owners = ReadonlyMap<string, ServiceAtAddress & { readonly isClusterIp: boolean }>
+type Owners = ReadonlyMap<string, ServiceInDatacenter & { readonly isClusterIp: boolean }>
 
 function ownersOf(tx: ReadTx, here: string): Owners {
-  const owners = new Map<string, ServiceAtAddress & { isClusterIp: boolean }>()
+  const owners = new Map<string, ServiceInDatacenter & { isClusterIp: boolean }>()
   for (const record of tx.kubernetesServices.all()) {
     // Without a virtual IP the service is not in the mesh, and no intention applies to it.
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
@@ -45,7 +45,7 @@ const isPermissive = ({ configEntries }: ReadTx, service: string): boolean =>
  * Prefers the local datacenter if it exports the service, and otherwise the first exporting datacenter.
  */
 function exporterOf(tx: ReadTx, here: string, service: string): string {
-  const exporters = (clusterSetService(tx, here, service)?.Exporters ?? []).map(({ Datacenter }) => Datacenter)
+  const exporters = (findClusterSetService(tx, here, service)?.Exporters ?? []).map(({ Datacenter }) => Datacenter)
   return exporters.includes(here) ? here : (exporters[0] ?? here)
 }
 
@@ -63,7 +63,7 @@ export class DeniedDestinationResolver {
   }
 
   /** Returns the service at an address, if intentions deny all calls from `source` to that service. */
-  deniedOwner(source: string, address: string): ServiceAtAddress | undefined {
+  deniedOwner(source: string, address: string): ServiceInDatacenter | undefined {
     const here = this.#state.datacenter
     if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
     const owner = this.#owners.value.get(canonicalHost(address))
@@ -71,7 +71,7 @@ export class DeniedDestinationResolver {
     const { service, datacenter, isClusterIp } = owner
     const question = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
     return this.#state.read((tx) => {
-      if (checkIntention(entrySource(tx), { ...question, destination: service }).allowed) return undefined
+      if (checkIntention(configEntrySourceForReads(tx), { ...question, destination: service }).allowed) return undefined
       if (isClusterIp && isPermissive(tx, service)) return undefined
       return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
     }).value

@@ -9,14 +9,18 @@ import { type Coordinate, coordinateDistanceSeconds } from '#gossip'
 import type { State } from '#state'
 
 /** Returns the round-trip time in seconds from the source node to a node, or infinity if the node has no coordinate. */
-export type Distance = (node: string) => number
+export type NodeRttEstimator = (node: string) => number
 
 /**
  * Returns the distance function for a source node.
  *
  * @returns undefined if the source has no coordinate or is in another datacenter, in which case results stay unsorted
  */
-export function distancesFrom(state: State, datacenter: string, source: QuerySource): Distance | undefined {
+export function createNodeRttEstimator(
+  state: State,
+  datacenter: string,
+  source: QuerySource,
+): NodeRttEstimator | undefined {
   if (source.Node === '' || source.DisableNode || (source.Datacenter !== '' && source.Datacenter !== datacenter))
     return undefined
   const sourceNode = source.Node.toLowerCase()

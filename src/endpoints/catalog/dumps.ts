@@ -13,36 +13,36 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
-import { aclReadCoverageForNode, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
+import { aclReadCoverageForNode, filterInstancesByAcl, filterNodeInfosByAcl } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
-import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
-import { readOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
-import { applyFilterExpression, hasMetadata, nearestFirst } from '../selection.ts'
-import { allGatewayLinks, canReadGatewayLink } from './gateway-links.ts'
+import { checkServiceNodeFilterFields, nodeInfoFilterFields } from '../filter-fields.ts'
+import { defineReadOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
+import { applyFilterExpression, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
+import { canReadGatewayLink, listAllGatewayLinks } from './gateway-links.ts'
 
 /**
  * Lists all instances, or the instances of one kind, with their checks. Other datacenters use this to discover mesh
  * gateways.
  */
-export const serviceDump = readOperation({
+export const serviceDump = defineReadOperation({
   name: 'Internal.ServiceDump',
   args: ServiceDumpRequest,
   reply: IndexedNodesWithGateways,
   scope: 'datacenter',
   query(tx, args) {
     const Nodes = args.UseServiceKind ? instancesOfKind(tx, args.ServiceKind) : tx.allInstances()
-    return IndexedNodesWithGateways.of({ Nodes, Gateways: args.UseServiceKind ? [] : allGatewayLinks(tx) })
+    return IndexedNodesWithGateways.of({ Nodes, Gateways: args.UseServiceKind ? [] : listAllGatewayLinks(tx) })
   },
   filter(reply, permissions) {
-    const instances = visibleInstances(reply, permissions)
-    const links = filterVisible(reply.Gateways, (link) => canReadGatewayLink(permissions, link))
+    const instances = filterInstancesByAcl(reply, permissions)
+    const links = filterVisibleItems(reply.Gateways, (link) => canReadGatewayLink(permissions, link))
     const filtered = instances.filtered || links.filtered
     return { reply: filtered ? { ...instances.reply, Gateways: links.items } : reply, filtered }
   },
   select(reply, args, context) {
-    const kept = applyFilterExpression(reply.Nodes ?? [], args.Filter, checkServiceNodeFields)
-    return { ...reply, Nodes: nearestFirst(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
+    const kept = applyFilterExpression(reply.Nodes ?? [], args.Filter, checkServiceNodeFilterFields)
+    return { ...reply, Nodes: sortByNetworkDistance(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
   },
 })
 
@@ -61,21 +61,21 @@ function checkedInstance(tx: ReadTx, { node, service }: ServiceInstance): CheckS
 }
 
 /** Lists every node with its services and checks. */
-export const nodeDump = readOperation({
+export const nodeDump = defineReadOperation({
   name: 'Internal.NodeDump',
   args: DCSpecificRequest,
   reply: IndexedNodeDump,
   scope: 'datacenter',
   query: (tx) => IndexedNodeDump.of({ Dump: tx.nodes.all().map((node) => infoOf(tx, node)) }),
-  filter: visibleNodeInfos,
+  filter: filterNodeInfosByAcl,
   select(reply, args) {
-    const nodes = (reply.Dump ?? []).filter(({ Meta }) => hasMetadata(args.NodeMetaFilters, Meta))
-    return { ...reply, Dump: applyFilterExpression(nodes, args.Filter, nodeInfoFields) }
+    const nodes = (reply.Dump ?? []).filter(({ Meta }) => matchesMetadataFilter(args.NodeMetaFilters, Meta))
+    return { ...reply, Dump: applyFilterExpression(nodes, args.Filter, nodeInfoFilterFields) }
   },
 })
 
 /** Reads a node with its services and checks. The reply is empty for an unknown node. */
-export const nodeInfo = readOperation({
+export const nodeInfo = defineReadOperation({
   name: 'Internal.NodeInfo',
   args: NodeSpecificRequest,
   reply: IndexedNodeDump,
@@ -87,7 +87,7 @@ export const nodeInfo = readOperation({
     const node = tx.nodes.get(args.Node)
     return IndexedNodeDump.of({ Dump: node === undefined ? [] : [infoOf(tx, node)] })
   },
-  filter: visibleNodeInfos,
+  filter: filterNodeInfosByAcl,
   reach: aclReadCoverageForNode,
 })
 

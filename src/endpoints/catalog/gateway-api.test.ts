@@ -13,7 +13,7 @@ import {
   KubernetesGateway,
   KubernetesListener,
   KubernetesRoute,
-  ServiceParent,
+  ServiceParentRef,
 } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { catalog } from '../index.ts'
@@ -39,7 +39,7 @@ async function datacenter(context: TestContext) {
 test('routes are found by their parents until they are deleted', async (t) => {
   const { state, apply, list } = await datacenter(t)
   const Gateways = ['http', 'https'].map((Listener) => ({ Gateway: 'shop_edge', Listener }))
-  const put = route({ Gateways, Services: [ServiceParent.of({ Service: 'shop_api' })] })
+  const put = route({ Gateways, Services: [ServiceParentRef.of({ Service: 'shop_api' })] })
   await apply({ PutGateways: [gateway()], PutRoutes: [put] })
   const found = () =>
     state.read(({ kubernetesRoutes: routes }) =>

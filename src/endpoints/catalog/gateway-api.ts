@@ -14,15 +14,15 @@ import {
   KubernetesRoute,
 } from '#codec'
 import {
+  findGatewayApiRecordKeyProblem,
+  findGatewayForEnvoyProblem,
+  findKubernetesGatewayProblem,
+  findKubernetesRouteProblem,
+  findRouteForEnvoyProblem,
   GATEWAY_API_LIMITS,
-  gatewayApiKeyProblem,
-  kubernetesGatewayEnvoyProblem,
-  kubernetesGatewayProblem,
-  kubernetesRouteEnvoyProblem,
-  kubernetesRouteProblem,
 } from '#mesh'
 import { endpointError } from '../errors.ts'
-import { readOperation, writeOperation } from '../operation.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
 
 const withoutKeys = (gateway: KubernetesGateway): KubernetesGateway => ({
   ...gateway,
@@ -30,7 +30,7 @@ const withoutKeys = (gateway: KubernetesGateway): KubernetesGateway => ({
 })
 
 /** Lists the gateways and routes of a datacenter, without private keys. */
-export const listGatewayApi = readOperation({
+export const listGatewayApi = defineReadOperation({
   name: 'Hanse.GatewayAPIList',
   args: DCSpecificRequest,
   reply: IndexedGatewayApi,
@@ -44,7 +44,7 @@ export const listGatewayApi = readOperation({
  * Deletes and writes gateway and route records in one transaction, deletions first.
  * @returns true
  */
-export const applyGatewayApi = writeOperation({
+export const applyGatewayApi = defineWriteOperation({
   name: 'Hanse.GatewayAPIApply',
   args: GatewayApiRequest,
   reply: bool,
@@ -90,8 +90,8 @@ function limitProblem(kind: 'gateways' | 'routes', before: Records, after: Recor
 }
 
 const gatewayProblem = (gateway: KubernetesGateway) =>
-  kubernetesGatewayProblem(gateway) ?? kubernetesGatewayEnvoyProblem(gateway)
-const routeProblem = (route: KubernetesRoute) => kubernetesRouteProblem(route) ?? kubernetesRouteEnvoyProblem(route)
+  findKubernetesGatewayProblem(gateway) ?? findGatewayForEnvoyProblem(gateway)
+const routeProblem = (route: KubernetesRoute) => findKubernetesRouteProblem(route) ?? findRouteForEnvoyProblem(route)
 
 function validate({ PutGateways, PutRoutes, DeleteGateways, DeleteRoutes }: GatewayApiRequest): void {
   const { operations, requestBytes } = GATEWAY_API_LIMITS
@@ -103,8 +103,10 @@ function validate({ PutGateways, PutRoutes, DeleteGateways, DeleteRoutes }: Gate
   ]
   const bytes = sizes.reduce((sum, size) => sum + size, 0)
   if (bytes > requestBytes) throw invalid(`the records have ${bytes} bytes; the limit is ${requestBytes}`)
-  validateList('DeleteGateways', DeleteGateways, foldCase, (service) => gatewayApiKeyProblem('Service', service))
-  validateList('DeleteRoutes', DeleteRoutes, String, (id) => gatewayApiKeyProblem('ID', id))
+  validateList('DeleteGateways', DeleteGateways, foldCase, (service) =>
+    findGatewayApiRecordKeyProblem('Service', service),
+  )
+  validateList('DeleteRoutes', DeleteRoutes, String, (id) => findGatewayApiRecordKeyProblem('ID', id))
   validateList('PutGateways', PutGateways, ({ Service }) => foldCase(Service), gatewayProblem)
   validateList('PutRoutes', PutRoutes, ({ ID }) => ID, routeProblem)
 }

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Node, NodeService } from '#codec'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { federation } from '../testing/fixture.ts'
-import { gatewayLinks, linkedGateways } from './gateway-links.ts'
+import { linkedGatewayNames, listGatewayLinks } from './gateway-links.ts'
 
 const SERVICES = ['web', 'Api', 'db', 'consul']
 const ENTRIES = [
@@ -33,13 +33,13 @@ test('"*" matches every ordinary service with the listener\'s protocol, in looku
     tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
     for (const Service of SERVICES) tx.putService('n1', NodeService.of({ ID: Service, Service }))
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'web-proxy', Service: 'web-proxy' }))
-    for (const entry of ENTRIES) tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(entry)))
+    for (const entry of ENTRIES) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
   })
 
   const before = (service: string) =>
     state.read((tx) => [
-      ...linkedGateways(tx, 'ingress-gateway', service),
-      ...linkedGateways(tx, 'terminating-gateway', service),
+      ...linkedGatewayNames(tx, 'ingress-gateway', service),
+      ...linkedGatewayNames(tx, 'terminating-gateway', service),
     ]).value
   assert.deepEqual(before('WEB'), ['http-gw', 'any-exit'])
   assert.deepEqual(before('api'), ['http-gw', 'any-exit'])
@@ -49,7 +49,7 @@ test('"*" matches every ordinary service with the listener\'s protocol, in looku
   assert.deepEqual(before('consul'), [])
 
   const behind = (gateway: string) =>
-    state.read((tx) => gatewayLinks(tx, gateway).map(({ Service }) => Service.Name)).value
+    state.read((tx) => listGatewayLinks(tx, gateway).map(({ Service }) => Service.Name)).value
   assert.deepEqual(['http-gw', 'tcp-gw', 'any-exit'].map(behind), [
     ['Api', 'web'],
     ['Gone', 'db'],

@@ -12,8 +12,8 @@ import {
 } from '#codec'
 import { serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
-import { entrySource } from '../config/entry-source.ts'
-import type { SharedPermissions } from '../permissions.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+import type { TokenAgnosticPermissions } from '../permissions.ts'
 
 const WILDCARD = '*'
 /** The catalog service under which servers are registered. The "*" wildcard does not match it. */
@@ -29,7 +29,7 @@ type ListedServices = readonly { readonly Name: string }[] | null
 type WildcardFilter = (service: string) => boolean
 
 /** Returns a gateway's linked services, sorted by name, each with the port of its listener. */
-export function gatewayLinks(tx: ReadTx, gateway: string): readonly GatewayService[] {
+export function listGatewayLinks(tx: ReadTx, gateway: string): readonly GatewayService[] {
   const ingress = tx.configEntries.get('ingress-gateway', gateway)
   const terminating = tx.configEntries.get('terminating-gateway', gateway)
   const links = [
@@ -39,13 +39,16 @@ export function gatewayLinks(tx: ReadTx, gateway: string): readonly GatewayServi
   return links.sort((one, other) => compare(one.Service.Name, other.Service.Name) || one.Port - other.Port)
 }
 
-export function allGatewayLinks(tx: ReadTx): readonly GatewayService[] {
+export function listAllGatewayLinks(tx: ReadTx): readonly GatewayService[] {
   const names = KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
-  return [...new Set(names)].flatMap((name) => gatewayLinks(tx, name))
+  return [...new Set(names)].flatMap((name) => listGatewayLinks(tx, name))
 }
 
 /** Returns whether the token may read both the gateway and its linked service. */
-export function canReadGatewayLink({ allows }: SharedPermissions, { Gateway, Service }: GatewayService): boolean {
+export function canReadGatewayLink(
+  { allows }: TokenAgnosticPermissions,
+  { Gateway, Service }: GatewayService,
+): boolean {
   return allows.serviceRead(Gateway.Name) && allows.serviceRead(Service.Name)
 }
 
@@ -56,7 +59,7 @@ const compare = (one: string, other: string) => (one < other ? -1 : one > other 
  *
  * This runs for every query about a mesh service, so it avoids expanding each gateway's full service list.
  */
-export function linkedGateways(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
+export function linkedGatewayNames(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
   const wanted = foldCase(service)
   const matches = (listed: ListedServices, fits: WildcardFilter = () => true) =>
     listed?.some(
@@ -81,13 +84,13 @@ const isTypicalService = (tx: ReadTx, service: string): boolean =>
 const protocolFilter =
   (tx: ReadTx, protocol: string): WildcardFilter =>
   (service) =>
-    serviceProtocol(entrySource(tx), service) === protocol
+    serviceProtocol(configEntrySourceForReads(tx), service) === protocol
 
 /**
  * Returns the instances that accept mesh traffic for a service: sidecars, connect-native instances and linked
  * terminating gateways.
  */
-export function instancesInMesh(tx: ReadTx, service: string): readonly CheckServiceNode[] {
+export function listMeshCapableInstances(tx: ReadTx, service: string): readonly CheckServiceNode[] {
   const own = tx.instances(service, { connect: true })
   const gateways = linkedGatewayInstances(tx, 'terminating-gateway', service)
   return gateways.length === 0 ? own : [...own, ...gateways]
@@ -95,7 +98,7 @@ export function instancesInMesh(tx: ReadTx, service: string): readonly CheckServ
 
 /** Returns the instances, with their checks, of the gateways of one kind that are linked to a service. */
 export function linkedGatewayInstances(tx: ReadTx, kind: GatewayKind, service: string): readonly CheckServiceNode[] {
-  const instances = [...linkedGateways(tx, kind, service)].flatMap((name) => tx.instances(name))
+  const instances = [...linkedGatewayNames(tx, kind, service)].flatMap((name) => tx.instances(name))
   return instances.filter(({ Service }) => Service?.Kind === kind)
 }
 

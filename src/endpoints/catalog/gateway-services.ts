@@ -15,36 +15,38 @@ import {
   ServiceInfo,
   ServiceSpecificRequest,
 } from '#codec'
-import { allowedDestinationPredicate, byPrecedence, matchIntentions } from '#mesh'
+import { allowedDestinationPredicate, compareIntentionPrecedence, matchIntentions } from '#mesh'
 import type { ReadTx } from '#state'
-import { canReadInstance, requireServiceRead, visibleInstances } from '../acl-filters.ts'
-import { entrySource } from '../config/entry-source.ts'
+import { canReadInstance, filterInstancesByAcl, requireServiceRead } from '../acl-filters.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
-import { readOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
-import { canReadGatewayLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
+import { defineReadOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
+import { canReadGatewayLink, linkedGatewayInstances, listGatewayLinks } from './gateway-links.ts'
 
 function requireGatewayName(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide gateway name' })
 }
 
 /** Lists the services linked to an ingress or terminating gateway. */
-export const gatewayServices = readOperation({
+export const gatewayServices = defineReadOperation({
   name: 'Catalog.GatewayServices',
   args: ServiceSpecificRequest,
   reply: IndexedGatewayServices,
   scope: 'datacenter',
   check: requireGatewayName,
   authorize: requireServiceRead,
-  query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: gatewayLinks(tx, ServiceName) }),
+  query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: listGatewayLinks(tx, ServiceName) }),
   filter(reply, permissions) {
-    const { items: Services, filtered } = filterVisible(reply.Services, (link) => canReadGatewayLink(permissions, link))
+    const { items: Services, filtered } = filterVisibleItems(reply.Services, (link) =>
+      canReadGatewayLink(permissions, link),
+    )
     return { reply: { ...reply, Services }, filtered }
   },
 })
 
 /** Lists the instances of the services linked to an ingress or terminating gateway. */
-export const gatewayServiceDump = readOperation({
+export const gatewayServiceDump = defineReadOperation({
   name: 'Internal.GatewayServiceDump',
   args: ServiceSpecificRequest,
   reply: IndexedServiceDump,
@@ -52,7 +54,7 @@ export const gatewayServiceDump = readOperation({
   check: requireGatewayName,
   authorize: requireServiceRead,
   query(tx, { ServiceName }) {
-    const Dump = gatewayLinks(tx, ServiceName).flatMap((link) =>
+    const Dump = listGatewayLinks(tx, ServiceName).flatMap((link) =>
       tx.instances(link.Service.Name).map((instance) => ServiceInfo.of({ ...instance, GatewayService: link })),
     )
     return IndexedServiceDump.of({ Dump: Dump.length === 0 ? null : Dump })
@@ -60,13 +62,13 @@ export const gatewayServiceDump = readOperation({
   filter(reply, permissions) {
     const sees = ({ Node, Service }: ServiceInfo) =>
       canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
-    const { items: Dump, filtered } = filterVisible(reply.Dump, sees)
+    const { items: Dump, filtered } = filterVisibleItems(reply.Dump, sees)
     return { reply: { ...reply, Dump }, filtered }
   },
 })
 
 /** Lists the intentions for the services linked to a terminating gateway. */
-export const gatewayIntentions = readOperation({
+export const gatewayIntentions = defineReadOperation({
   name: 'Internal.GatewayIntentions',
   args: IntentionQueryRequest,
   reply: IndexedIntentions,
@@ -81,23 +83,23 @@ export const gatewayIntentions = readOperation({
       permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name)
   },
   query(tx, { Match }) {
-    const behind = terminatedServiceNames(gatewayLinks(tx, Match?.Entries?.[0]?.Name ?? ''))
-    const found = behind.flatMap((name) => matchIntentions(entrySource(tx), { by: 'destination', name }))
+    const behind = terminatedServiceNames(listGatewayLinks(tx, Match?.Entries?.[0]?.Name ?? ''))
+    const found = behind.flatMap((name) => matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name }))
     // A wildcard intention matches every service but is listed only once.
     const keyOf = ({ SourcePeer, SourceName, SourceDatacenter, DestinationName }: Intention) =>
       [SourcePeer, SourceName, SourceDatacenter, DestinationName].join('\0')
     const pairs = new Map(found.map((one) => [keyOf(one), one]))
-    return IndexedIntentions.of({ Intentions: [...pairs.values()].sort(byPrecedence) })
+    return IndexedIntentions.of({ Intentions: [...pairs.values()].sort(compareIntentionPrecedence) })
   },
   filter(reply, { allows }) {
     const reads = (intention: Intention | null) => allows.intentionRead(intention?.DestinationName ?? '')
-    const { items: Intentions, filtered } = filterVisible(reply.Intentions, reads)
+    const { items: Intentions, filtered } = filterVisibleItems(reply.Intentions, reads)
     return { reply: { ...reply, Intentions }, filtered }
   },
 })
 
 /** Lists the terminating gateways that are linked to a service. */
-export const serviceGateways = readOperation({
+export const serviceGateways = defineReadOperation({
   name: 'Internal.ServiceGateways',
   args: ServiceSpecificRequest,
   reply: IndexedCheckServiceNodes,
@@ -108,18 +110,18 @@ export const serviceGateways = readOperation({
   authorize: requireServiceRead,
   query: (tx, { ServiceName }) =>
     IndexedCheckServiceNodes.of({ Nodes: linkedGatewayInstances(tx, 'terminating-gateway', ServiceName) }),
-  filter: visibleInstances,
+  filter: filterInstancesByAcl,
 })
 
 /** Lists the external destinations behind terminating gateways that intentions allow a service to call. */
-export const intentionUpstreamsDestination = readOperation({
+export const intentionUpstreamsDestination = defineReadOperation({
   name: 'Internal.IntentionUpstreamsDestination',
   args: ServiceSpecificRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = allowedDestinationPredicate(entrySource(tx), {
+    const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), {
       source,
       datacenter,
       defaultAllow,
@@ -129,7 +131,7 @@ export const intentionUpstreamsDestination = readOperation({
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },
   filter(reply, { allows }) {
-    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisibleItems(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
@@ -143,6 +145,6 @@ function terminatedServiceNames(links: readonly GatewayService[]): readonly stri
 }
 
 function destinations(tx: ReadTx): readonly string[] {
-  const links = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => gatewayLinks(tx, Name))
+  const links = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => listGatewayLinks(tx, Name))
   return terminatedServiceNames(links.filter(({ ServiceKind }) => ServiceKind === 'destination')).toSorted()
 }

@@ -15,21 +15,21 @@ import {
   aclReadCoverageForCatalog,
   aclReadCoverageForNode,
   aclReadCoverageForService,
-  visibleChecks,
-  visibleInstances,
+  filterChecksByAcl,
+  filterInstancesByAcl,
 } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
-import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
-import { readOperation, type SelectContext } from '../operation.ts'
-import { applyFilterExpression, createTagMatcher, hasMetadata, nearestFirst } from '../selection.ts'
-import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
+import { checkServiceNodeFilterFields, healthCheckFilterFields } from '../filter-fields.ts'
+import { defineReadOperation, type FilterAndSortContext } from '../operation.ts'
+import { applyFilterExpression, createTagMatcher, matchesMetadataFilter, sortByNetworkDistance } from '../selection.ts'
+import { linkedGatewayInstances, listMeshCapableInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */
 const EXCLUDE_CRITICAL = 1
 const ONLY_PASSING = 2
 
-export const serviceNodes = readOperation({
+export const serviceNodes = defineReadOperation({
   name: 'Health.ServiceNodes',
   args: ServiceSpecificRequest,
   reply: IndexedCheckServiceNodes,
@@ -39,7 +39,7 @@ export const serviceNodes = readOperation({
   filter(reply, permissions, args) {
     // A sidecar or gateway reveals the service behind it, so the token must be able to read that service.
     if (!(args.Connect || args.Ingress) || permissions.allows.serviceRead(args.ServiceName))
-      return visibleInstances(reply, permissions)
+      return filterInstancesByAcl(reply, permissions)
     return { reply: { ...reply, Nodes: [] }, filtered: true }
   },
   reach: aclReadCoverageForService,
@@ -48,10 +48,12 @@ export const serviceNodes = readOperation({
     const isHealthy = healthTest(args.HealthFilterType)
     const wanted = (reply.Nodes ?? []).filter(
       ({ Node, Service, Checks }) =>
-        hasMetadata(args.NodeMetaFilters, Node?.Meta ?? null) && hasTags(Service?.Tags ?? null) && isHealthy(Checks),
+        matchesMetadataFilter(args.NodeMetaFilters, Node?.Meta ?? null) &&
+        hasTags(Service?.Tags ?? null) &&
+        isHealthy(Checks),
     )
-    const kept = applyFilterExpression(wanted, args.Filter, checkServiceNodeFields)
-    return { ...reply, Nodes: nearestFirst(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
+    const kept = applyFilterExpression(wanted, args.Filter, checkServiceNodeFilterFields)
+    return { ...reply, Nodes: sortByNetworkDistance(kept, args.Source, context, (each) => each.Node?.Node ?? '') }
   },
 })
 
@@ -64,7 +66,7 @@ function instancesFor(tx: ReadTx, args: InstanceQuery): readonly CheckServiceNod
   // Cluster peering is not supported.
   if (args.PeerName !== '') return []
   if (args.Ingress) return linkedGatewayInstances(tx, 'ingress-gateway', args.ServiceName)
-  const instances = args.Connect ? instancesInMesh(tx, args.ServiceName) : tx.instances(args.ServiceName)
+  const instances = args.Connect ? listMeshCapableInstances(tx, args.ServiceName) : tx.instances(args.ServiceName)
   if (!args.MergeCentralConfig) return instances
   return instances.map((instance) =>
     instance.Service === null ? instance : { ...instance, Service: withCentralConfig(tx, instance.Service) },
@@ -78,20 +80,20 @@ function healthTest(type: number): (checks: readonly HealthCheck[] | null) => bo
 }
 
 /** Lists the checks of a service's instances, excluding node checks. */
-export const serviceChecks = readOperation({
+export const serviceChecks = defineReadOperation({
   name: 'Health.ServiceChecks',
   args: ServiceSpecificRequest,
   reply: IndexedHealthChecks,
   scope: 'datacenter',
   check: requireService,
   query: (tx, { ServiceName }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofService(ServiceName) }),
-  filter: visibleChecks,
+  filter: filterChecksByAcl,
   reach: aclReadCoverageForService,
   select: selectChecks,
 })
 
 /** Lists all checks of a node and its services. */
-export const nodeChecks = readOperation({
+export const nodeChecks = defineReadOperation({
   name: 'Health.NodeChecks',
   args: NodeSpecificRequest,
   reply: IndexedHealthChecks,
@@ -100,22 +102,22 @@ export const nodeChecks = readOperation({
     if (args.Node === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide node' })
   },
   query: (tx, { Node }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofNode(Node) }),
-  filter: visibleChecks,
+  filter: filterChecksByAcl,
   reach: aclReadCoverageForNode,
   select: (reply, { Filter }) => ({
     ...reply,
-    HealthChecks: applyFilterExpression(reply.HealthChecks ?? [], Filter, healthCheckFields),
+    HealthChecks: applyFilterExpression(reply.HealthChecks ?? [], Filter, healthCheckFilterFields),
   }),
 })
 
 /** Lists the checks in a given state. "any" matches all checks, and an unknown state matches none. */
-export const checksInState = readOperation({
+export const checksInState = defineReadOperation({
   name: 'Health.ChecksInState',
   args: ChecksInStateRequest,
   reply: IndexedHealthChecks,
   scope: 'datacenter',
   query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
-  filter: visibleChecks,
+  filter: filterChecksByAcl,
   // Do not reveal whether checks hidden by ACLs are in this state.
   reach: (_, permissions) => aclReadCoverageForCatalog(permissions),
   among: (tx) => void tx.checks.inState('any'),
@@ -125,11 +127,11 @@ export const checksInState = readOperation({
 function selectChecks(
   reply: IndexedHealthChecks,
   args: Pick<ServiceSpecificRequest, 'NodeMetaFilters' | 'Filter' | 'Source'>,
-  context: SelectContext,
+  context: FilterAndSortContext,
 ): IndexedHealthChecks {
   const checks = onNodesWith(context.tx, reply.HealthChecks ?? [], args.NodeMetaFilters)
-  const kept = applyFilterExpression(checks, args.Filter, healthCheckFields)
-  return { ...reply, HealthChecks: nearestFirst(kept, args.Source, context, ({ Node }) => Node) }
+  const kept = applyFilterExpression(checks, args.Filter, healthCheckFilterFields)
+  return { ...reply, HealthChecks: sortByNetworkDistance(kept, args.Source, context, ({ Node }) => Node) }
 }
 
 function requireService(args: ServiceSpecificRequest): void {
@@ -142,5 +144,5 @@ function onNodesWith(
   wanted: Readonly<Record<string, string>> | null,
 ): readonly HealthCheck[] {
   if (wanted === null || Object.keys(wanted).length === 0) return checks
-  return checks.filter(({ Node }) => hasMetadata(wanted, tx.nodes.get(Node)?.Meta ?? null))
+  return checks.filter(({ Node }) => matchesMetadataFilter(wanted, tx.nodes.get(Node)?.Meta ?? null))
 }

@@ -18,7 +18,7 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
-import { catalog, reconcileVirtualIps } from '../index.ts'
+import { catalog, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 import {
   MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
@@ -41,7 +41,7 @@ async function datacenter(context: TestContext) {
   const { state, endpoints } = all.of('dc1')
   const clock = new ManualClock()
   const metrics = new Metrics()
-  const stop = reconcileVirtualIps(state, { clock, log: silentLogger, metrics })
+  const stop = startVirtualIpReconciler(state, { clock, log: silentLogger, metrics })
   context.after(() => {
     stop()
     return all.close()
@@ -56,7 +56,7 @@ async function datacenter(context: TestContext) {
     apply: (request: Partial<KubernetesServicesRequest>) =>
       endpoints.call(catalog.applyKubernetesServices, KubernetesServicesRequest.of(request)),
     list: async () => (await endpoints.call(catalog.listKubernetesServices, DCSpecificRequest.of())).Services,
-    upstreams: () => endpoints.call(catalog.virtualUpstreams, ServiceSpecificRequest.of({ ServiceName: 'web' })),
+    upstreams: () => endpoints.call(catalog.listImplicitUpstreams, ServiceSpecificRequest.of({ ServiceName: 'web' })),
     addPod: (ID: string, DestinationServiceName = 'prod_redis') => {
       const sidecar = {
         Kind: 'connect-proxy',

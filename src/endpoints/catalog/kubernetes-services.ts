@@ -12,12 +12,12 @@ import {
   type KubernetesService,
   KubernetesServicesRequest,
 } from '#codec'
-import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceIdProblem, kubernetesServiceProblem } from '#mesh'
+import { findKubernetesServiceIdProblem, findKubernetesServiceProblem, KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import { endpointError } from '../errors.ts'
-import { readOperation, writeOperation } from '../operation.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
 
 /** Lists the KubernetesService records of a datacenter, sorted by ID. */
-export const listKubernetesServices = readOperation({
+export const listKubernetesServices = defineReadOperation({
   name: 'Hanse.KubernetesServiceList',
   args: DCSpecificRequest,
   reply: IndexedKubernetesServices,
@@ -31,7 +31,7 @@ export const listKubernetesServices = readOperation({
  * between records without a gap.
  * @returns true
  */
-export const applyKubernetesServices = writeOperation({
+export const applyKubernetesServices = defineWriteOperation({
   name: 'Hanse.KubernetesServiceApply',
   args: KubernetesServicesRequest,
   reply: bool,
@@ -78,12 +78,12 @@ function validate(puts: readonly KubernetesService[], deletes: readonly string[]
   const count = puts.length + deletes.length
   if (count > limit) throw invalid(`the request has ${count} operations; the limit is ${limit}`)
   for (const [at, id] of deletes.entries()) {
-    const problem = kubernetesServiceIdProblem(id)
+    const problem = findKubernetesServiceIdProblem(id)
     if (problem !== undefined) throw invalid(`Delete[${at}]: ${problem}`)
   }
   const seen = new Set<string>()
   for (const [at, record] of puts.entries()) {
-    const problem = seen.has(record.ID) ? 'the ID is listed twice' : kubernetesServiceProblem(record)
+    const problem = seen.has(record.ID) ? 'the ID is listed twice' : findKubernetesServiceProblem(record)
     if (problem !== undefined)
       throw invalid(`Put[${at}] (${JSON.stringify(record.ID.slice(0, nameLength))}): ${problem}`)
     seen.add(record.ID)

@@ -6,10 +6,10 @@ import { foldCase } from '#base'
 import { type FederationState, KubernetesService } from '#codec'
 import {
   CLUSTER_SET_DOMAIN,
-  kubernetesServiceProblem,
+  findKubernetesServiceProblem,
+  joinServiceAndPodHostName,
+  joinServiceAndPortName,
   parseUpstreamId,
-  serviceHostName,
-  servicePortName,
   splitQualifiedName,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -47,7 +47,7 @@ export const isServiceImportVirtualIpName = (name: string): boolean =>
 
 /** Returns the upstream IDs of a record's named ports. */
 export const namedPortUpstreamIds = ({ Service, Ports }: KubernetesService): readonly string[] =>
-  (Ports ?? []).flatMap(({ Name }) => (Name === '' ? [] : [servicePortName(Service, Name)]))
+  (Ports ?? []).flatMap(({ Name }) => (Name === '' ? [] : [joinServiceAndPortName(Service, Name)]))
 
 /** The upstream IDs of the pods that get a virtual IP, and the namespaces whose pods exceed a limit. */
 export interface PodVirtualIpSelection {
@@ -64,7 +64,7 @@ export function selectPodsForVirtualIps(
   hasAddress: (name: string) => boolean,
 ): PodVirtualIpSelection {
   const pods = records.flatMap(({ Namespace, Service, Hosts }) =>
-    (Hosts ?? []).map((host) => ({ Namespace, name: serviceHostName(Service, host) })),
+    (Hosts ?? []).map((host) => ({ Namespace, name: joinServiceAndPodHostName(Service, host) })),
   )
   const { held = [], fresh = [] } = Object.groupBy(pods, ({ name }) => (hasAddress(name) ? 'held' : 'fresh'))
   const counts = new Map<string, number>()
@@ -95,7 +95,7 @@ export function remoteKubernetesServices(state: FederationState): ReadonlyMap<st
     const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
     // Validate with a stand-in for Name, because validation requires a DNS label and a mesh service name may not be
     // one.
-    const isValid = kubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
+    const isValid = findKubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
     if (isValid) records.set(foldCase(Service), record)
   }
   remoteRecords.set(state, records)

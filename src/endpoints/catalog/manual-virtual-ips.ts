@@ -6,13 +6,13 @@ import { foldCase } from '#base'
 import { AssignServiceManualVIPsRequest, AssignServiceManualVIPsResponse } from '#codec'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { writeOperation } from '../operation.ts'
+import { defineWriteOperation } from '../operation.ts'
 
 /** Maximum manual virtual IPs per service. A service has one for each network that it is called from. */
 const MAX_ADDRESSES = 64
 
 /** Assigns virtual IPs to a service, removing them from any service that had them before. */
-export const assignManualServiceVips = writeOperation({
+export const assignManualServiceVips = defineWriteOperation({
   name: 'Internal.AssignManualServiceVIPs',
   args: AssignServiceManualVIPsRequest,
   reply: AssignServiceManualVIPsResponse,

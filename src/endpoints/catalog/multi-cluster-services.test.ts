@@ -14,16 +14,16 @@ import {
   ServiceExport,
   ServiceExportsRequest,
 } from '#codec'
-import { exportIdOf } from '#mesh'
+import { serviceExportId } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { catalog, reconcileVirtualIps } from '../index.ts'
+import { catalog, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 import { VIRTUAL_IP_RETENTION_MS } from './kubernetes-virtual-ips.ts'
 import {
-  clusterSetService,
   deleteFederationStateRetainingExports,
-  indexValidExports,
-  serviceImport,
+  findClusterSetService,
+  findServiceImport,
+  indexValidServiceExports,
 } from './service-imports.ts'
 
 const port = (Name: string, Port: number) => ExportedPort.of({ Name, Port, Protocol: 'TCP' })
@@ -42,7 +42,7 @@ async function datacenter(t: TestContext) {
   const all = await federation(['dc1'])
   const { state, endpoints } = all.of('dc1')
   const clock = new ManualClock()
-  const stop = reconcileVirtualIps(state, { clock, log: silentLogger, metrics: new Metrics() })
+  const stop = startVirtualIpReconciler(state, { clock, log: silentLogger, metrics: new Metrics() })
   t.after(() => {
     stop()
     return all.close()
@@ -60,12 +60,12 @@ async function datacenter(t: TestContext) {
     /** The exporters of each import. DNS and routes read single imports, which must agree with the list. */
     sources: async () => {
       const imports = (await list()).Imports ?? []
-      const single = state.read((tx) => serviceImport(tx, 'dc1', 'shop_api')).value
+      const single = state.read((tx) => findServiceImport(tx, 'dc1', 'shop_api')).value
       assert.deepEqual(
         single,
-        imports.find((each) => exportIdOf(each) === 'shop/api'),
+        imports.find((each) => serviceExportId(each) === 'shop/api'),
       )
-      return imports.map((each) => `${exportIdOf(each)} ${each.Sources?.map(({ Datacenter }) => Datacenter)}`)
+      return imports.map((each) => `${serviceExportId(each)} ${each.Sources?.map(({ Datacenter }) => Datacenter)}`)
     },
     /** Lets the leader's debounce expire until exactly these virtual IPs exist. */
     allocated: (...expected: string[]) =>
@@ -115,9 +115,9 @@ test('beyond the total size, exports can only shrink', async (t) => {
 })
 
 test("another datacenter's invalid and excess exports are skipped", () => {
-  assert.deepEqual([...indexValidExports([exported('a/B'), exported('a/b')]).keys()], ['a/b'])
-  assert.equal(indexValidExports(many('a', 2_001)).size, 2_000)
-  assert.equal(indexValidExports(many('a', 120, { Annotations: { a: 'x'.repeat(8_000) } })).size, 48)
+  assert.deepEqual([...indexValidServiceExports([exported('a/B'), exported('a/b')]).keys()], ['a/b'])
+  assert.equal(indexValidServiceExports(many('a', 2_001)).size, 2_000)
+  assert.equal(indexValidServiceExports(many('a', 120, { Annotations: { a: 'x'.repeat(8_000) } })).size, 48)
 })
 
 test('an import keeps its virtual IP while exporters change, and for a while after the last has gone', async (t) => {
@@ -149,7 +149,7 @@ test('proxies get each port only from the exporters that have it in their mesh',
   await publish('dc2', [exported('shop/api')], inMesh)
   await publish('dc3', [exported('shop/api', { Ports: [port('b', 81)] })], inMesh)
   await publish('dc4', [exported('shop/api')])
-  assert.deepEqual(state.read((tx) => clusterSetService(tx, 'dc1', 'shop_api')).value?.Exporters, [
+  assert.deepEqual(state.read((tx) => findClusterSetService(tx, 'dc1', 'shop_api')).value?.Exporters, [
     { Datacenter: 'dc2', Ports: Ports.slice(0, 1) },
     { Datacenter: 'dc3', Ports: Ports.slice(1) },
   ])

@@ -4,8 +4,8 @@
  *
  * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
  */
-import { IdentityMemo } from '#base'
-import { activeMember } from '#ca'
+import { ObjectIdentityMemo } from '#base'
+import { findActiveFederationMember } from '#ca'
 import {
   bool,
   DCSpecificRequest,
@@ -16,16 +16,27 @@ import {
   ServiceExportsRequest,
   ServiceSpecificRequest,
 } from '#codec'
-import { exportIdOf, isExportId, qualifiedName, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
+import {
+  findServiceExportProblem,
+  isServiceExportId,
+  qualifiedName,
+  SERVICE_EXPORT_LIMITS,
+  serviceExportId,
+} from '#mesh'
 import { endpointError } from '../errors.ts'
-import { readOperation, writeOperation } from '../operation.ts'
-import { createExportPermissionCheck, indexValidExports, serviceImport, serviceImports } from './service-imports.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
+import {
+  createExportPermissionCheck,
+  findServiceImport,
+  indexValidServiceExports,
+  listServiceImports,
+} from './service-imports.ts'
 
 /**
  * Lists a datacenter's ServiceExports and ServiceImports. Requires `service:read` on all services, because
  * ServiceImports contain pod addresses.
  */
-export const listMultiClusterServices = readOperation({
+export const listMultiClusterServices = defineReadOperation({
   name: 'Hanse.MultiClusterServiceList',
   args: DCSpecificRequest,
   reply: IndexedMultiClusterServices,
@@ -39,23 +50,25 @@ export const listMultiClusterServices = readOperation({
   query(tx, _, { datacenter, isFederated }) {
     const trust = tx.federationTrust()
     const isAccepted = createExportPermissionCheck(trust, datacenter)
-    const stored = indexValidExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
+    const stored = indexValidServiceExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
     const Exports = tx.serviceExports.all()
     // Without federation, this datacenter is the whole cluster set.
     const shared = isFederated ? [...stored.values()].filter(isAccepted) : Exports
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
       Exports,
-      NotGranted: activeMember(trust, datacenter) ? Exports.filter((each) => !isAccepted(each)).map(exportIdOf) : [],
-      Shared: shared.map(exportIdOf),
-      SharedWithoutEndpoints: shared.filter(({ EndpointsOmitted }) => EndpointsOmitted).map(exportIdOf),
-      Imports: serviceImports(tx, datacenter),
+      NotGranted: findActiveFederationMember(trust, datacenter)
+        ? Exports.filter((each) => !isAccepted(each)).map(serviceExportId)
+        : [],
+      Shared: shared.map(serviceExportId),
+      SharedWithoutEndpoints: shared.filter(({ EndpointsOmitted }) => EndpointsOmitted).map(serviceExportId),
+      Imports: listServiceImports(tx, datacenter),
     })
   },
 })
 
 /** Reads the ServiceImport of a mesh service. `Import` is null if the token lacks `service:read` on the service. */
-export const getServiceImport = readOperation({
+export const getServiceImport = defineReadOperation({
   name: 'Hanse.ServiceImport',
   args: ServiceSpecificRequest,
   reply: IndexedServiceImport,
@@ -63,7 +76,7 @@ export const getServiceImport = readOperation({
   query: (tx, { ServiceName }, { datacenter }) =>
     IndexedServiceImport.of({
       Enabled: tx.isMultiClusterEnabled(),
-      Import: serviceImport(tx, datacenter, ServiceName) ?? null,
+      Import: findServiceImport(tx, datacenter, ServiceName) ?? null,
     }),
   filter(reply, { allows }) {
     const filtered =
@@ -76,7 +89,7 @@ export const getServiceImport = readOperation({
  * Updates the multi-cluster settings and the ServiceExports in one transaction. Deletions are applied before writes.
  * @returns true
  */
-export const applyServiceExports = writeOperation({
+export const applyServiceExports = defineWriteOperation({
   name: 'Hanse.ServiceExportApply',
   args: ServiceExportsRequest,
   reply: bool,
@@ -101,7 +114,7 @@ export const applyServiceExports = writeOperation({
 
 const invalid = (problem: string) => endpointError('SERVICE_EXPORT_INVALID', { problem })
 
-const sizes = new IdentityMemo<number>()
+const sizes = new ObjectIdentityMemo<number>()
 
 const bytesOf = (records: readonly ServiceExport[]): number =>
   records.reduce((sum, record) => sum + sizes.get([record], () => encode(ServiceExport, record).length), 0)
@@ -127,12 +140,12 @@ function validate(puts: readonly ServiceExport[], deletes: readonly string[]): v
   const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
   const count = puts.length + deletes.length
   if (count > operations) throw invalid(`the request has ${count} operations; the limit is ${operations}`)
-  const wrong = deletes.findIndex((id) => !isExportId(id))
+  const wrong = deletes.findIndex((id) => !isServiceExportId(id))
   if (wrong >= 0) throw invalid(`Delete[${wrong}] is not the namespace/name of a Service`)
   for (const [at, record] of puts.entries()) {
-    const problem = serviceExportProblem(record)
+    const problem = findServiceExportProblem(record)
     if (problem !== undefined)
-      throw invalid(`Put[${at}] (${JSON.stringify(exportIdOf(record).slice(0, 127))}): ${problem}`)
+      throw invalid(`Put[${at}] (${JSON.stringify(serviceExportId(record).slice(0, 127))}): ${problem}`)
   }
   const bytes = bytesOf(puts)
   if (bytes > requestBytes) throw invalid(`the exports have ${bytes} bytes; the limit is ${requestBytes}`)

@@ -5,13 +5,13 @@
  * A proxy can be connected to any server, so the request fans out to all servers. The reply lists the servers that did
  * not respond.
  */
-import { foldCase, messageOf } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type UnresponsiveServer } from '#codec'
 import type { ReadTx } from '#state'
 import { canReadInstance } from '../acl-filters.ts'
-import { type CallContext, callOperation } from '../operation.ts'
+import { type CallContext, defineCallOperation } from '../operation.ts'
+import type { ConnectedProxy, DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
 import { logicalServiceName } from './service-topology.ts'
 
 /**
@@ -25,7 +25,7 @@ function requireService({ Service }: ProxiesRequest, permissions: AclPermissions
 }
 
 /** Lists the proxies connected to this server. */
-export const listLocalProxies = callOperation({
+export const listLocalProxies = defineCallOperation({
   name: 'Hanse.OwnProxies',
   args: ProxiesRequest,
   reply: ProxiesReply,
@@ -36,7 +36,7 @@ export const listLocalProxies = callOperation({
 })
 
 /** Lists the proxies connected to any server in the datacenter. */
-export const listDatacenterProxies = callOperation({
+export const listDatacenterProxies = defineCallOperation({
   name: 'Hanse.Proxies',
   args: ProxiesRequest,
   reply: ProxiesReply,
@@ -69,7 +69,7 @@ interface ServerProxies {
 
 /** Fetches another server's proxies, or returns the reason for the failure. */
 async function fetchServerProxies(
-  servers: ServersPort,
+  servers: ServerCluster,
   server: DatacenterServer,
   args: ProxiesRequest,
 ): Promise<ServerProxies | UnresponsiveServer> {
@@ -79,7 +79,7 @@ async function fetchServerProxies(
     const reply = await servers.call(server, listLocalProxies.name, encode(ProxiesRequest, args))
     return { Node, proxies: decode(ProxiesReply, reply).Proxies ?? [] }
   } catch (error) {
-    return { Node, Reason: messageOf(error) }
+    return { Node, Reason: errorMessageOf(error) }
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import {
   ACLPolicy,
   ACLToken,
@@ -155,7 +155,7 @@ async function byRegister(request: RegisterRequest, Token: string): Promise<stri
   return all
     .of('dc1')
     .endpoints.call(register, { ...request, Token })
-    .then(() => '', messageOf)
+    .then(() => '', errorMessageOf)
 }
 
 async function byTransaction(request: RegisterRequest, Token: string): Promise<string> {

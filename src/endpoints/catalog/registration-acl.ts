@@ -9,32 +9,32 @@
  * - A registration that grants permissions to a Kubernetes pod also requires `node:write`.
  * - A record that replaces another also requires write permission on the replaced record.
  */
-import { manageAll } from '#acl'
+import { allowAllAuthorizer } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
 import type { ReadTx } from '#state'
-import { grantsPodPermissions, hasPodBindings } from '../acl/pod-permissions.ts'
+import { grantsPodPermissions, usesPodBoundTokens } from '../acl/pod-permissions.ts'
 import type { AclPermissions } from '../permissions.ts'
 
 /** The default service name of mesh gateways. */
 const GATEWAY_SERVICE = 'mesh-gateway'
 /** ID of the check that reports whether a node's agent is alive. */
-export const SERF_HEALTH = 'serfHealth'
+export const SERF_HEALTH_CHECK_ID = 'serfHealth'
 /** IDs of the checks that are always node checks, even if their registration names a service. */
-const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
+const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH_CHECK_ID, '_node_maintenance'])
 
 type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'> &
   Partial<Pick<NodeService, 'Meta'>>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
 /** The node or service whose status and check output an alias check mirrors. */
-export interface AliasTarget {
+export interface AliasCheckTarget {
   readonly node: string
   /** The service name, or "" for the node itself. */
   readonly service: string
 }
 
 /** The existing records on a node, which a new registration could replace. */
-export interface NodeRecords {
+export interface ExistingNodeRecords {
   /** The node name, in the letter case in which the catalog stores it. */
   readonly node: string
   services(id: string): readonly ServiceRecord[]
@@ -44,20 +44,20 @@ export interface NodeRecords {
 }
 
 /** The services and checks to register on a node, with their IDs filled in. */
-export interface Registration {
+export interface RegistrationToAuthorize {
   readonly services: readonly ServiceRecord[]
-  readonly checks: readonly (CheckRecord & { readonly follows?: AliasTarget | undefined })[]
-  readonly held: NodeRecords
+  readonly checks: readonly (CheckRecord & { readonly follows?: AliasCheckTarget | undefined })[]
+  readonly held: ExistingNodeRecords
 }
 
 /** Returns a node's existing records in the catalog. */
-export function catalogRecordsOf(tx: ReadTx, node: string): NodeRecords {
+export function readExistingNodeRecords(tx: ReadTx, node: string): ExistingNodeRecords {
   const known = <T>(record: T | undefined): readonly T[] => (record === undefined ? [] : [record])
   return {
     node: tx.nodes.get(node)?.Node ?? node,
     services: (id) => known(tx.services.get(node, id)),
     checks: (id) => known(tx.checks.get(node, id)),
-    hasPodBindings: () => hasPodBindings(tx),
+    hasPodBindings: () => usesPodBoundTokens(tx),
   }
 }
 
@@ -75,12 +75,12 @@ export function requireNodeWrite(permissions: AclPermissions, name: string): voi
 }
 
 /** Requires permission to register all of these services and checks. @throws HanseError PERMISSION_DENIED */
-export function authorizeRegistration(permissions: AclPermissions, registration: Registration): void {
+export function authorizeRegistration(permissions: AclPermissions, registration: RegistrationToAuthorize): void {
   authorizeServices(permissions, registration)
   authorizeChecks(permissions, registration)
 }
 
-function authorizeServices(permissions: AclPermissions, { services, held: existing }: Registration): void {
+function authorizeServices(permissions: AclPermissions, { services, held: existing }: RegistrationToAuthorize): void {
   for (const service of services) {
     requireServiceWrite(permissions, service.Service)
     if (service.Proxy.DestinationServiceName !== '')
@@ -99,12 +99,15 @@ function authorizeServices(permissions: AclPermissions, { services, held: existi
  * Requires read permission on an alias check's target, because the alias exposes the target's status to anyone who can
  * read the alias.
  */
-function authorizeAlias(permissions: AclPermissions, { node, service }: AliasTarget): void {
+function authorizeAlias(permissions: AclPermissions, { node, service }: AliasCheckTarget): void {
   if (service === '') permissions.need(permissions.allows.nodeRead(node), 'node:read', node)
   else permissions.need(permissions.allows.serviceRead(service), 'service:read', service)
 }
 
-function authorizeChecks(permissions: AclPermissions, { services, checks, held: existing }: Registration): void {
+function authorizeChecks(
+  permissions: AclPermissions,
+  { services, checks, held: existing }: RegistrationToAuthorize,
+): void {
   const ownerOf = (check: CheckRecord): string => {
     if (check.ServiceID === '' || NODE_CHECK_IDS.has(check.CheckID)) return ''
     const service = services.find(({ ID }) => ID === check.ServiceID) ?? existing.services(check.ServiceID)[0]
@@ -126,13 +129,13 @@ function authorizeChecks(permissions: AclPermissions, { services, checks, held: 
  * @throws HanseError PERMISSION_DENIED
  */
 export function authorizeCatalogRegistration(permissions: AclPermissions, args: RegisterRequest, tx: ReadTx): void {
-  if (permissions.allows === manageAll) return
+  if (permissions.allows === allowAllAuthorizer) return
   const services = args.Service === null ? [] : [{ ...args.Service, ID: args.Service.ID || args.Service.Service }]
   const checks = (args.Checks ?? []).concat(args.Check ?? [])
   const registration = {
     services,
     checks: checks.map((check) => ({ ...check, CheckID: check.CheckID || check.Name })),
-    held: catalogRecordsOf(tx, args.Node),
+    held: readExistingNodeRecords(tx, args.Node),
   }
   authorizeServices(permissions, registration)
   const known = tx.nodes.get(args.Node)

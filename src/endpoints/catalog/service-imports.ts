@@ -4,7 +4,7 @@
  * Multi-Cluster Services is disabled in this datacenter.
  */
 import { foldCase } from '#base'
-import { activeMember, isFormerMember } from '#ca'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import {
   AbsentDatacenterExports,
   type ClusterSetExporter,
@@ -18,12 +18,12 @@ import {
 import {
   clusterSetVirtualIpKey,
   type ExportWithDatacenter,
-  exportIdOf,
-  isExportId,
-  mergeExports,
+  findServiceExportProblem,
+  isServiceExportId,
+  mergeExportsIntoServiceImport,
   qualifiedName,
   SERVICE_EXPORT_LIMITS,
-  serviceExportProblem,
+  serviceExportId,
   splitQualifiedName,
 } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
@@ -41,16 +41,16 @@ const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
  * Indexes another datacenter's ServiceExports by ID. That datacenter is not trusted, so records that are invalid or
  * exceed the limits are skipped.
  */
-export function indexValidExports(published: readonly ServiceExport[] | null): ExportsById {
+export function indexValidServiceExports(published: readonly ServiceExport[] | null): ExportsById {
   if (published === null) return NONE
   const known = validated.get(published)
   if (known !== undefined) return known
   let bytes = 0
   const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => {
     bytes += encode(ServiceExport, each).length
-    return bytes <= SERVICE_EXPORT_LIMITS.sharedBytes && !serviceExportProblem(each)
+    return bytes <= SERVICE_EXPORT_LIMITS.sharedBytes && !findServiceExportProblem(each)
   })
-  const byId = new Map(valid.map((record) => [exportIdOf(record), record]))
+  const byId = new Map(valid.map((record) => [serviceExportId(record), record]))
   validated.set(published, byId)
   return byId
 }
@@ -68,7 +68,7 @@ export function createExportPermissionCheck(
   datacenter: string,
 ): (record: ServiceExport) => boolean {
   if (trust === undefined || trust.Primary === datacenter) return () => true
-  const member = activeMember(trust, datacenter)
+  const member = findActiveFederationMember(trust, datacenter)
   if (member?.JoinedBy !== 'invitation') return () => member !== undefined
   const prefixes = (member.ConfigWritePrefixes ?? []).map(foldCase)
   return (record) => prefixes.some((prefix) => serviceOf(record).startsWith(prefix))
@@ -79,7 +79,8 @@ export function createExportPermissionCheck(
  * federation state again or has been evicted.
  */
 export const areRetainedExportsObsolete = (tx: ReadTx, { Datacenter, MemberID }: AbsentDatacenterExports): boolean =>
-  tx.federationStates.get(Datacenter) !== undefined || activeMember(tx.federationTrust(), Datacenter)?.ID !== MemberID
+  tx.federationStates.get(Datacenter) !== undefined ||
+  findActiveFederationMember(tx.federationTrust(), Datacenter)?.ID !== MemberID
 
 /**
  * Deletes a datacenter's federation state, but retains its ServiceExports if it is still a federation member. Without
@@ -91,8 +92,11 @@ export const areRetainedExportsObsolete = (tx: ReadTx, { Datacenter, MemberID }:
 export function deleteFederationStateRetainingExports(tx: WriteTx, datacenter: string): boolean {
   const state = tx.federationStates.get(datacenter)
   if (state === undefined) return false
-  const member = activeMember(tx.federationTrust(), datacenter)
-  const Exports = Array.from(indexValidExports(state.ServiceExports).values(), (each) => ({ ...each, Slices: null }))
+  const member = findActiveFederationMember(tx.federationTrust(), datacenter)
+  const Exports = Array.from(indexValidServiceExports(state.ServiceExports).values(), (each) => ({
+    ...each,
+    Slices: null,
+  }))
   if (member === undefined || Exports.length === 0) tx.deleteAbsentExports(datacenter)
   else tx.putAbsentExports(AbsentDatacenterExports.of({ Datacenter: datacenter, MemberID: member.ID, Exports }))
   return tx.deleteFederationState(datacenter)
@@ -101,13 +105,13 @@ export function deleteFederationStateRetainingExports(tx: WriteTx, datacenter: s
 function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
   // If this datacenter has left the federation, ignore the replicated federation states, because they are no longer
   // updated.
-  if (isFormerMember(tx.federationTrust(), here)) return []
+  if (isFormerFederationMember(tx.federationTrust(), here)) return []
   const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
   const absent = tx
     .absentExports()
     .flatMap((each) => (areRetainedExportsObsolete(tx, each) ? [] : [[each.Datacenter, each.Exports] as const]))
   return [...present, ...absent].flatMap(([name, exports]) =>
-    name === here ? [] : [[name, indexValidExports(exports)]],
+    name === here ? [] : [[name, indexValidServiceExports(exports)]],
   )
 }
 
@@ -136,7 +140,7 @@ function allExports(tx: ReadTx, here: string): ExportGroups {
         .map((record) => ({ datacenter, record })),
     ),
   ]
-  const byId = [...Map.groupBy(all, ({ record }) => exportIdOf(record))]
+  const byId = [...Map.groupBy(all, ({ record }) => serviceExportId(record))]
   const groups = byId.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group)
   grouped.set(key, { inputs, groups })
   return groups
@@ -145,14 +149,14 @@ function allExports(tx: ReadTx, here: string): ExportGroups {
 const merges = new WeakMap<readonly ExportWithDatacenter[], ServiceImport | undefined>()
 
 function mergedOnce(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
-  if (!merges.has(exports)) merges.set(exports, mergeExports(exports))
+  if (!merges.has(exports)) merges.set(exports, mergeExportsIntoServiceImport(exports))
   return merges.get(exports)
 }
 
 function exportsOf(tx: ReadTx, here: string, service: string): readonly ExportWithDatacenter[] {
   const { namespace, name } = splitQualifiedName(foldCase(service))
-  const id = exportIdOf({ Namespace: namespace, Name: name })
-  if (!tx.isMultiClusterEnabled() || !isExportId(id)) return []
+  const id = serviceExportId({ Namespace: namespace, Name: name })
+  if (!tx.isMultiClusterEnabled() || !isServiceExportId(id)) return []
   const found = remoteExports(tx, here).map(([datacenter, byId]) => {
     const record = byId.get(id)
     const isAccepted = record !== undefined && createExportPermissionCheck(tx.federationTrust(), datacenter)(record)
@@ -170,11 +174,11 @@ function importOf(tx: ReadTx, exports: readonly ExportWithDatacenter[]): Service
 }
 
 /** Returns all imports of the datacenter `here`, sorted by namespace and name. */
-export const serviceImports = (tx: ReadTx, here: string): readonly ServiceImport[] =>
+export const listServiceImports = (tx: ReadTx, here: string): readonly ServiceImport[] =>
   allExports(tx, here).flatMap((exports) => importOf(tx, exports) ?? [])
 
 /** Returns the import of a mesh service, such as `shop_api`. */
-export const serviceImport = (tx: ReadTx, here: string, service: string): ServiceImport | undefined =>
+export const findServiceImport = (tx: ReadTx, here: string, service: string): ServiceImport | undefined =>
   importOf(tx, exportsOf(tx, here, service))
 
 /** Returns the names under which virtual IPs must be allocated, one for each ServiceImport that is not headless. */
@@ -239,7 +243,7 @@ function clusterSetServiceOf(
  * Returns the proxy routing data (virtual IP, ports, exporting datacenters) of each ServiceImport that passes
  * `isWanted`, including headless imports. `here` is the local datacenter.
  */
-export const clusterSetServices = (
+export const listClusterSetServices = (
   tx: ReadTx,
   here: string,
   isWanted: (service: string) => boolean = () => true,
@@ -252,5 +256,5 @@ export const clusterSetServices = (
  * Returns the proxy routing data of one mesh service's ServiceImport, or undefined if no datacenter exports the
  * service.
  */
-export const clusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>
+export const findClusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>
   clusterSetServiceOf(tx, here, exportsOf(tx, here, service))

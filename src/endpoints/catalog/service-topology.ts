@@ -17,10 +17,10 @@ import {
 import { allowedDestinationPredicate, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { aclReadCoverageForCatalog, canReadCheckServiceNode, requireServiceRead } from '../acl-filters.ts'
-import { entrySource } from '../config/entry-source.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
-import { type ReadContext, readOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
+import { defineReadOperation, type ReadContext } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
 
 /** Marks an upstream or downstream as derived from a sidecar registration. */
 const PROXY_REGISTRATION_SOURCE = 'proxy-registration'
@@ -40,7 +40,7 @@ function requireName(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide a service name' })
 }
 
-export const serviceTopology = readOperation({
+export const serviceTopology = defineReadOperation({
   name: 'Internal.ServiceTopology',
   args: ServiceSpecificRequest,
   reply: IndexedServiceTopology,
@@ -65,7 +65,7 @@ export const serviceTopology = readOperation({
         DownstreamDecisions: decisions(downstreams, (source) => ({ source, destination: name })),
         UpstreamSources: Object.fromEntries(upstreams.map((other) => [other, PROXY_REGISTRATION_SOURCE])),
         DownstreamSources: Object.fromEntries(downstreams.map((other) => [other, PROXY_REGISTRATION_SOURCE])),
-        MetricsProtocol: serviceProtocol(entrySource(tx), name),
+        MetricsProtocol: serviceProtocol(configEntrySourceForReads(tx), name),
         TransparentProxy: own.some(({ Proxy: { Mode } }) => Mode === 'transparent'),
       }),
     })
@@ -74,8 +74,8 @@ export const serviceTopology = readOperation({
     const found = reply.ServiceTopology
     if (found === null) return { reply, filtered: false }
     const sees = (instance: CheckServiceNode) => canReadCheckServiceNode(permissions, instance)
-    const upstreams = filterVisible(found.Upstreams, sees)
-    const downstreams = filterVisible(found.Downstreams, sees)
+    const upstreams = filterVisibleItems(found.Upstreams, sees)
+    const downstreams = filterVisibleItems(found.Downstreams, sees)
     const visible = <T>(byName: Readonly<Record<string, T>> | null) =>
       Object.fromEntries(Object.entries(byName ?? {}).filter(([name]) => permissions.allows.serviceRead(name)))
     const filtered = upstreams.filtered || downstreams.filtered
@@ -96,7 +96,7 @@ export const serviceTopology = readOperation({
 })
 
 /** Lists the mesh services that intentions or the default policy allow a service to call. */
-export const intentionUpstreams = readOperation({
+export const intentionUpstreams = defineReadOperation({
   name: 'Internal.IntentionUpstreams',
   args: ServiceSpecificRequest,
   reply: IndexedServiceList,
@@ -104,7 +104,7 @@ export const intentionUpstreams = readOperation({
   check: requireName,
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
-    const isCallable = allowedDestinationPredicate(entrySource(tx), {
+    const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), {
       source,
       datacenter,
       defaultAllow,
@@ -115,7 +115,7 @@ export const intentionUpstreams = readOperation({
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },
   filter(reply, { allows }) {
-    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisibleItems(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
@@ -139,7 +139,7 @@ function instancesOf(tx: ReadTx, names: readonly string[]): readonly CheckServic
 
 function decision(tx: ReadTx, pair: Pair, context: ReadContext): IntentionDecisionSummary {
   const defaultAllow = context.allowsWithoutIntention
-  const { allowed, intention } = checkIntention(entrySource(tx), {
+  const { allowed, intention } = checkIntention(configEntrySourceForReads(tx), {
     ...pair,
     datacenter: context.datacenter,
     defaultAllow,

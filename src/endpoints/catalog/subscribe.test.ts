@@ -10,17 +10,17 @@ import {
   ACLToken,
   CheckServiceNodeMessage,
   EventBatch,
-  HEALTH_OP,
   HealthCheck,
   Node,
   NodeService,
+  SERVICE_HEALTH_UPDATE_OP,
   SubscribeEvent,
   SubscribeRequest,
 } from '#codec'
 import { type GrpcCall, GrpcError } from '#net'
 import { seedAcls } from '../acl/bootstrap.ts'
 import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
-import { MAX_BATCH_BYTES, SUBSCRIBE_PATH, serveSubscription } from './subscribe.ts'
+import { GRPC_SUBSCRIBE_PATH, MAX_EVENT_BATCH_BYTES, serveSubscription } from './subscribe.ts'
 
 const NOTHING = SubscribeRequest.decode(new Uint8Array())
 const NAMED = { Key: 'web', Namespace: '', Partition: '', PeerName: '' }
@@ -34,7 +34,7 @@ async function datacenter(context: TestContext, options: FederationOptions = {})
 
 /** An empty gRPC call. */
 const CALL: GrpcCall = {
-  path: SUBSCRIBE_PATH,
+  path: GRPC_SUBSCRIBE_PATH,
   message: Buffer.alloc(0),
   messages: (async function* () {})(),
   metadata: () => '',
@@ -73,7 +73,7 @@ function told({ EndOfSnapshot, NewSnapshotToFollow, EventBatch: batch, ServiceHe
     Service,
     Checks,
   } = CheckServiceNodeMessage.decode(ServiceHealth?.CheckServiceNode ?? Buffer.alloc(0))
-  const op = ServiceHealth?.Op === HEALTH_OP.deregister ? '-' : '+'
+  const op = ServiceHealth?.Op === SERVICE_HEALTH_UPDATE_OP.deregister ? '-' : '+'
   return `${op}${on?.Node}/${Service?.ID}${(Checks ?? []).map(({ Status }) => ` ${Status}`).join('')}`
 }
 
@@ -153,7 +153,7 @@ test('a large batch of changes is split into messages within the size limit of c
   const indexes: number[] = []
   while (told < many.length) {
     const { value = Buffer.alloc(0) } = await events.next()
-    assert.ok(value.length < MAX_BATCH_BYTES * 1.1)
+    assert.ok(value.length < MAX_EVENT_BATCH_BYTES * 1.1)
     const { Index, EventBatch: batch } = SubscribeEvent.decode(value)
     indexes.push(Index)
     told += batch === null ? 1 : (EventBatch.decode(batch).Events ?? []).length
@@ -205,7 +205,7 @@ test('an invalid subscription is rejected with a status and a reason', async (co
   }
   const call = { ...CALL, path: '/a.B/C', signal: AbortSignal.abort() }
   await assert.rejects(serveSubscription(dc.endpoints, call).next(), { status: 12, message: 'unknown method /a.B/C' })
-  const damaged = serveSubscription(dc.endpoints, { ...call, path: SUBSCRIBE_PATH, message: Buffer.from([8]) })
+  const damaged = serveSubscription(dc.endpoints, { ...call, path: GRPC_SUBSCRIBE_PATH, message: Buffer.from([8]) })
   await assert.rejects(damaged.next(), { status: 3, message: /^Failed to decode protobuf: message ends early/ })
   assert.deepEqual(
     dc.sent.map(({ datacenter: to }) => to),

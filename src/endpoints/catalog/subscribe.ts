@@ -10,27 +10,27 @@
  * Source: docs/protocol/rpc.md §12.
  */
 
-import { codeOf, type ErrorCode, HanseError, messageOf } from '#base'
+import { type ErrorCode, errorCodeOf, errorMessageOf, HanseError } from '#base'
 import type { cacheError } from '#cache'
 import {
   type CheckServiceNode,
   type codecError,
   EventBatch,
-  encodeInstance,
+  encodeCheckServiceNode,
   encodeSubscribeEvent,
-  HEALTH_OP,
   type IndexedCheckServiceNodes,
+  SERVICE_HEALTH_UPDATE_OP,
   ServiceSpecificRequest,
+  SUBSCRIPTION_TOPIC,
+  SUBSCRIPTION_TOPIC_NAMES,
   SubscribeRequest,
-  TOPIC,
-  TOPIC_NAMES,
 } from '#codec'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcStatus, type netError } from '#net'
-import type { Endpoints } from '../endpoints.ts'
+import type { RpcEndpoints } from '../endpoints.ts'
 import type { endpointError } from '../errors.ts'
 import { serviceNodes } from './health.ts'
 
-export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
+export const GRPC_SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 /**
  * Maximum duration of one blocking query. If a stream's token is stored only in another datacenter and is revoked
@@ -38,15 +38,15 @@ export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
  */
 const RECHECK_NS = 60_000_000_000
 /** Maximum size of the events in one message. Clients accept 4 MiB. */
-export const MAX_BATCH_BYTES = 1024 * 1024
+export const MAX_EVENT_BATCH_BYTES = 1024 * 1024
 
 /** Serves a gRPC Subscribe call from a server in another datacenter. @throws GrpcError */
-export async function* serveSubscription(endpoints: Endpoints, call: GrpcCall): AsyncGenerator<Buffer> {
-  if (call.path !== SUBSCRIBE_PATH) throw new GrpcError(GRPC_STATUS.unimplemented, `unknown method ${call.path}`)
+export async function* serveSubscription(endpoints: RpcEndpoints, call: GrpcCall): AsyncGenerator<Buffer> {
+  if (call.path !== GRPC_SUBSCRIBE_PATH) throw new GrpcError(GRPC_STATUS.unimplemented, `unknown method ${call.path}`)
   try {
     yield* subscription(endpoints, SubscribeRequest.decode(call.message), call)
   } catch (error) {
-    throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), messageOf(error), error)
+    throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), errorMessageOf(error), error)
   }
 }
 
@@ -70,11 +70,11 @@ function isPermissionDenied(error: unknown): boolean {
 
 function statusOf(error: unknown): GrpcStatus {
   if (isPermissionDenied(error)) return GRPC_STATUS.permissionDenied
-  return STATUS_OF_CODE.get(codeOf(error) ?? '') ?? GRPC_STATUS.internal
+  return STATUS_OF_CODE.get(errorCodeOf(error) ?? '') ?? GRPC_STATUS.internal
 }
 
 async function* subscription(
-  endpoints: Endpoints,
+  endpoints: RpcEndpoints,
   request: SubscribeRequest,
   { signal, remote }: GrpcCall,
 ): AsyncGenerator<Buffer> {
@@ -84,7 +84,7 @@ async function* subscription(
   let result = await endpoints.call(serviceNodes, args, caller)
   if (request.Index > 0) yield encodeSubscribeEvent({ Index: result.Index, NewSnapshotToFollow: true })
   let known = instancesOf(result)
-  for (const instance of known.values()) yield eventOf(result.Index, HEALTH_OP.register, instance)
+  for (const instance of known.values()) yield eventOf(result.Index, SERVICE_HEALTH_UPDATE_OP.register, instance)
   yield encodeSubscribeEvent({ Index: result.Index, EndOfSnapshot: true })
 
   while (!signal.aborted) {
@@ -105,7 +105,7 @@ async function* subscription(
  * arrived.
  */
 async function nextResult(
-  endpoints: Endpoints,
+  endpoints: RpcEndpoints,
   args: ServiceSpecificRequest,
   { signal, remoteAddress }: { readonly signal: AbortSignal; readonly remoteAddress: string },
 ): Promise<IndexedCheckServiceNodes | undefined> {
@@ -131,7 +131,7 @@ async function nextResult(
 /** Returns the result of `query`. @throws GrpcError `aborted` if the token's permissions changed in the meantime */
 async function withUnchangedPermissions<T>(
   key: string,
-  endpoints: Endpoints,
+  endpoints: RpcEndpoints,
   args: ServiceSpecificRequest,
   query: () => Promise<T>,
 ): Promise<T> {
@@ -151,7 +151,7 @@ async function withUnchangedPermissions<T>(
  * constant, because the target datacenter enforces the ACLs.
  */
 async function localPermissionsKey(
-  endpoints: Endpoints,
+  endpoints: RpcEndpoints,
   { Datacenter, Token }: ServiceSpecificRequest,
 ): Promise<string> {
   return Datacenter === '' || Datacenter === endpoints.datacenter ? (await endpoints.permissionsOf(Token)).key : ''
@@ -161,8 +161,8 @@ async function localPermissionsKey(
 function readArgs(request: SubscribeRequest): ServiceSpecificRequest {
   const { Topic, Token, Datacenter, WildcardSubject } = request
   const reject = (status: GrpcStatus, text: string) => new GrpcError(status, `Cannot subscribe to ${text}`)
-  const topic = TOPIC_NAMES[Topic] ?? 'unknown'
-  if (Topic !== TOPIC.serviceHealth && Topic !== TOPIC.serviceHealthConnect) {
+  const topic = SUBSCRIPTION_TOPIC_NAMES[Topic] ?? 'unknown'
+  if (Topic !== SUBSCRIPTION_TOPIC.serviceHealth && Topic !== SUBSCRIPTION_TOPIC.serviceHealthConnect) {
     const status = Topic === 0 ? GRPC_STATUS.invalidArgument : GRPC_STATUS.unimplemented
     throw reject(status, `topic ${Topic} (${topic}): only ServiceHealth (1) and ServiceHealthConnect (2) are supported`)
   }
@@ -175,7 +175,7 @@ function readArgs(request: SubscribeRequest): ServiceSpecificRequest {
       throw reject(GRPC_STATUS.invalidArgument, `${kind} "${name}": only "default" is supported`)
     }
   }
-  const Connect = Topic === TOPIC.serviceHealthConnect
+  const Connect = Topic === SUBSCRIPTION_TOPIC.serviceHealthConnect
   return ServiceSpecificRequest.of({ Datacenter, ServiceName: Key, Connect, PeerName, Token })
 }
 
@@ -191,7 +191,7 @@ const encodings = new WeakMap<CheckServiceNode, Buffer>()
 function bytesOf(instance: CheckServiceNode): Buffer {
   const known = encodings.get(instance)
   if (known !== undefined) return known
-  const made = encodeInstance(instance)
+  const made = encodeCheckServiceNode(instance)
   encodings.set(instance, made)
   return made
 }
@@ -201,12 +201,12 @@ type Instances = ReadonlyMap<string, CheckServiceNode>
 /** Diffs two results: deregistrations first, then new and changed instances. */
 function* changes(index: number, before: Instances, after: Instances): Generator<Buffer> {
   for (const [name, instance] of before) {
-    if (!after.has(name)) yield eventOf(index, HEALTH_OP.deregister, instance)
+    if (!after.has(name)) yield eventOf(index, SERVICE_HEALTH_UPDATE_OP.deregister, instance)
   }
   for (const [name, instance] of after) {
     const known = before.get(name)
     if (known === instance || (known && bytesOf(known).equals(bytesOf(instance)))) continue
-    yield eventOf(index, HEALTH_OP.register, instance)
+    yield eventOf(index, SERVICE_HEALTH_UPDATE_OP.register, instance)
   }
 }
 
@@ -222,7 +222,7 @@ function* updates(before: number, index: number, events: Iterable<Buffer>): Gene
   let batch: Buffer[] = []
   let bytes = 0
   for (const event of events) {
-    if (bytes + event.length > MAX_BATCH_BYTES && batch.length > 0) {
+    if (bytes + event.length > MAX_EVENT_BATCH_BYTES && batch.length > 0) {
       yield batchOf(before, batch)
       batch = []
       bytes = 0

@@ -3,7 +3,7 @@
  */
 import { OperatorUsageRequest, ServiceUsage, Usage } from '#codec'
 import type { ReadTx } from '#state'
-import { callOperation } from '../operation.ts'
+import { defineCallOperation } from '../operation.ts'
 
 /** The mesh instance kinds. Each is reported even if its count is zero. */
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway']
@@ -11,18 +11,18 @@ const CONNECT_NATIVE_KIND = 'connect-native'
 /** The catalog service under which servers are registered. It is not billable. */
 const SERVER_SERVICE_NAME = 'consul'
 
-export const usage = callOperation({
+export const usage = defineCallOperation({
   name: 'Operator.Usage',
   args: OperatorUsageRequest,
   reply: Usage,
   scope: 'datacenter',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
   run: async ({ state, datacenter }) =>
-    Usage.of({ Usage: { [datacenter]: state.read(usageOf).value }, Index: state.index, KnownLeader: true }),
+    Usage.of({ Usage: { [datacenter]: state.read(countCatalogUsage).value }, Index: state.index, KnownLeader: true }),
 })
 
 /** Counts a datacenter's nodes, services and instances. */
-export function usageOf(tx: ReadTx): ServiceUsage {
+export function countCatalogUsage(tx: ReadTx): ServiceUsage {
   const instances = tx.services.records()
   const mesh = new Map([CONNECT_NATIVE_KIND, ...MESH_KINDS].map((kind) => [kind, 0]))
   let billable = 0

@@ -21,14 +21,14 @@ import {
   TerminatingGateway,
 } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
-import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
+import { catalog, discoveryChain, internal, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 import { assignVirtualIps } from './virtual-ips.ts'
 
 test('each mesh service has a virtual IP until nothing refers to its name', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   const { state, endpoints } = all.of('dc1')
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
+  const stop = startVirtualIpReconciler(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(() => {
     stop()
     return all.close()
@@ -76,7 +76,7 @@ test('many services added at once get distinct virtual IPs', async (context) => 
   await state.write((tx) => {
     for (const Name of names) tx.putConfigEntry(ServiceDefaults.of({ Name }))
   })
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
+  const stop = startVirtualIpReconciler(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(() => {
     stop()
     return all.close()
@@ -124,7 +124,7 @@ test('instances show their virtual IPs as soon as they are registered, as record
     const Services = names.map((Name) => ({ Name, ...plain }))
     return state.write((tx) => tx.putConfigEntry(TerminatingGateway.of({ Name: 'tg', Services })))
   }
-  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
+  const stop = startVirtualIpReconciler(state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   context.after(stop)
   await link('redis', 'web')
   await eventually('the gateway shows its linked services', async () => {

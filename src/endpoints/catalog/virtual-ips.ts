@@ -7,14 +7,21 @@
  * configured. Each datacenter allocates independently, so the same address means different services in different
  * datacenters.
  */
-import { type Clock, foldCase, isWildcardName, type Logger, type Metrics, messageOf, type Timer } from '#base'
-import { activeMembers } from '#ca'
+import { type Clock, errorMessageOf, foldCase, isWildcardName, type Logger, type Metrics, type Timer } from '#base'
+import { activeFederationMembers } from '#ca'
 import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
-import { CLUSTER_SET_DOMAIN, namedPorts, parseUpstreamId, serviceHostName, servicePortName, upstreamId } from '#mesh'
+import {
+  CLUSTER_SET_DOMAIN,
+  joinServiceAndPodHostName,
+  joinServiceAndPortName,
+  namedPorts,
+  parseUpstreamId,
+  upstreamId,
+} from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
-import { callOperation } from '../operation.ts'
-import { gatewayLinks } from './gateway-links.ts'
+import { defineCallOperation } from '../operation.ts'
+import { listGatewayLinks } from './gateway-links.ts'
 import {
   findKubernetesServiceForVirtualIps,
   isServiceImportVirtualIpName,
@@ -48,7 +55,7 @@ const PER_SERVICE_KINDS = [
 ] as const
 
 /** Returns the virtual IP of a service or upstream ID, or an empty string if it has none. */
-export const virtualIpForService = callOperation({
+export const virtualIpForService = defineCallOperation({
   name: 'Catalog.VirtualIPForService',
   args: ServiceSpecificRequest,
   reply: string,
@@ -111,7 +118,7 @@ function namesWithAddresses(
   const want = (names: readonly string[]) => {
     for (const name of names) wanted.set(foldCase(name), name)
   }
-  want(servicesInMesh(tx))
+  want(listMeshServiceNames(tx))
   const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)).filter(
     (name) => name !== '' && !isWildcardName(name),
   )
@@ -125,7 +132,7 @@ function namesWithAddresses(
   const records = kubernetesServicesByMeshName(tx)
   const listed = new Set(
     [...records].flatMap(([service, own]) =>
-      (findKubernetesServiceForVirtualIps(own)?.Hosts ?? []).map((host) => serviceHostName(service, host)),
+      (findKubernetesServiceForVirtualIps(own)?.Hosts ?? []).map((host) => joinServiceAndPodHostName(service, host)),
     ),
   )
   const unused = [...held.keys()].filter(
@@ -151,7 +158,7 @@ function namesWithAddresses(
  * different service.
  */
 function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): readonly string[] {
-  const members = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
+  const members = activeFederationMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
   const absent = new Set(members.filter((name) => tx.federationStates.get(name) === undefined))
   if (absent.size === 0) return []
   return [...held].flatMap(([key, name]) => (absent.has(parseUpstreamId(key, '').datacenter) ? [name] : []))
@@ -161,7 +168,7 @@ function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): re
 function remoteNames(state: FederationState, here: string): readonly string[] {
   const idOf = (name: string) => upstreamId(name, state.Datacenter, here)
   const hosts = [...remoteKubernetesServices(state).values()].flatMap(({ Service, Hosts }) =>
-    (Hosts ?? []).map((host) => serviceHostName(Service, host)),
+    (Hosts ?? []).map((host) => joinServiceAndPodHostName(Service, host)),
   )
   return [...remoteServiceNames(state).values(), ...hosts.slice(0, MAX_POD_VIRTUAL_IPS)].map(idOf)
 }
@@ -172,16 +179,16 @@ function remoteNames(state: FederationState, here: string): readonly string[] {
  */
 function namesOf(service: NodeService): readonly string[] {
   const name = logicalServiceName(service)
-  return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => servicePortName(name, Name))]
+  return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => joinServiceAndPortName(name, Name))]
 }
 
 /**
  * Returns the names reachable in this datacenter's mesh: services with sidecars and their named ports, connect-native
  * services, and services behind terminating gateways.
  */
-export function servicesInMesh(tx: ReadTx): readonly string[] {
+export function listMeshServiceNames(tx: ReadTx): readonly string[] {
   const called = tx.services.ofMesh().filter(acceptsMeshTraffic).flatMap(namesOf)
-  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => gatewayLinks(tx, Name))
+  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => listGatewayLinks(tx, Name))
   return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
 }
 
@@ -248,7 +255,7 @@ function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined>
  * Leader task that reconciles virtual IPs with the catalog and the config entries. @returns a function that stops the
  * task
  */
-export function reconcileVirtualIps(
+export function startVirtualIpReconciler(
   state: State,
   { clock, log, metrics }: { readonly clock: Clock; readonly log: Logger; readonly metrics: Metrics },
 ): () => void {
@@ -283,7 +290,7 @@ export function reconcileVirtualIps(
       if (settled.watch.fired) later(DEBOUNCE_MS)
       else cancel = settled.watch.onFire(() => later(DEBOUNCE_MS))
     } catch (error) {
-      log.warn('failed to allocate virtual IPs, retrying', { error: messageOf(error) })
+      log.warn('failed to allocate virtual IPs, retrying', { error: errorMessageOf(error) })
       later(RETRY_MS)
     }
   }

@@ -15,9 +15,9 @@ import {
   ServiceDefaults,
   ServiceSpecificRequest,
 } from '#codec'
-import { entryFromValue } from '#mesh'
+import { decodeEntryValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { catalog, reconcileVirtualIps } from '../index.ts'
+import { catalog, startVirtualIpReconciler } from '../index.ts'
 import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
@@ -27,7 +27,7 @@ const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'
 async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => Promise<void>): Promise<void> {
   const all = await federation(['dc1'], options)
   const dc1 = all.of('dc1')
-  const stop = reconcileVirtualIps(dc1.state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
+  const stop = startVirtualIpReconciler(dc1.state, { clock: systemClock, log: silentLogger, metrics: new Metrics() })
   try {
     await dc1.state.write((tx) => {
       tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
@@ -51,12 +51,12 @@ async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => 
 
 async function callable({ endpoints }: Datacenter, ServiceName: string, token = ''): Promise<readonly string[]> {
   const args = ServiceSpecificRequest.of({ ServiceName })
-  const { Upstreams } = await endpoints.call(catalog.virtualUpstreams, args, { token })
+  const { Upstreams } = await endpoints.call(catalog.listImplicitUpstreams, args, { token })
   return (Upstreams ?? []).map(({ Service, Datacenter: where, Address }) => `${Service} ${where} ${Address}`)
 }
 
 const intention = (Name: string, source: string, Action: string) =>
-  entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action, Precedence: 9 }] })
+  decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action, Precedence: 9 }] })
 
 test('a service may call all other mesh services, local and remote, except where an intention denies it', async () => {
   await datacenter({}, async (dc1) => {
@@ -126,7 +126,7 @@ test('each upstream includes the settings of its service', async () => {
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'DB', Destination, MeshGateway: { Mode: 'remote' } }))
     })
     const args = ServiceSpecificRequest.of({ ServiceName: 'web' })
-    const { Upstreams } = await dc1.endpoints.call(catalog.virtualUpstreams, args)
+    const { Upstreams } = await dc1.endpoints.call(catalog.listImplicitUpstreams, args)
     const settings = Upstreams?.map(({ Service, Destination, MeshGateway }) => [
       Service,
       Destination?.Port,

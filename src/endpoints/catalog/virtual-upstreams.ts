@@ -4,20 +4,20 @@
  * are listed separately, under the same intentions.
  */
 import { foldCase } from '#base'
-import { IndexedVirtualUpstreams, type KubernetesService, ServiceSpecificRequest, VirtualUpstream } from '#codec'
+import { ImplicitUpstream, IndexedImplicitUpstreams, type KubernetesService, ServiceSpecificRequest } from '#codec'
 import { allowedDestinationPredicate, CLUSTER_SET_DOMAIN, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
-import { entrySource } from '../config/entry-source.ts'
-import { readOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+import { defineReadOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
 import {
   findKubernetesServiceForVirtualIps,
   kubernetesServicesByMeshName,
   remoteKubernetesServices,
   remoteServiceNames,
 } from './kubernetes-virtual-ips.ts'
-import { clusterSetServices } from './service-imports.ts'
+import { listClusterSetServices } from './service-imports.ts'
 
 /**
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
@@ -29,21 +29,21 @@ export const IMPLICIT_UPSTREAM_GATEWAY_MODE = 'local'
  * Lists the implicit upstreams of a downstream service. The query reads no instances, so the result changes only when
  * services are added, removed or reconfigured.
  */
-export const virtualUpstreams = readOperation({
+export const listImplicitUpstreams = defineReadOperation({
   name: 'Hanse.VirtualUpstreams',
   args: ServiceSpecificRequest,
-  reply: IndexedVirtualUpstreams,
+  reply: IndexedImplicitUpstreams,
   scope: 'here',
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
-    const isCallable = allowedDestinationPredicate(entrySource(tx), question)
+    const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), question)
     // As in Consul, a non-Kubernetes service is its own upstream only if an intention explicitly allows it to call
     // itself. A default policy of `allow` is not enough.
     const callsItself =
       !defaultAllow ||
       tx.kubernetesServices.ofService(source).length > 0 ||
-      allowedDestinationPredicate(entrySource(tx), { ...question, defaultAllow: false })(source)
+      allowedDestinationPredicate(configEntrySourceForReads(tx), { ...question, defaultAllow: false })(source)
     const settings = upstreamSettingsLookup(tx)
     const recordsOf = kubernetesLookup(tx, datacenter)
     const isAnnounced = announcementLookup(tx)
@@ -64,17 +64,17 @@ export const virtualUpstreams = readOperation({
       if (isItself && (!callsItself || config.Destination !== null)) return []
       const Kubernetes = recordsOf(target)
       return [
-        VirtualUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
+        ImplicitUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
       ]
     })
-    const imports = clusterSetServices(tx, datacenter, isCallable).filter(({ Address }) => Address !== '')
-    return IndexedVirtualUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
+    const imports = listClusterSetServices(tx, datacenter, isCallable).filter(({ Address }) => Address !== '')
+    return IndexedImplicitUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
   },
   filter(reply, { allows }) {
     const isVisible = ({ Service }: { readonly Service: string }) => allows.serviceRead(Service)
     const [upstreams, imports] = [
-      filterVisible(reply.Upstreams, isVisible),
-      filterVisible(reply.ClusterSets, isVisible),
+      filterVisibleItems(reply.Upstreams, isVisible),
+      filterVisibleItems(reply.ClusterSets, isVisible),
     ]
     const visible = { Upstreams: upstreams.items, ClusterSets: imports.items }
     return { reply: { ...reply, ...visible }, filtered: upstreams.filtered || imports.filtered }
@@ -106,7 +106,7 @@ function withoutAddresses(record: KubernetesService | undefined): readonly Kuber
   return short
 }
 
-/** Returns a function that looks up an upstream's KubernetesService records, for `VirtualUpstream.Kubernetes`. */
+/** Returns a function that looks up an upstream's KubernetesService records, for `ImplicitUpstream.Kubernetes`. */
 function kubernetesLookup(
   tx: ReadTx,
   here: string,
@@ -136,7 +136,7 @@ function upstreamSettingsLookup(
   tx: ReadTx,
 ): (
   service: string,
-) => Pick<VirtualUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
+) => Pick<ImplicitUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
   const everyone = tx.configEntries.get('proxy-defaults', 'global')
   const own = new Map(tx.configEntries.ofKind('service-defaults').map((entry) => [foldCase(entry.Name), entry]))
   return (service) => {

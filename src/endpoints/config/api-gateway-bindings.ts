@@ -3,9 +3,9 @@
  * bound entries by replication, which is what API gateways in Consul datacenters expect.
  */
 import type { ConfigEntryKind } from '#codec'
-import { BINDING_KINDS, bindApiGateway, normalizeAndHashEntry } from '#mesh'
+import { bindApiGateway, GATEWAY_BINDING_ENTRY_KINDS, normalizeAndHashEntry } from '#mesh'
 import type { WriteTx } from '#state'
-import { entrySourceForWrites } from './entry-source.ts'
+import { configEntrySourceForWrites } from './entry-source.ts'
 
 /**
  * Rebinds the routes and certificates of all API gateways if the changed kind can affect them.
@@ -13,8 +13,8 @@ import { entrySourceForWrites } from './entry-source.ts'
  * @param changed - the kind of the entry that was just written or deleted
  */
 export function bindApiGateways(tx: WriteTx, changed: ConfigEntryKind): void {
-  if (!BINDING_KINDS.has(changed)) return
-  const entries = entrySourceForWrites(tx)
+  if (!GATEWAY_BINDING_ENTRY_KINDS.has(changed)) return
+  const entries = configEntrySourceForWrites(tx)
   for (const gateway of entries.all('api-gateway'))
     tx.putConfigEntry(normalizeAndHashEntry(bindApiGateway(entries, gateway)))
   for (const { Name } of entries.all('bound-api-gateway')) {

@@ -13,7 +13,7 @@ import {
   SourceIntention,
 } from '#codec'
 import { configEntry, intention } from '../index.ts'
-import type { FederatedServer } from '../ports.ts'
+import type { FederatedServer } from '../operation-dependencies.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation

@@ -8,11 +8,16 @@
  * changed or deleted.
  */
 import { foldCase } from '#base'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import type { FederatedServer, IntentionFeature, IntentionFeatureSupport, Ports } from '../ports.ts'
+import type {
+  FederatedServer,
+  IntentionFeature,
+  IntentionFeatureSupport,
+  OperationDependencies,
+} from '../operation-dependencies.ts'
 import { describeAddedNamespaceWildcard } from './namespace-wildcards.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
@@ -62,7 +67,7 @@ function sourcesWithDatacenter(entry: ServiceIntentions | undefined): ReadonlyMa
  *   a namespace wildcard
  */
 export function requireEnforceableIntentions(
-  { callerDatacenters }: Ports,
+  { callerDatacenters }: OperationDependencies,
   tx: ReadTx,
   before: ConfigEntry | undefined,
   entry: ConfigEntry,
@@ -75,7 +80,9 @@ export function requireEnforceableIntentions(
   const datacenters = () =>
     tx.federationStates
       .all()
-      .flatMap(({ Datacenter }) => (activeMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter]))
+      .flatMap(({ Datacenter }) =>
+        findActiveFederationMember(tx.federationTrust(), Datacenter)?.Lost ? [] : [Datacenter],
+      )
   rejectIfUnsupported({ callers: added?.[1], intention: describeAddedNamespaceWildcard(entry, before) }, (feature) =>
     callerDatacenters(datacenters(), feature),
   )
@@ -87,7 +94,7 @@ export function requireEnforceableIntentions(
  * @throws HanseError CALLER_DATACENTER_UNKNOWN, NAMESPACE_WILDCARD_UNSUPPORTED
  */
 export function requirePrimarySupportsIntention(
-  { callerDatacenters }: Ports,
+  { callerDatacenters }: OperationDependencies,
   primary: string,
   about: ConfigEntry | Intention | null,
 ): void {

@@ -5,7 +5,7 @@
 import { type ConnectProxyConfig, MeshGatewayMode, type NodeService, PeeredServiceName } from '#codec'
 import { resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
-import { entrySource } from './entry-source.ts'
+import { configEntrySourceForReads } from './entry-source.ts'
 
 type Central = ReturnType<typeof resolveServiceConfig>
 type Upstream = NonNullable<ConnectProxyConfig['Upstreams']>[number]
@@ -31,7 +31,7 @@ export function withCentralConfig(
 ): NodeService {
   if (!PROXY_KINDS.has(service.Kind)) return service
   const { Proxy: proxy } = service
-  const central = resolveServiceConfig(entrySource(tx), {
+  const central = resolveServiceConfig(configEntrySourceForReads(tx), {
     service: service.Kind === 'connect-proxy' ? proxy.DestinationServiceName : service.Service,
     mode: proxy.Mode,
     meshGatewayMode: proxy.MeshGateway.Mode,

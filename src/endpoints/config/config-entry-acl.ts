@@ -2,29 +2,33 @@
  * ACL checks for reading and writing config entries, by entry kind.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
-import { type EntryAclResource, entryKind } from '#mesh'
-import type { AclPermissions, SharedPermissions } from '../permissions.ts'
+import { type EntryAclResource, getEntryKindDefinition } from '#mesh'
+import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 
-const READ: Readonly<Record<EntryAclResource, (name: string, { allows }: SharedPermissions) => boolean>> = {
+const READ: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenAgnosticPermissions) => boolean>> = {
   service: (name, { allows }) => allows.serviceRead(name),
   intention: (name, { allows }) => allows.intentionRead(name),
   mesh: (_, { allows }) => allows.meshRead(),
 }
-const WRITE: Readonly<Record<EntryAclResource, (name: string, { allows }: SharedPermissions) => boolean>> = {
+const WRITE: Readonly<Record<EntryAclResource, (name: string, { allows }: TokenAgnosticPermissions) => boolean>> = {
   service: (name, { allows }) => allows.serviceWrite(name),
   intention: (name, { allows }) => allows.intentionWrite(name),
   mesh: (_, { allows }) => allows.meshWrite(),
 }
 
 /** Returns whether the token may read an entry. List results omit the entries that it may not read. */
-export function canReadEntry(kind: ConfigEntryKind, name: string, permissions: SharedPermissions): boolean {
-  const { read } = entryKind(kind)
+export function canReadConfigEntry(
+  kind: ConfigEntryKind,
+  name: string,
+  permissions: TokenAgnosticPermissions,
+): boolean {
+  const { read } = getEntryKindDefinition(kind)
   return read === 'anyone' || READ[read](name, permissions)
 }
 
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
 export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
-  const { read } = entryKind(kind)
+  const { read } = getEntryKindDefinition(kind)
   if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
 }
 
@@ -33,7 +37,7 @@ export function requireConfigEntryRead(kind: ConfigEntryKind, name: string, perm
  * PERMISSION_DENIED
  */
 export function requireConfigEntryWrite(entry: ConfigEntry, permissions: AclPermissions): void {
-  const { write, referencedServices: leadsTo } = entryKind(entry.Kind)
+  const { write, referencedServices: leadsTo } = getEntryKindDefinition(entry.Kind)
   const name = configEntryName(entry)
   permissions.need(WRITE[write](name, permissions), `${write}:write`, write === 'mesh' ? '' : name)
   for (const other of new Set(leadsTo?.(entry))) {

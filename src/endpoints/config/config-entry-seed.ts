@@ -2,12 +2,12 @@
  * Bootstraps config entries from the server configuration. An entry is written only if it does not exist, so later
  * changes are preserved.
  */
-import { type Logger, messageOf } from '#base'
+import { errorMessageOf, type Logger } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
-import { checkWrite } from '#mesh'
+import { validateConfigEntryWrite } from '#mesh'
 import type { State } from '#state'
 import { bindApiGateways } from './api-gateway-bindings.ts'
-import { entrySourceForWrites } from './entry-source.ts'
+import { configEntrySourceForWrites } from './entry-source.ts'
 
 /**
  * Writes the missing entries. An entry that conflicts with stored entries is logged and skipped.
@@ -23,10 +23,10 @@ export async function seedConfigEntries(
     const { value: refused } = await state.write((tx) => {
       if (tx.configEntries.get(kind, name) !== undefined) return undefined
       try {
-        tx.putConfigEntry(checkWrite(entrySourceForWrites(tx), entry, datacenter))
+        tx.putConfigEntry(validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter))
         bindApiGateways(tx, entry.Kind)
       } catch (error) {
-        return messageOf(error)
+        return errorMessageOf(error)
       }
       return undefined
     })

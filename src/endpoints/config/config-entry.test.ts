@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, beforeEach, test } from 'node:test'
-import { compileAuthorizer, parseRules } from '#acl'
+import { compileAuthorizer, parsePolicyRules } from '#acl'
 import {
   CONFIG_ENTRY_KINDS,
   type ConfigEntry,
@@ -22,7 +22,7 @@ import {
   IntentionListRequest,
   IntentionQueryRequest,
   IntentionRequest,
-  Mesh,
+  MeshConfigEntry,
   ProxyDefaults,
   parseGoJson,
   ServiceConfigRequest,
@@ -31,9 +31,9 @@ import {
   ServiceResolver,
   SourceIntention,
 } from '#codec'
-import { AclPermissions, allOperations, configEntry, discoveryChain, intention } from '../index.ts'
+import { AclPermissions, allRpcOperations, configEntry, discoveryChain, intention } from '../index.ts'
 import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
-import { canReadEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
+import { canReadConfigEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
 
 let all: Federation
 let dc1: Datacenter
@@ -159,7 +159,7 @@ test('Delete removes an entry and is idempotent; with cas, only if the index mat
 })
 
 test('ListAll returns only the requested kinds, and the legacy kinds if none are requested', async () => {
-  const [mesh, proxy] = [Mesh.of({}), ProxyDefaults.of({ Name: 'global' })]
+  const [mesh, proxy] = [MeshConfigEntry.of({}), ProxyDefaults.of({ Name: 'global' })]
   for (const entry of [web(), mesh, proxy]) await apply(dc1, entry)
   const kinds = async (Kinds: readonly string[] | null) => {
     const reply = await dc1.endpoints.call(configEntry.listAll, ConfigEntryListAllRequest.of({ Kinds }))
@@ -291,7 +291,7 @@ test('a discovery chain is compiled for the target datacenter, or for EvaluateIn
 })
 
 function rightsOf(rules: string): AclPermissions {
-  const authorizer = compileAuthorizer([parseRules(rules)], { defaultPolicy: 'deny' })
+  const authorizer = compileAuthorizer([parsePolicyRules(rules)], { defaultPolicy: 'deny' })
   return new AclPermissions('a', authorizer, rules, true)
 }
 
@@ -300,8 +300,8 @@ test('service permissions cover the entries of a service, mesh permissions cover
   requireConfigEntryWrite(web(), service)
   requireConfigEntryRead('service-defaults', 'web', service)
   requireConfigEntryRead('proxy-defaults', 'global', service)
-  assert.equal(canReadEntry('service-defaults', 'api', service), false)
-  assert.equal(canReadEntry('service-intentions', 'web', service), true)
+  assert.equal(canReadConfigEntry('service-defaults', 'api', service), false)
+  assert.equal(canReadConfigEntry('service-intentions', 'web', service), true)
   assert.throws(
     () => requireConfigEntryRead('service-defaults', 'api', service),
     /lacks permission 'service:read' on "api"/,
@@ -316,7 +316,7 @@ test('service permissions cover the entries of a service, mesh permissions cover
   )
   const redirect = ServiceResolver.of({ Name: 'web', Redirect: redirectTo('api') })
   assert.throws(() => requireConfigEntryWrite(redirect, service), /lacks permission 'service:read' on "api"/)
-  requireConfigEntryWrite(Mesh.of({}), rightsOf('mesh = "write"'))
+  requireConfigEntryWrite(MeshConfigEntry.of({}), rightsOf('mesh = "write"'))
   const intentions = ServiceIntentions.of({ Name: 'web', Sources: [SourceIntention.of({ Name: 'api' })] })
   requireConfigEntryWrite(intentions, rightsOf('service "web" { policy = "read" intentions = "write" }'))
 })
@@ -332,7 +332,7 @@ test('recorded calls from a real secondary and real agents get well-formed respo
   const file = (name: string) =>
     JSON.parse(readFileSync(new URL(`../../../test/vectors/${name}`, import.meta.url), 'utf8'))
   const calls: Call[] = [...file('rpc-cross-dc.json').calls, ...file('rpc-cross-dc-2.json').captured]
-  const operations = new Map(allOperations.map((operation) => [operation.name, operation]))
+  const operations = new Map(allRpcOperations.map((operation) => [operation.name, operation]))
   let answered = 0
   for (const { method, request_body_hex: hex } of calls) {
     const operation = operations.get(method)

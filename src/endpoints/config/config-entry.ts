@@ -23,23 +23,23 @@ import {
   ServiceConfigResponse,
 } from '#codec'
 import {
-  checkDelete,
-  checkWrite,
   meshError,
   normalizeAndHashEntry,
   resolveServiceConfig as resolve,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
   validateEntry,
 } from '#mesh'
 import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
-import { configEntryFields } from '../filter-fields.ts'
-import { type CallContext, readOperation, writeOperation } from '../operation.ts'
-import { filterVisible } from '../permissions.ts'
+import { configEntryFilterFields } from '../filter-fields.ts'
+import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
-import { canReadEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
-import { entrySource, entrySourceForWrites } from './entry-source.ts'
-import { checkSubsets } from './subset-checks.ts'
+import { canReadConfigEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
+import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
+import { validateResolverSubsets } from './subset-checks.ts'
 
 const request = structWithCustomEncoding(ConfigEntryRequest, {
   Kind: true,
@@ -76,7 +76,7 @@ function kindOf(kind: string): ConfigEntryKind {
 }
 
 /** Writes an entry. A `cas` operation writes only if `ModifyIndex` still matches, and returns false otherwise. */
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'ConfigEntry.Apply',
   args: request,
   reply: bool,
@@ -104,8 +104,8 @@ async function upsert(
   const { value } = await state.write((tx) => {
     const old = tx.configEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
-    const stored = checkWrite(entrySourceForWrites(tx), entry, datacenter)
-    checkSubsets(tx, old, stored)
+    const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter)
+    validateResolverSubsets(tx, old, stored)
     requireEnforceableIntentions(ports, tx, old, stored)
     tx.putConfigEntry(stored)
     bindApiGateways(tx, entry.Kind)
@@ -121,7 +121,7 @@ async function remove({ state, datacenter }: CallContext, entry: ConfigEntry, co
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     // Deleting a missing entry succeeds.
     if (old === undefined) return true
-    checkDelete(entrySourceForWrites(tx), entry.Kind, name, datacenter)
+    validateConfigEntryDelete(configEntrySourceForWrites(tx), entry.Kind, name, datacenter)
     const deleted = tx.deleteConfigEntry(entry.Kind, name)
     bindApiGateways(tx, entry.Kind)
     return deleted
@@ -130,7 +130,7 @@ async function remove({ state, datacenter }: CallContext, entry: ConfigEntry, co
 }
 
 /** Deletes an entry. `delete-cas` deletes only if `ModifyIndex` still matches. */
-export const destroy = writeOperation({
+export const destroy = defineWriteOperation({
   name: 'ConfigEntry.Delete',
   args: request,
   reply: ConfigEntryDeleteResponse,
@@ -141,7 +141,7 @@ export const destroy = writeOperation({
   },
 })
 
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'ConfigEntry.Get',
   args: ConfigEntryQuery,
   reply: structWithCustomEncoding(ConfigEntryResponse, { Entry: true, ...QUERY_META_FIELDS }),
@@ -154,7 +154,7 @@ export const get = readOperation({
   },
 })
 
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'ConfigEntry.List',
   args: ConfigEntryQuery,
   reply: structWithCustomEncoding(IndexedConfigEntries, { Kind: true, Entries: true, ...QUERY_META_FIELDS }),
@@ -164,8 +164,8 @@ export const list = readOperation({
     return { ...IndexedConfigEntries.zero(), Kind, Entries: tx.configEntries.ofKind(kindOf(Kind)) }
   },
   filter(reply, permissions) {
-    const { items, filtered } = filterVisible(reply.Entries, (entry) =>
-      canReadEntry(entry.Kind, configEntryName(entry), permissions),
+    const { items, filtered } = filterVisibleItems(reply.Entries, (entry) =>
+      canReadConfigEntry(entry.Kind, configEntryName(entry), permissions),
     )
     return { reply: { ...reply, Entries: items }, filtered }
   },
@@ -185,7 +185,7 @@ function withoutLocality(entry: ConfigEntry): ConfigEntry {
  * Lists the entries of the kinds that the client supports. A client cannot decode the response at all if it contains
  * even one entry of an unknown kind.
  */
-export const listAll = readOperation({
+export const listAll = defineReadOperation({
   name: 'ConfigEntry.ListAll',
   args: ConfigEntryListAllRequest,
   reply: structWithCustomEncoding(IndexedGenericConfigEntries, { Entries: true, ...QUERY_META_FIELDS }),
@@ -197,8 +197,8 @@ export const listAll = readOperation({
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
   filter(reply, permissions) {
-    const { items, filtered } = filterVisible(reply.Entries, (entry) =>
-      canReadEntry(entry.Kind, configEntryName(entry), permissions),
+    const { items, filtered } = filterVisibleItems(reply.Entries, (entry) =>
+      canReadConfigEntry(entry.Kind, configEntryName(entry), permissions),
     )
     return { reply: { ...reply, Entries: items ?? [] }, filtered }
   },
@@ -208,12 +208,12 @@ export const listAll = readOperation({
 /** Returns the entries that match a filter expression. @throws HanseError FILTER_INVALID, with Consul's text */
 function applyFilter(entries: readonly ConfigEntry[], filter: string): readonly ConfigEntry[] {
   if (filter === '') return entries
-  const matches = compileFilter(filter, configEntryFields)
+  const matches = compileFilter(filter, configEntryFilterFields)
   return entries.filter((entry) => matches({ ...entry, Name: configEntryName(entry) }))
 }
 
 /** Returns the merged defaults for a service and its upstreams. */
-export const resolveServiceConfig = readOperation({
+export const resolveServiceConfig = defineReadOperation({
   name: 'ConfigEntry.ResolveServiceConfig',
   args: ServiceConfigRequest,
   reply: structWithCustomEncoding(ServiceConfigResponse, {
@@ -234,7 +234,7 @@ export const resolveServiceConfig = readOperation({
   scope: 'datacenter',
   authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
   query: (tx, { Name, Mode, MeshGateway, UpstreamServiceNames }) =>
-    resolve(entrySource(tx), {
+    resolve(configEntrySourceForReads(tx), {
       service: Name,
       mode: Mode,
       meshGatewayMode: MeshGateway.Mode,

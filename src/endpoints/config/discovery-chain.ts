@@ -3,13 +3,13 @@
  * config entries, evaluated for the requested datacenter.
  */
 import { DiscoveryChainRequest, DiscoveryChainResponse } from '#codec'
-import { compileChain } from '#mesh'
+import { compileDiscoveryChain } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { readOperation } from '../operation.ts'
-import { entrySource } from './entry-source.ts'
+import { defineReadOperation } from '../operation.ts'
+import { configEntrySourceForReads } from './entry-source.ts'
 
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'DiscoveryChain.Get',
   args: DiscoveryChainRequest,
   reply: DiscoveryChainResponse,
@@ -20,7 +20,7 @@ export const get = readOperation({
   authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
   query(tx, args, context) {
     const address = tx.virtualAddresses.get(args.Name)
-    const Chain = compileChain(entrySource(tx), {
+    const Chain = compileDiscoveryChain(configEntrySourceForReads(tx), {
       service: args.Name,
       datacenter: args.EvaluateInDatacenter === '' ? context.datacenter : args.EvaluateInDatacenter,
       trustDomain: trustDomainOf(tx),

@@ -1,13 +1,13 @@
 /**
- * Adapts state transactions to `EntrySource`, through which the mesh logic reads config entries.
+ * Adapts state transactions to `ConfigEntrySource`, through which the mesh logic reads config entries.
  */
 import { foldCase } from '#base'
-import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
-import type { EntrySource } from '#mesh'
+import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
+import type { ConfigEntrySource } from '#mesh'
 import type { ReadTx } from '#state'
 
 /** Returns an entry source for reads, which watches each requested entry individually. */
-export function entrySource(tx: ReadTx): EntrySource {
+export function configEntrySourceForReads(tx: ReadTx): ConfigEntrySource {
   return {
     get: (kind, name) => tx.configEntries.get(kind, name),
     all: (kind) => tx.configEntries.ofKind(kind),
@@ -19,7 +19,7 @@ export function entrySource(tx: ReadTx): EntrySource {
  * by name adds a commit precondition. Validation may touch any number of entries, and a transaction can have only a
  * limited number of preconditions. Config entry writes are serialized, so the entries stay valid until the commit.
  */
-export function entrySourceForWrites(tx: ReadTx): EntrySource {
+export function configEntrySourceForWrites(tx: ReadTx): ConfigEntrySource {
   const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, ConfigEntry>>()
   const namesOf = (kind: ConfigEntryKind) => {
     const known = byKind.get(kind)
@@ -38,6 +38,6 @@ export function entrySourceForWrites(tx: ReadTx): EntrySource {
   }
 }
 
-function isOfKind<K extends ConfigEntryKind>(kind: K, entry: ConfigEntry): entry is EntryOf<K> & ConfigEntry {
+function isOfKind<K extends ConfigEntryKind>(kind: K, entry: ConfigEntry): entry is ConfigEntryOfKind<K> & ConfigEntry {
   return entry.Kind === kind
 }

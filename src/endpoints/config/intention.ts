@@ -19,12 +19,10 @@ import {
   string,
 } from '#codec'
 import {
-  checkDelete,
+  type ConfigEntrySource,
   checkIntention,
-  checkWrite,
   createLegacyIntention,
-  type EntrySource,
-  exactIntention,
+  findExactIntention,
   type IntentionSource,
   intentionById,
   listIntentions,
@@ -34,16 +32,18 @@ import {
   removeLegacyIntention,
   updateLegacyIntention,
   upsertIntention,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
 } from '#mesh'
 import type { WriteTx } from '#state'
 import { checkCasIndex } from '../check-and-set.ts'
 import { endpointError } from '../errors.ts'
-import { intentionFields } from '../filter-fields.ts'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
+import { intentionFilterFields } from '../filter-fields.ts'
+import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { type AclPermissions, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
 import { applyFilterExpression } from '../selection.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
-import { entrySource, entrySourceForWrites } from './entry-source.ts'
+import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
 const DATA_ORIGIN = 'config'
@@ -70,18 +70,19 @@ interface EntryChange {
  * Writes or deletes one intention. `Op` is `upsert` or `delete` for an intention identified by source and destination.
  * Legacy clients use `create`, `update` or `delete` with an intention ID.
  */
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'Intention.Apply',
   args: IntentionRequest,
   reply: string,
   scope: 'primary',
-  authorize: (args, permissions, { readState: look }) => look((tx) => requireWrite(permissions, args, entrySource(tx))),
+  authorize: (args, permissions, { readState: look }) =>
+    look((tx) => requireWrite(permissions, args, configEntrySourceForReads(tx))),
   checkSent: ({ Intention: given }, datacenter, ports) => requirePrimarySupportsIntention(ports, datacenter, given),
   async run({ state, datacenter, clock, random, permissions, ports }, args) {
     const given = intentionOf(args)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
     const { value } = await state.write((tx) => {
-      const entries = entrySourceForWrites(tx)
+      const entries = configEntrySourceForWrites(tx)
       // Authorize again: the ID may refer to an intention that this server had not seen when the request arrived.
       requireWrite(permissions, args, entries)
       if (args.CAS) checkIntentionIndex(entries, given)
@@ -100,9 +101,9 @@ const sourceOf = (given: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): In
   datacenter: given.SourceDatacenter,
 })
 
-function checkIntentionIndex(entries: EntrySource, given: Intention): void {
+function checkIntentionIndex(entries: ConfigEntrySource, given: Intention): void {
   const { ID, SourceName, DestinationName, ModifyIndex } = given
-  const stored = ID === '' ? exactIntention(entries, sourceOf(given), DestinationName) : intentionById(entries, ID)
+  const stored = ID === '' ? findExactIntention(entries, sourceOf(given), DestinationName) : intentionById(entries, ID)
   checkCasIndex(`intention "${SourceName}" to "${DestinationName}"`, stored, ModifyIndex)
 }
 
@@ -110,7 +111,7 @@ function checkIntentionIndex(entries: EntrySource, given: Intention): void {
  * Requires write permission on both the requested destination and the intention's current destination. @throws
  * HanseError PERMISSION_REFUSED
  */
-function requireWrite({ allows }: AclPermissions, args: IntentionRequest, entries: EntrySource): void {
+function requireWrite({ allows }: AclPermissions, args: IntentionRequest, entries: ConfigEntrySource): void {
   const { ID, DestinationName } = intentionOf(args)
   const held = ID === '' ? undefined : intentionById(entries, ID)?.DestinationName
   const allowed = [held ?? '', DestinationName].every((name) => name === '' || allows.intentionWrite(name))
@@ -118,7 +119,7 @@ function requireWrite({ allows }: AclPermissions, args: IntentionRequest, entrie
 }
 
 function changeOf(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   operation: string,
   given: Intention,
   issue: { readonly id: string; readonly now: string },
@@ -152,22 +153,22 @@ function changeOf(
  */
 function commit(
   tx: WriteTx,
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   { entry, destination }: EntryChange,
   datacenter: string,
 ): ConfigEntry | undefined {
   if (entry !== null) {
-    const stored = checkWrite(entries, entry, datacenter)
+    const stored = validateConfigEntryWrite(entries, entry, datacenter)
     tx.putConfigEntry(stored)
     return stored
   }
-  checkDelete(entries, 'service-intentions', destination, datacenter)
+  validateConfigEntryDelete(entries, 'service-intentions', destination, datacenter)
   tx.deleteConfigEntry('service-intentions', destination)
   return undefined
 }
 
 /** Reads one intention, by its exact source and destination or by its ID. @throws HanseError INTENTION_NOT_FOUND */
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'Intention.Get',
   args: IntentionQueryRequest,
   reply: IndexedIntentions,
@@ -179,16 +180,17 @@ export const get = readOperation({
     }
   },
   authorize({ IntentionID, Exact }, permissions, { readState: look }) {
-    const found = IntentionID === '' ? undefined : look((tx) => intentionById(entrySource(tx), IntentionID))
+    const found =
+      IntentionID === '' ? undefined : look((tx) => intentionById(configEntrySourceForReads(tx), IntentionID))
     const name = found?.DestinationName ?? Exact?.DestinationName
     if (name !== undefined) requireRead(name, permissions)
   },
   query(tx, { IntentionID, Exact }) {
-    const entries = entrySource(tx)
+    const entries = configEntrySourceForReads(tx)
     // As in the ACL check, the ID takes precedence over the names.
     const found =
       IntentionID === '' && Exact
-        ? exactIntention(entries, sourceOf(Exact), Exact.DestinationName)
+        ? findExactIntention(entries, sourceOf(Exact), Exact.DestinationName)
         : intentionById(entries, IntentionID)
     if (found === undefined) throw meshError('INTENTION_NOT_FOUND', {})
     return IndexedIntentions.of({ Intentions: [found] })
@@ -202,13 +204,13 @@ function requireRead(name: string, permissions: AclPermissions): void {
 }
 
 const isVisible =
-  ({ allows }: SharedPermissions) =>
+  ({ allows }: TokenAgnosticPermissions) =>
   (intention: Intention | null): boolean =>
     intention !== null &&
     (allows.intentionRead(intention.DestinationName) || allows.intentionRead(intention.SourceName))
 
 /** Lists all intentions, highest precedence first. */
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'Intention.List',
   args: IntentionListRequest,
   reply: IndexedIntentions,
@@ -216,21 +218,21 @@ export const list = readOperation({
   query(tx, { Legacy }) {
     // `Legacy` requests legacy intentions for replication. There are none, because all intentions replicate as config
     // entries.
-    const Intentions = Legacy ? [] : listIntentions(entrySource(tx))
+    const Intentions = Legacy ? [] : listIntentions(configEntrySourceForReads(tx))
     return IndexedIntentions.of({ Intentions, DataOrigin: DATA_ORIGIN })
   },
   filter(reply, permissions) {
-    const { items, filtered: left } = filterVisible(reply.Intentions, isVisible(permissions))
+    const { items, filtered: left } = filterVisibleItems(reply.Intentions, isVisible(permissions))
     return { reply: { ...reply, Intentions: items }, filtered: left }
   },
   select: (reply, { Filter }) => ({
     ...reply,
-    Intentions: applyFilterExpression(reply.Intentions ?? [], Filter, intentionFields),
+    Intentions: applyFilterExpression(reply.Intentions ?? [], Filter, intentionFilterFields),
   }),
 })
 
 /** Lists the intentions that match each requested name, in evaluation order. */
-export const match = readOperation({
+export const match = defineReadOperation({
   name: 'Intention.Match',
   args: IntentionQueryRequest,
   reply: IndexedIntentionMatches,
@@ -245,7 +247,7 @@ export const match = readOperation({
     for (const { Name } of Match?.Entries ?? []) requireRead(Name, permissions)
   },
   query(tx, { Match }) {
-    const entries = entrySource(tx)
+    const entries = configEntrySourceForReads(tx)
     const by = Match?.Type === 'source' ? 'source' : 'destination'
     const Matches = (Match?.Entries ?? []).map(({ Name }) => orNull(matchIntentions(entries, { by, name: Name })))
     return IndexedIntentionMatches.of({ Matches })
@@ -255,7 +257,7 @@ export const match = readOperation({
 const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length === 0 ? null : items)
 
 /** Checks whether a source may open connections to a destination. */
-export const check = callOperation({
+export const check = defineCallOperation({
   name: 'Intention.Check',
   args: IntentionQueryRequest,
   reply: IntentionCheckResponse,
@@ -274,7 +276,7 @@ export const check = callOperation({
     const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
     const query = { source, datacenter, destination, defaultAllow }
-    const { value } = state.read((tx) => checkIntention(entrySource(tx), query))
+    const { value } = state.read((tx) => checkIntention(configEntrySourceForReads(tx), query))
     return { Allowed: value.allowed }
   },
 })

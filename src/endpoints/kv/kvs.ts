@@ -1,21 +1,21 @@
 /**
  * KVS.*: key/value store operations on single keys and prefixes, and key locks held by sessions.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { bool, type DirEntry, IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { stateError, type WriteTx } from '#state'
 import { MAX_KEY_BYTES as MAX_STORE_KEY_BYTES, MAX_TRANSACTION_BYTES } from '#store'
 import { endpointError } from '../errors.ts'
-import { readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, type AuthorizationContext, filterVisible } from '../permissions.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { type AclPermissions, type AuthorizationContext, filterVisibleItems } from '../permissions.ts'
 
 /** Default of `limits.kv_max_value_size`, in bytes. */
-export const DEFAULT_MAX_VALUE_BYTES = 512 * 1024
+export const DEFAULT_MAX_KV_VALUE_BYTES = 512 * 1024
 /**
  * Highest allowed setting of `limits.kv_max_value_size`. A value, its key and their metadata must fit in one store
  * transaction.
  */
-export const MAX_CONFIGURABLE_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
+export const MAX_CONFIGURABLE_KV_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
 /** Maximum key length in bytes. It leaves room for the table name, which prefixes the key in the store. */
 const MAX_KEY_BYTES = MAX_STORE_KEY_BYTES - 64
 
@@ -64,7 +64,7 @@ function withValue(entry: DirEntry): DirEntry {
 }
 
 /** Writes or deletes a key, or deletes all keys under a prefix. */
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'KVS.Apply',
   args: KVSRequest,
   reply: bool,
@@ -78,11 +78,11 @@ export const apply = writeOperation({
     const work = findKvWriteHandler(Op)
     if (work === undefined) throw invalid(`Invalid KVS operation "${Op}"`)
     validateKvEntry(Op, DirEnt, maxValueBytes)
-    if (isPrefixOp(Op)) await state.consistent()
+    if (isKvPrefixOp(Op)) await state.consistent()
     try {
       return (await state.write((tx) => work(tx, DirEnt))).value
     } catch (error) {
-      throw isSessionError(error) ? invalid(`raft apply failed: ${messageOf(error)}`) : error
+      throw isSessionError(error) ? invalid(`raft apply failed: ${errorMessageOf(error)}`) : error
     }
   },
 })
@@ -91,7 +91,7 @@ export const apply = writeOperation({
  * Returns whether an `Op` acts on all keys under a prefix. The commit cannot check keys that this server has not seen
  * yet, so the server must catch up with the store before such a write.
  */
-export function isPrefixOp(op: string): boolean {
+export function isKvPrefixOp(op: string): boolean {
   return op === 'delete-tree' || op === 'get-tree'
 }
 
@@ -122,7 +122,7 @@ function invalid(text: string): Error {
 }
 
 /** Reads one entry. `Entries` is null if the key does not exist. */
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'KVS.Get',
   args: KeyRequest,
   reply: IndexedDirEntries,
@@ -135,7 +135,7 @@ export const get = readOperation({
 })
 
 /** Lists all entries under a prefix, sorted by key. */
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'KVS.List',
   args: KeyRequest,
   reply: IndexedDirEntries,
@@ -146,7 +146,7 @@ export const list = readOperation({
   },
   authorize: ({ Key }, permissions, facts) => requireKeyList(Key, permissions, facts),
   filter(reply, { allows }) {
-    const { items, filtered } = filterVisible(reply.Entries, ({ Key }) => allows.keyRead(Key))
+    const { items, filtered } = filterVisibleItems(reply.Entries, ({ Key }) => allows.keyRead(Key))
     return { reply: { ...reply, Entries: items?.length === 0 ? null : items }, filtered }
   },
   reach: ({ Key }, { allows }) => allows.keyReadCoverage(Key),
@@ -154,7 +154,7 @@ export const list = readOperation({
 })
 
 /** Lists the keys under a prefix, each truncated after the next separator if one is given. */
-export const listKeys = readOperation({
+export const listKeys = defineReadOperation({
   name: 'KVS.ListKeys',
   args: KeyListRequest,
   reply: IndexedKeyList,
@@ -165,7 +165,7 @@ export const listKeys = readOperation({
   },
   authorize: ({ Prefix }, permissions, facts) => requireKeyList(Prefix, permissions, facts),
   filter(reply, { allows }) {
-    const { items, filtered } = filterVisible(reply.Keys, (key) => allows.keyRead(key))
+    const { items, filtered } = filterVisibleItems(reply.Keys, (key) => allows.keyRead(key))
     return { reply: { ...reply, Keys: items?.length === 0 ? null : items }, filtered }
   },
   reach: ({ Prefix }, { allows }) => allows.keyReadCoverage(Prefix),

@@ -7,17 +7,17 @@ import { type TestContext, test } from 'node:test'
 import { type Logger, ManualClock, Metrics, silentLogger } from '#base'
 import { DirEntry, encode, HealthCheck, Node, Session } from '#codec'
 import { State } from '#state'
-import { type Engine, openMemoryStore, storeError } from '#store'
+import { openMemoryStore, type StoreEngine, storeError } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { ExpiryTracker } from '../deadlines.ts'
-import { expireSessions } from './session-expiry.ts'
+import { startExpiredSessionReaper } from './session-expiry.ts'
 
 const ID = '11111111-0000-4000-8000-000000000001'
 const NEXT = '22222222-0000-4000-8000-000000000002'
 const STEP_MS = 250
 
 interface Servers {
-  readonly engine: Engine
+  readonly engine: StoreEngine
   readonly states: readonly [State, State]
 }
 
@@ -46,7 +46,7 @@ const lock = (state: State, Session: string) => state.write((tx) => tx.lockKv(Di
 /** Runs the expiry task on a server, with its own manual clock. */
 function leader(t: TestContext, state: State, startMs = 0, log: Logger = silentLogger) {
   const clock = new ManualClock(startMs)
-  const stop = expireSessions(state, { clock, log })
+  const stop = startExpiredSessionReaper(state, { clock, log })
   t.after(stop)
   let settled = 0
   /** Waits for the task's writes of this tick: the store orders these writes after them. */
@@ -113,7 +113,7 @@ test('a leader that stalled restarts the TTL of every session', async (t) => {
     after: clock.after.bind(clock),
     every: clock.every.bind(clock),
   }
-  t.after(expireSessions(one, { clock: stalling, log: silentLogger }))
+  t.after(startExpiredSessionReaper(one, { clock: stalling, log: silentLogger }))
   clock.advance(STEP_MS)
   await one.consistent()
   lostMs = 60_000
@@ -125,7 +125,7 @@ test('a leader that stalled restarts the TTL of every session', async (t) => {
 test('a session that fails to expire does not block others, is retried, and is logged', async (t) => {
   const { engine, states } = await servers(t)
   let broken = true
-  const refusing: Engine = {
+  const refusing: StoreEngine = {
     ...engine,
     kind: engine.kind,
     load: (onRecords) => engine.load(onRecords),

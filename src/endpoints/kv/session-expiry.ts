@@ -11,9 +11,9 @@
  * Repair is needed only if a server without session support wrote to the same store. It handles sessions whose node or
  * checks are missing or critical, and locks whose session is missing.
  */
-import { type Clock, type Logger, messageOf, parseDuration, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, parseDuration, type Timer } from '#base'
 import type { Session } from '#codec'
-import { checksOfSession, isStoreOutage, type ReadTx, type State, type WriteTx } from '#state'
+import { isStoreOutage, type ReadTx, type State, sessionCheckIds, type WriteTx } from '#state'
 import { type ExpiringItem, ExpiryTracker } from '../deadlines.ts'
 
 const TICK_MS = 250
@@ -38,7 +38,7 @@ const MAX_PER_TICK = 64
 const NS_PER_MS = 1_000_000
 
 /** Invalidates expired sessions and removes expired lock-delays. @returns a function that stops the task */
-export function expireSessions(
+export function startExpiredSessionReaper(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
 ): () => void {
@@ -61,7 +61,7 @@ export function expireSessions(
       if (isStoreOutage(error)) throw error
       log.warn('failed to invalidate a session and release its locks, retrying later', {
         session,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
   }
@@ -85,7 +85,7 @@ export function expireSessions(
     try {
       await work()
     } catch (error) {
-      log.debug('failed to expire sessions', { error: messageOf(error) })
+      log.debug('failed to expire sessions', { error: errorMessageOf(error) })
     }
     if (!stopped) tickAfter(ttls.isEmpty && delays.isEmpty ? IDLE_TICK_MS : TICK_MS)
   }
@@ -133,7 +133,7 @@ function removeDelay(tx: WriteTx, { key, version }: ExpiringItem): boolean {
 /** Returns the reason why a session is no longer valid, if any. */
 function invalidationReason(tx: ReadTx, session: Session): string | undefined {
   if (tx.nodes.get(session.Node) === undefined) return `node "${session.Node}" does not exist`
-  for (const id of checksOfSession(session)) {
+  for (const id of sessionCheckIds(session)) {
     const check = tx.checks.get(session.Node, id)
     if (check === undefined) return `check "${id}" does not exist`
     if (check.Status === 'critical') return `check "${id}" is critical`

@@ -16,8 +16,13 @@ import {
 } from '#codec'
 import { stateError } from '#state'
 import { endpointError } from '../errors.ts'
-import { readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
+import {
+  type AclFilteredReply,
+  type AclPermissions,
+  filterVisibleItems,
+  type TokenAgnosticPermissions,
+} from '../permissions.ts'
 
 /**
  * Minimum and maximum session TTL. A session never expires before its full TTL. The minimum is the default of
@@ -37,7 +42,7 @@ function invalid(text: string): Error {
 }
 
 /** Creates a session and returns its ID, or destroys a session. */
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'Session.Apply',
   args: SessionRequest,
   reply: string,
@@ -109,7 +114,7 @@ const replyOf = (sessions: readonly Session[]): IndexedSessions =>
   IndexedSessions.of({ Sessions: sessions.length === 0 ? null : sessions })
 
 /** Restarts a session's TTL and returns the session. */
-export const renew = writeOperation({
+export const renew = defineWriteOperation({
   name: 'Session.Renew',
   args: SessionSpecificRequest,
   reply: IndexedSessions,
@@ -127,13 +132,13 @@ export const renew = writeOperation({
   },
 })
 
-function visible(reply: IndexedSessions, { allows }: SharedPermissions): FilteredReply<IndexedSessions> {
-  const { items, filtered } = filterVisible(reply.Sessions, ({ Node }) => allows.sessionRead(Node))
+function visible(reply: IndexedSessions, { allows }: TokenAgnosticPermissions): AclFilteredReply<IndexedSessions> {
+  const { items, filtered } = filterVisibleItems(reply.Sessions, ({ Node }) => allows.sessionRead(Node))
   return { reply: filtered ? replyOf(items ?? []) : reply, filtered }
 }
 
 /** Reads one session. `Sessions` is null if it does not exist. */
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'Session.Get',
   args: SessionSpecificRequest,
   reply: IndexedSessions,
@@ -146,7 +151,7 @@ export const get = readOperation({
 })
 
 /** Lists all sessions, sorted by ID. */
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'Session.List',
   args: SessionSpecificRequest,
   reply: IndexedSessions,
@@ -155,7 +160,7 @@ export const list = readOperation({
   filter: visible,
 })
 
-export const nodeSessions = readOperation({
+export const nodeSessions = defineReadOperation({
   name: 'Session.NodeSessions',
   args: NodeSpecificRequest,
   reply: IndexedSessions,

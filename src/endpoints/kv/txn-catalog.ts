@@ -14,17 +14,17 @@ import {
 import {
   authorizeDeregistration,
   authorizeRegistration,
-  catalogRecordsOf,
+  readExistingNodeRecords,
   requireNodeWrite,
 } from '../catalog/registration-acl.ts'
 import { withAllocatedVirtualIps } from '../catalog/virtual-ips.ts'
-import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-context.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownTxnVerbError } from './txn-context.ts'
 
 /** Write verbs for nodes, services and checks. */
 const WRITES: ReadonlySet<string> = new Set(['set', 'cas', 'delete', 'delete-cas'])
 
 /** Returns whether a verb changes a node, service or check. */
-export function writesCatalog({ Verb }: { readonly Verb: string }): boolean {
+export function isCatalogWriteOp({ Verb }: { readonly Verb: string }): boolean {
   return WRITES.has(Verb)
 }
 
@@ -47,8 +47,8 @@ function findNode(tx: ReadTx, { Node }: TxnNodeOp) {
 }
 
 /** Reads a node. The transaction fails if the node does not exist. */
-export function readNode(tx: ReadTx, op: TxnNodeOp, { permissions }: TxnContext): TxnOpResults {
-  if (op.Verb !== 'get') throw unknownVerb('Node', op.Verb)
+export function runNodeReadOp(tx: ReadTx, op: TxnNodeOp, { permissions }: TxnContext): TxnOpResults {
+  if (op.Verb !== 'get') throw unknownTxnVerbError('Node', op.Verb)
   const { name, known } = findNode(tx, op)
   permissions.need(permissions.allows.nodeRead(name), 'node:read', name)
   if (known === undefined) throw txnOpError(`node ${JSON.stringify(name)} doesn't exist`)
@@ -56,7 +56,7 @@ export function readNode(tx: ReadTx, op: TxnNodeOp, { permissions }: TxnContext)
 }
 
 /** Writes or deletes a node, with check-and-set if the verb requires it. */
-export function writeNodeOp(tx: WriteTx, op: TxnNodeOp, { permissions, datacenter }: TxnContext): TxnOpResults {
+export function runNodeWriteOp(tx: WriteTx, op: TxnNodeOp, { permissions, datacenter }: TxnContext): TxnOpResults {
   const { name, known } = findNode(tx, op)
   for (const each of new Set([name, op.Node.Node, known?.Node ?? ''])) {
     if (each !== '') requireNodeWrite(permissions, each)
@@ -79,8 +79,8 @@ const serviceName = (op: TxnServiceOp): string =>
   `service ${JSON.stringify(serviceIdOf(op))} on node ${JSON.stringify(op.Node)}`
 
 /** Reads a service instance. The transaction fails if the instance does not exist. */
-export function readService(tx: ReadTx, op: TxnServiceOp, { permissions }: TxnContext): TxnOpResults {
-  if (op.Verb !== 'get') throw unknownVerb('Service', op.Verb)
+export function runServiceReadOp(tx: ReadTx, op: TxnServiceOp, { permissions }: TxnContext): TxnOpResults {
+  if (op.Verb !== 'get') throw unknownTxnVerbError('Service', op.Verb)
   const known = tx.services.get(op.Node, serviceIdOf(op))
   const named = known?.Service ?? op.Service.Service
   permissions.need(permissions.allows.serviceRead(named), 'service:read', named)
@@ -89,7 +89,11 @@ export function readService(tx: ReadTx, op: TxnServiceOp, { permissions }: TxnCo
 }
 
 /** Writes or deletes a service instance, with check-and-set if the verb requires it. */
-export function writeService(tx: WriteTx, op: TxnServiceOp, { permissions, datacenter }: TxnContext): TxnOpResults {
+export function runServiceWriteOp(
+  tx: WriteTx,
+  op: TxnServiceOp,
+  { permissions, datacenter }: TxnContext,
+): TxnOpResults {
   if (op.Node === '') throw txnOpError('Must provide node')
   const id = serviceIdOf(op)
   const known = tx.services.get(op.Node, id)
@@ -97,7 +101,7 @@ export function writeService(tx: WriteTx, op: TxnServiceOp, { permissions, datac
   if (deletes) authorizeDeregistration(permissions, { Node: op.Node, ServiceID: id }, tx)
   else {
     const services = [{ ...op.Service, ID: id }]
-    authorizeRegistration(permissions, { services, checks: [], held: catalogRecordsOf(tx, op.Node) })
+    authorizeRegistration(permissions, { services, checks: [], held: readExistingNodeRecords(tx, op.Node) })
   }
   checkIndex(op.Verb, known?.ModifyIndex, op.Service.ModifyIndex, serviceName(op))
   if (deletes) {
@@ -122,8 +126,8 @@ function serviceOfCheck(tx: ReadTx, op: TxnCheckOp): string {
 }
 
 /** Reads a health check. The transaction fails if the check does not exist. */
-export function readCheck(tx: ReadTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
-  if (op.Verb !== 'get') throw unknownVerb('Check', op.Verb)
+export function runCheckReadOp(tx: ReadTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
+  if (op.Verb !== 'get') throw unknownTxnVerbError('Check', op.Verb)
   const service = serviceOfCheck(tx, op)
   if (service === '') permissions.need(permissions.allows.nodeRead(op.Check.Node), 'node:read', op.Check.Node)
   else permissions.need(permissions.allows.serviceRead(service), 'service:read', service)
@@ -133,7 +137,7 @@ export function readCheck(tx: ReadTx, op: TxnCheckOp, { permissions }: TxnContex
 }
 
 /** Writes or deletes a health check, with check-and-set if the verb requires it. */
-export function writeCheck(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
+export function runCheckWriteOp(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
   const { Node, ModifyIndex } = op.Check
   if (Node === '') throw txnOpError('Must provide node')
   const deletes = op.Verb.startsWith('delete')
@@ -141,7 +145,7 @@ export function writeCheck(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnCont
   if (deletes) authorizeDeregistration(permissions, { Node, CheckID: id }, tx)
   else {
     const checks = [{ ...op.Check, CheckID: id }]
-    authorizeRegistration(permissions, { services: [], checks, held: catalogRecordsOf(tx, Node) })
+    authorizeRegistration(permissions, { services: [], checks, held: readExistingNodeRecords(tx, Node) })
   }
   checkIndex(op.Verb, tx.checks.get(Node, id)?.ModifyIndex, ModifyIndex, checkName(op))
   if (deletes) {
@@ -154,12 +158,12 @@ export function writeCheck(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnCont
 }
 
 /** Destroys a session. `delete` is the only session verb. */
-export function writeSession(
+export function runSessionDeleteOp(
   tx: WriteTx,
   { Verb, Session: { ID } }: TxnSessionOp,
   { permissions }: TxnContext,
 ): TxnOpResults {
-  if (Verb !== 'delete') throw unknownVerb('Session', Verb)
+  if (Verb !== 'delete') throw unknownTxnVerbError('Session', Verb)
   const known = tx.sessions.get(ID)
   if (known === undefined) return []
   permissions.need(permissions.allows.sessionWrite(known.Node), 'session:write', known.Node)

@@ -2,7 +2,7 @@
  * The context, result type and errors shared by all transaction operations.
  */
 import type { TxnResult } from '#codec'
-import type { AclPort } from '../acl-port.ts'
+import type { AclSettingsAndTokens } from '../acl-settings.ts'
 import { endpointError } from '../errors.ts'
 import type { AclPermissions } from '../permissions.ts'
 
@@ -10,7 +10,7 @@ import type { AclPermissions } from '../permissions.ts'
 export interface TxnContext {
   readonly datacenter: string
   readonly permissions: AclPermissions
-  readonly acl: AclPort
+  readonly acl: AclSettingsAndTokens
   /** Maximum size of a KV value. */
   readonly maxValueBytes: number
 }
@@ -24,6 +24,6 @@ export function txnOpError(text: string): Error {
 }
 
 /** Returns the error for a verb that this operation type does not support. */
-export function unknownVerb(what: string, verb: string): Error {
+export function unknownTxnVerbError(what: string, verb: string): Error {
   return txnOpError(`unknown ${what} operation: ${verb}`)
 }

@@ -7,7 +7,7 @@
 import type { DirEntry, TxnKVOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { findKvWriteHandler, validateKvEntry } from './kvs.ts'
-import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-context.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownTxnVerbError } from './txn-context.ts'
 
 type Read = (tx: ReadTx, entry: DirEntry, txnContext: TxnContext) => readonly DirEntry[]
 
@@ -60,14 +60,14 @@ const CONDITION_ERRORS: Readonly<Record<string, (tx: ReadTx, key: string) => str
 }
 
 /** Returns whether a verb changes keys. */
-export function writesKv({ Verb }: TxnKVOp): boolean {
+export function isKvWriteOp({ Verb }: TxnKVOp): boolean {
   return findKvWriteHandler(Verb) !== undefined
 }
 
 /** Reads or checks a key, or reads all keys under a prefix. @throws HanseError if the operation is denied or fails */
-export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, txnContext: TxnContext): TxnOpResults {
+export function runKvReadOp(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, txnContext: TxnContext): TxnOpResults {
   const read = Object.hasOwn(READS, Verb) ? READS[Verb] : undefined
-  if (read === undefined) throw unknownVerb('KV', Verb)
+  if (read === undefined) throw unknownTxnVerbError('KV', Verb)
   const { allows } = txnContext.permissions
   if (Verb !== 'get-tree') txnContext.permissions.need(allows.keyRead(DirEnt.Key), 'key:read', DirEnt.Key)
   else if (txnContext.acl.keyListPolicy) txnContext.permissions.need(allows.keyList(DirEnt.Key), 'key:list', DirEnt.Key)
@@ -79,7 +79,7 @@ export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, txnContext: TxnCon
  *
  * @throws HanseError if the operation is denied or fails
  */
-export function writeKv(
+export function runKvWriteOp(
   tx: WriteTx,
   { Verb, DirEnt }: TxnKVOp,
   { permissions, maxValueBytes }: TxnContext,

@@ -5,25 +5,25 @@
  * evaluated, so the client sees every error at once.
  */
 import { aclError } from '#acl'
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { type TxnError, type TxnOp, TxnReadRequest, TxnReadResponse, TxnRequest, TxnResponse, TxnResult } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { catchUpWithStore, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
-import { type CallContext, callOperation, writeOperation } from '../operation.ts'
-import { isPrefixOp } from './kvs.ts'
+import { catchUpWithStore, satisfiesConsistencyMode, toLeaderContact, withLeaderContact } from '../freshness.ts'
+import { type CallContext, defineCallOperation, defineWriteOperation } from '../operation.ts'
+import { isKvPrefixOp } from './kvs.ts'
 import {
-  readCheck,
-  readNode,
-  readService,
-  writeCheck,
-  writeNodeOp,
-  writeService,
-  writeSession,
-  writesCatalog,
+  isCatalogWriteOp,
+  runCheckReadOp,
+  runCheckWriteOp,
+  runNodeReadOp,
+  runNodeWriteOp,
+  runServiceReadOp,
+  runServiceWriteOp,
+  runSessionDeleteOp,
 } from './txn-catalog.ts'
 import { type TxnContext, type TxnOpResults, txnOpError } from './txn-context.ts'
-import { readKv, writeKv, writesKv } from './txn-kv.ts'
+import { isKvWriteOp, runKvReadOp, runKvWriteOp } from './txn-kv.ts'
 
 /** Maximum operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128
@@ -32,10 +32,10 @@ const AUTHORIZED_PER_OPERATION = 'each operation in the transaction is authorize
 
 /** Returns whether an operation is a write. A transaction without writes is read-only. */
 export function isTxnWrite({ KV, Node, Service, Check, Session }: TxnOp): boolean {
-  if (KV !== null) return writesKv(KV)
+  if (KV !== null) return isKvWriteOp(KV)
   if (Session !== null) return true
   const op = Node ?? Service ?? Check
-  return op !== null && writesCatalog(op)
+  return op !== null && isCatalogWriteOp(op)
 }
 
 function readOne(
@@ -43,10 +43,10 @@ function readOne(
   { KV, Node, Service, Check, Session, Intention }: TxnOp,
   txnContext: TxnContext,
 ): TxnOpResults {
-  if (KV !== null) return readKv(tx, KV, txnContext)
-  if (Node !== null) return readNode(tx, Node, txnContext)
-  if (Service !== null) return readService(tx, Service, txnContext)
-  if (Check !== null) return readCheck(tx, Check, txnContext)
+  if (KV !== null) return runKvReadOp(tx, KV, txnContext)
+  if (Node !== null) return runNodeReadOp(tx, Node, txnContext)
+  if (Service !== null) return runServiceReadOp(tx, Service, txnContext)
+  if (Check !== null) return runCheckReadOp(tx, Check, txnContext)
   if (Session !== null) throw txnOpError('sessions cannot be deleted in a read-only transaction')
   if (Intention !== null) throw txnOpError('transactions do not support intentions')
   return []
@@ -55,11 +55,11 @@ function readOne(
 function writeOne(tx: WriteTx, op: TxnOp, txnContext: TxnContext): TxnOpResults {
   const { KV, Node, Service, Check, Session } = op
   if (!isTxnWrite(op)) return readOne(tx, op, txnContext)
-  if (KV !== null) return writeKv(tx, KV, txnContext)
-  if (Node !== null) return writeNodeOp(tx, Node, txnContext)
-  if (Service !== null) return writeService(tx, Service, txnContext)
-  if (Check !== null) return writeCheck(tx, Check, txnContext)
-  return Session === null ? [] : writeSession(tx, Session, txnContext)
+  if (KV !== null) return runKvWriteOp(tx, KV, txnContext)
+  if (Node !== null) return runNodeWriteOp(tx, Node, txnContext)
+  if (Service !== null) return runServiceWriteOp(tx, Service, txnContext)
+  if (Check !== null) return runCheckWriteOp(tx, Check, txnContext)
+  return Session === null ? [] : runSessionDeleteOp(tx, Session, txnContext)
 }
 
 /** Thrown to abort a transaction in which an operation failed. */
@@ -91,7 +91,7 @@ function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => TxnOpResults): readon
   }
   if (errors.length === 0) return results
   const reported = errors.some(({ error }) => isDenial(error)) ? errors.filter(({ error }) => isDenial(error)) : errors
-  throw new TxnAborted(reported.map(({ error, OpIndex }) => ({ OpIndex, What: messageOf(error) })))
+  throw new TxnAborted(reported.map(({ error, OpIndex }) => ({ OpIndex, What: errorMessageOf(error) })))
 }
 
 function opsOf({ Ops }: { readonly Ops: readonly TxnOp[] | null }): readonly TxnOp[] {
@@ -126,7 +126,7 @@ function withCommitIndex(result: TxnResult, pending: number, index: number): Txn
   return { KV: stamped(KV), Node: stamped(Node), Service: stamped(Service), Check: stamped(Check) }
 }
 
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'Txn.Apply',
   args: TxnRequest,
   reply: TxnResponse,
@@ -136,7 +136,7 @@ export const apply = writeOperation({
   async run(context, args) {
     const ops = opsOf(args)
     const txnContext = txnContextOf(context)
-    if (ops.some(({ KV }) => KV !== null && isPrefixOp(KV.Verb))) await context.state.consistent()
+    if (ops.some(({ KV }) => KV !== null && isKvPrefixOp(KV.Verb))) await context.state.consistent()
     try {
       const work = (tx: WriteTx) => ({
         pending: tx.pendingIndex,
@@ -152,7 +152,7 @@ export const apply = writeOperation({
 })
 
 /** Runs a read-only transaction on a single snapshot of the state. */
-export const read = callOperation({
+export const read = defineCallOperation({
   name: 'Txn.Read',
   args: TxnReadRequest,
   reply: TxnReadResponse,
@@ -163,7 +163,7 @@ export const read = callOperation({
     const ops = opsOf(args)
     let txnContext = txnContextOf(context)
     const { freshness } = context.ports
-    if (!freshEnough(freshness, args)) {
+    if (!satisfiesConsistencyMode(freshness, args)) {
       await catchUpWithStore({ ...context, freshness }, args)
       txnContext = txnContextOf({ ...context, permissions: await context.currentPermissions() })
     }
@@ -171,7 +171,7 @@ export const read = callOperation({
       const { value } = context.state.read((tx) => runAll(ops, (op) => readOne(tx, op, txnContext)))
       return withLeaderContact(
         TxnReadResponse.of({ Results: value, Index: 1, KnownLeader: true }),
-        leaderContactOf(freshness),
+        toLeaderContact(freshness),
       )
     } catch (error) {
       if (error instanceof TxnAborted) return TxnReadResponse.of({ Errors: error.errors })

@@ -8,11 +8,11 @@
  */
 import { decode, encode, type IntentionRequest, type QueryMeta } from '#codec'
 import { intentionById } from '#mesh'
-import { entrySource } from '../config/entry-source.ts'
-import type { ReadArgs, ReadOperation } from '../operation.ts'
+import { configEntrySourceForReads } from '../config/entry-source.ts'
+import type { ReadOperation, ReadOperationArgs } from '../operation.ts'
 import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
-import { unfilteredArgsOf } from '../query-key.ts'
-import { isDelegatedOperation } from './member-rights.ts'
+import { omitRequestOptionsAndFilters } from '../query-key.ts'
+import { isForwardedWithMemberCredential } from './member-allowlist.ts'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
 /**
@@ -24,12 +24,12 @@ export function memberCredentialForForwarding(
   args: object,
   { readState }: AuthorizationContext,
 ): string | undefined {
-  if (!isDelegatedOperation(operation)) return undefined
+  if (!isForwardedWithMemberCredential(operation)) return undefined
   return readState((tx) => {
     // Do not delegate a write by ID if that intention has not been replicated to this datacenter yet. The ACL check
     // needs the intention's destination, which is still unknown here.
     const id = operation === 'Intention.Apply' ? (args as IntentionRequest).Intention?.ID : undefined
-    if (id && intentionById(entrySource(tx), id) === undefined) return undefined
+    if (id && intentionById(configEntrySourceForReads(tx), id) === undefined) return undefined
     return tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)
   })
 }
@@ -37,13 +37,17 @@ export function memberCredentialForForwarding(
 /**
  * Applies the local token's ACL filter to the primary's encoded reply, which was fetched with the member credential.
  */
-export function filterDelegatedReply<A extends ReadArgs, R extends QueryMeta>(
+export function filterDelegatedReply<A extends ReadOperationArgs, R extends QueryMeta>(
   operation: ReadOperation<A, R>,
   args: A,
   bytes: Buffer,
   permissions: AclPermissions,
 ): Buffer {
   if (operation.filter === undefined) return bytes
-  const { reply, filtered } = operation.filter(decode(operation.reply, bytes), permissions, unfilteredArgsOf(args))
+  const { reply, filtered } = operation.filter(
+    decode(operation.reply, bytes),
+    permissions,
+    omitRequestOptionsAndFilters(args),
+  )
   return encode(operation.reply, { ...reply, ResultsFilteredByACLs: filtered })
 }

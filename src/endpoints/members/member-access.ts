@@ -3,12 +3,19 @@
  * datacenters). Decides which operations a member datacenter may call, which permissions its credential grants, and
  * which secrets it may receive.
  */
-import { ANONYMOUS_SECRET, aclError, assertionExpiry, createTokenAssertion, HIDDEN_SECRET, parseAssertion } from '#acl'
+import {
+  ANONYMOUS_SECRET,
+  aclError,
+  createTokenAssertion,
+  HIDDEN_SECRET,
+  parseTokenAssertion,
+  tokenAssertionExpiry,
+} from '#acl'
 import { type Clock, credentialHash, foldCase } from '#base'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import type { State } from '#state'
 import { AclPermissions } from '../permissions.ts'
-import { isOpenToInvitedMembers, memberCredentialAuthorizer } from './member-rights.ts'
+import { isCallableByInvitedDatacenter, memberCredentialAuthorizer } from './member-allowlist.ts'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
 /** Maximum cached token assertions. Signing takes too long to repeat for every forwarded call. */
@@ -53,7 +60,7 @@ export class MemberAccessControl {
     if ([site.datacenter, site.primaryDatacenter].some((name) => foldCase(name) === foldCase(datacenter))) return false
     return state.read((tx) => {
       const trust = tx.federationTrust()
-      const member = activeMember(trust, datacenter)
+      const member = findActiveFederationMember(trust, datacenter)
       if (member !== undefined) return member.JoinedBy === 'invitation'
       // `IssuerBinding` is set when the first invitation is issued, so it shows that invitations are in use even before
       // the invited datacenter appears in `Members`.
@@ -72,7 +79,7 @@ export class MemberAccessControl {
   admit(operation: string, args: object, caller: string | undefined, target: string | undefined): void {
     if (!this.isRestricted(caller)) return
     const { datacenter } = this.#options.site
-    if (target === undefined && isOpenToInvitedMembers(operation, args)) return
+    if (target === undefined && isCallableByInvitedDatacenter(operation, args)) return
     const what = target === undefined ? operation : `${operation} for "${target}"`
     const reason = `"${caller}" joined by invitation, so its servers may not call ${what} in "${datacenter}". Send the request directly to a server of "${target ?? datacenter}"`
     throw aclError('PERMISSION_REFUSED', { reason })
@@ -81,7 +88,7 @@ export class MemberAccessControl {
   /** Returns the permissions of a member credential, or undefined if the token is not the caller's credential. */
   credentialPermissions(operation: string, token: string, caller: string): AclPermissions | undefined {
     if (token === '') return undefined
-    const member = this.#options.state.read((tx) => activeMember(tx.federationTrust(), caller)).value
+    const member = this.#options.state.read((tx) => findActiveFederationMember(tx.federationTrust(), caller)).value
     if (!member?.CredentialHashes?.includes(credentialHash(token))) return undefined
     const { Datacenter: datacenter } = member
     const key = `member ${datacenter} ${operation}`
@@ -123,11 +130,14 @@ export class MemberAccessControl {
    */
   tokenOrAssertionFor(token: string, datacenter: string): string {
     if (token === '' || token === ANONYMOUS_SECRET || !this.isRestricted(datacenter)) return token
-    if (parseAssertion(token) !== undefined) return token
+    if (parseTokenAssertion(token) !== undefined) return token
     const wallMs = this.#options.clock.wallMs()
-    if (this.#assertionsExpireWallMs !== assertionExpiry(wallMs) || this.#assertions.size >= MAX_CACHED_ASSERTIONS) {
+    if (
+      this.#assertionsExpireWallMs !== tokenAssertionExpiry(wallMs) ||
+      this.#assertions.size >= MAX_CACHED_ASSERTIONS
+    ) {
       this.#assertions.clear()
-      this.#assertionsExpireWallMs = assertionExpiry(wallMs)
+      this.#assertionsExpireWallMs = tokenAssertionExpiry(wallMs)
     }
     const key = `${datacenter} ${credentialHash(token)}`
     const assertion = this.#assertions.get(key) ?? createTokenAssertion(token, datacenter, wallMs)

@@ -11,6 +11,6 @@ export const MEMBER_CREDENTIAL_SECRET_NAME = 'member-credential'
 export const REPLICATION_TOKEN_SECRET_NAME = 'replication-token'
 
 /** Returns the stored secret that overrides the configured replication token. */
-export function storedReplicationSecret(tx: ReadTx): string | undefined {
+export function readStoredReplicationSecret(tx: ReadTx): string | undefined {
   return tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) ?? tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME)
 }

@@ -8,11 +8,11 @@
  */
 import { aclError } from '#acl'
 import { foldCase, isWildcardName, parseNamespaceWildcard } from '#base'
-import { activeMember, activeMembers } from '#ca'
+import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import { type ACLPolicy, type ACLRole, type ConfigEntry, configEntryName } from '#codec'
-import { entryKind } from '#mesh'
+import { getEntryKindDefinition } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
-import type { CallState } from '../acl-preconditions.ts'
+import type { StateAccess } from '../acl-preconditions.ts'
 
 /**
  * Maximum number of policies, and of roles, that one member datacenter may own. They are limited because they are
@@ -28,7 +28,7 @@ export const MAX_MEMBER_CONFIG_ENTRIES = 8192
 const refusal = (reason: string) => aclError('PERMISSION_REFUSED', { reason })
 
 /** Wraps the state so that a transaction fails if it changes a record that the member datacenter may not write. */
-export function withMemberWriteLimits(state: CallState, member: string): CallState {
+export function withMemberWriteLimits(state: StateAccess, member: string): StateAccess {
   return {
     read: (query) => state.read(query),
     write: (work, options) => state.write((tx) => work(limitedTransaction(tx, member)), options),
@@ -79,7 +79,7 @@ interface Limits<T> {
  */
 function isNamedAfter(tx: ReadTx, member: string, name: string): boolean {
   const endsIn = (datacenter: string) => foldCase(name).endsWith(`-${foldCase(datacenter)}`)
-  const others = activeMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
+  const others = activeFederationMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter)
   return endsIn(member) && !others.some((other) => other.length > member.length && endsIn(other))
 }
 
@@ -138,7 +138,7 @@ const ROLES: Limits<ACLRole> = {
 function isGranted(tx: ReadTx, member: string, name: string): boolean {
   const isUnbounded = name === '*' || parseNamespaceWildcard(name) === 'default'
   const start = isUnbounded ? '' : foldCase(isWildcardName(name) ? name.slice(0, -1) : name)
-  const prefixes = activeMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
+  const prefixes = findActiveFederationMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
   return prefixes.some((prefix) => start.startsWith(foldCase(prefix)))
 }
 
@@ -146,7 +146,7 @@ const ENTRIES: Limits<ConfigEntry> = {
   check(tx, member, entry) {
     const name = configEntryName(entry)
     const denied = `a local token of "${member}" may not change ${entry.Kind} "${name}"`
-    const { write, referencedServices } = entryKind(entry.Kind)
+    const { write, referencedServices } = getEntryKindDefinition(entry.Kind)
     if (write === 'mesh') {
       throw refusal(
         `${denied}, which affects the whole mesh. Write the entry in the primary datacenter; \`hanse federation grant\` applies only to per-service config entries`,

@@ -3,7 +3,7 @@
  * depend on which datacenter sent it.
  */
 import { foldCase } from '#base'
-import { authorizingToken, type TokenSelector } from '../addressing.ts'
+import { selectRequestToken, type TokenSelector } from '../addressing.ts'
 import type { CallOptions } from '../endpoints-options.ts'
 import { type AclPermissions, ALL_PERMISSIONS } from '../permissions.ts'
 import type { TokenResolver } from '../token-resolver.ts'
@@ -30,7 +30,7 @@ export class RequestPermissionResolver {
     from: Caller,
   ): AclPermissions | Promise<AclPermissions> {
     if (from.internal) return ALL_PERMISSIONS
-    const token = authorizingToken(operation, args)
+    const token = selectRequestToken(operation, args)
     const caller = this.#remote(from.callerDatacenter)
     if (caller === undefined) return this.#tokens.resolve(token, from.remoteAddress)
     const credential = this.#members.credentialPermissions(operation.name, token, caller)
@@ -42,7 +42,7 @@ export class RequestPermissionResolver {
 
   /** Returns the permissions of a local client's request, or undefined if the primary must resolve the token. */
   resolveLocally<A extends object>(operation: NamedOperation<A>, args: A): AclPermissions | undefined {
-    return this.#tokens.resolveLocally(authorizingToken(operation, args))
+    return this.#tokens.resolveLocally(selectRequestToken(operation, args))
   }
 
   /** Whether a request still has these permissions, as far as is known locally. */

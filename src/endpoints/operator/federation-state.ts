@@ -4,28 +4,28 @@
  *
  * Source: docs/protocol/federation.md §5.
  */
-import { activeMember, isFormerMember } from '#ca'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import {
   bool,
   DatacenterIndexedCheckServiceNodes,
   DCSpecificRequest,
   type FederationState,
   FederationStateQuery,
+  type FederationStateReporter,
   FederationStateRequest,
   FederationStateResponse,
   type FederationTrust,
   IndexedFederationStates,
-  type ReportingServer,
   ZERO_TIME,
 } from '#codec'
 import { canReadCheckServiceNode } from '../acl-filters.ts'
 import { deleteFederationStateRetainingExports } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
-import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, filterVisible } from '../permissions.ts'
+import { ANY_DATACENTER, defineReadOperation, defineWriteOperation, type ReadContext } from '../operation.ts'
+import { type AclPermissions, filterVisibleItems } from '../permissions.ts'
 
 /** Writes or deletes one datacenter's federation state in the primary. */
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'FederationState.Apply',
   args: FederationStateRequest,
   reply: bool,
@@ -60,8 +60,9 @@ export const apply = writeOperation({
  */
 function rejectDepartedDatacenter(trust: FederationTrust | undefined, name: string, alive: readonly string[]): void {
   const refused = (reason: string) => invalid(`Cannot write the federation state of "${name}": ${reason}`)
-  if (isFormerMember(trust, name)) throw refused('it is no longer a member of the federation')
-  if (activeMember(trust, name)?.Absent && alive.length === 0) throw refused('its servers have left the WAN pool')
+  if (isFormerFederationMember(trust, name)) throw refused('it is no longer a member of the federation')
+  if (findActiveFederationMember(trust, name)?.Absent && alive.length === 0)
+    throw refused('its servers have left the WAN pool')
 }
 
 /**
@@ -72,7 +73,7 @@ function rejectDepartedDatacenter(trust: FederationTrust | undefined, name: stri
  * @throws DATACENTER_NAME_TAKEN, naming the servers of both datacenters
  */
 function rejectDuplicateDatacenter(
-  holders: readonly ReportingServer[],
+  holders: readonly FederationStateReporter[],
   { Datacenter, Servers }: FederationState,
   alive: readonly string[],
 ): void {
@@ -81,7 +82,7 @@ function rejectDuplicateDatacenter(
   if (claimants.some(({ ID }) => known.has(ID))) return
   const living = holders.filter(({ ID }) => alive.includes(ID))
   if (living.length === 0) return
-  const names = (servers: readonly ReportingServer[]) =>
+  const names = (servers: readonly FederationStateReporter[]) =>
     servers.map(({ Name, Address }) => `"${Name}" at ${Address}`).join(', ') || 'unidentified servers'
   const facts = { datacenter: Datacenter, holder: names(living), refused: names(claimants) }
   throw endpointError('DATACENTER_NAME_TAKEN', facts)
@@ -96,7 +97,7 @@ function invalid(text: string): Error {
 }
 
 /** Reads one datacenter's state. `Datacenter` selects the state, and `TargetDatacenter` routes the request. */
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'FederationState.Get',
   args: FederationStateQuery,
   reply: FederationStateResponse,
@@ -113,7 +114,7 @@ export const get = readOperation({
 })
 
 /** Lists all states. Secondaries watch this query for replication. */
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'FederationState.List',
   args: DCSpecificRequest,
   reply: IndexedFederationStates,
@@ -126,7 +127,7 @@ export const list = readOperation({
 })
 
 /** Lists the mesh gateways of every datacenter that has any. */
-export const listMeshGateways = readOperation({
+export const listMeshGateways = defineReadOperation({
   name: 'FederationState.ListMeshGateways',
   args: DCSpecificRequest,
   reply: DatacenterIndexedCheckServiceNodes,
@@ -141,7 +142,7 @@ export const listMeshGateways = readOperation({
   filter(reply, permissions) {
     let filtered = false
     const entries = Object.entries(reply.DatacenterNodes ?? {}).flatMap(([datacenter, gateways]) => {
-      const seen = filterVisible(gateways, (gateway) => canReadCheckServiceNode(permissions, gateway))
+      const seen = filterVisibleItems(gateways, (gateway) => canReadCheckServiceNode(permissions, gateway))
       filtered ||= seen.filtered
       return seen.items === null || seen.items.length === 0 ? [] : [[datacenter, seen.items] as const]
     })

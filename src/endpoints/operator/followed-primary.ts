@@ -12,17 +12,26 @@
  * permissions.
  */
 import { builtinPolicyById } from '#acl'
-import { messageOf } from '#base'
-import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, ZERO_TIME } from '#codec'
+import { errorMessageOf } from '#base'
+import { AclIdMapping, DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, ZERO_TIME } from '#codec'
 import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
-import { writeOperation } from '../operation.ts'
-import { fetchMigratedAclObjects, prepareMigratedAclRefresh, relinkToMigratedAclObjects } from './kept-copies.ts'
-import { hasMigratedAclObjects, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
-import { createDenyRuleLossDetector } from './lost-denials.ts'
-import { createPrimaryRpcClient, migrateLocalDataToPrimary } from './migrate-own-data.ts'
-import { readLocallyCreatedData } from './own-data.ts'
+import { defineWriteOperation } from '../operation.ts'
+import {
+  EMPTY_PRIMARY_FINGERPRINT,
+  hasMigratedAclObjects,
+  matchesPrimaryFingerprint,
+  primaryFingerprintFromRoots,
+} from './known-primary.ts'
+import { readLocallyCreatedData } from './local-data.ts'
+import { createDenyRuleLossDetector } from './lost-deny-rules.ts'
+import { createPrimaryRpcClient, migrateLocalDataToPrimary } from './migrate-local-data.ts'
+import {
+  fetchMigratedAclObjects,
+  prepareMigratedAclRefresh,
+  relinkToMigratedAclObjects,
+} from './migrated-acl-objects.ts'
 
 /** Maximum tokens listed in one log line. */
 const MAX_LOGGED_TOKENS = 16
@@ -31,7 +40,7 @@ const MAX_LOGGED_TOKENS = 16
  * Starts replicating from the primary with the requested cluster ID. That ID must belong to the newly detected primary
  * (`Offered`). With `Keep`, the data that this datacenter created are first copied to the new primary.
  */
-export const followPrimary = writeOperation({
+export const followPrimary = defineWriteOperation({
   name: 'Hanse.FollowPrimary',
   args: FollowPrimaryRequest,
   reply: FollowedPrimary,
@@ -42,7 +51,7 @@ export const followPrimary = writeOperation({
     const primaryToken = PrimaryToken || Token
     const refused = (error: unknown): never => {
       if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
-      throw endpointError('PRIMARY_REFUSES', { primary, reason: messageOf(error) }, error)
+      throw endpointError('PRIMARY_REFUSES', { primary, reason: errorMessageOf(error) }, error)
     }
     let origin: string | undefined
     const offered = (tx: ReadTx) => {
@@ -54,21 +63,28 @@ export const followPrimary = writeOperation({
       if (before.OfferedDataOrigin !== origin) throw endpointError('PRIMARY_CHANGED', { primary })
       return before
     }
-    const note = (Copies: CopiedAclIds | null) =>
+    const note = (Copies: AclIdMapping | null) =>
       state.write((tx) => {
         const before = offered(tx)
         // This write replaces the list of copied policies and roles. Tokens may link, now or shortly, to copies that
         // another follow-primary attempt recorded and that the new list omits. If the previous primary came back,
         // replicating from it would delete those copies. To prevent that, clear the previous primary's identity, so
         // that replication from it cannot resume without an operator's decision.
-        tx.putFollowedPrimary({ ...before, ...(hasMigratedAclObjects(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
+        tx.putFollowedPrimary({
+          ...before,
+          ...(hasMigratedAclObjects(before.Copies) && EMPTY_PRIMARY_FINGERPRINT),
+          Copies,
+        })
       })
     // Verify that the responding primary is still the one that the operator chose, because the primary may have lost
     // its data again and started with another new store. A different primary must not be written to, and the objects
     // that a different primary lacks must not be treated as deleted.
     const requireOffered = async () => {
-      const found = primaryFingerprintOf(await createPrimaryRpcClient(context, '')(roots, DCSpecificRequest.of()))
-      if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
+      const found = primaryFingerprintFromRoots(
+        await createPrimaryRpcClient(context, '')(roots, DCSpecificRequest.of()),
+      )
+      if (!matchesPrimaryFingerprint(found, ClusterID, origin ?? ''))
+        throw endpointError('PRIMARY_CHANGED', { primary })
     }
     // Catch up with the store, because another server may have just run follow-primary or created a token.
     await state.consistent()
@@ -91,10 +107,10 @@ export const followPrimary = writeOperation({
       // An earlier attempt with -keep may have copied only some of the policies and roles. That could give a token a
       // permission without the deny rule that limits the permission. Fail once; repeating the command proceeds without
       // the copied objects.
-      await note(CopiedAclIds.of())
+      await note(AclIdMapping.of())
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
-    copies ??= CopiedAclIds.of()
+    copies ??= AclIdMapping.of()
     const there = await fetchMigratedAclObjects(context, copies, primaryToken).catch(refused)
     if (needsPrimary) await requireOffered()
     const renew = state.read((tx) => prepareMigratedAclRefresh(tx, copies, there)).value
@@ -115,7 +131,7 @@ export const followPrimary = writeOperation({
         // Record the IDs of the copied policies and roles, so that tokens written before the first replication round
         // also link to the copies (acl/common.ts).
         tx.putFollowedPrimary({ ...followed, Copies: copies })
-        return { before, followed: { ...followed, Copies: CopiedAclIds.of() } }
+        return { before, followed: { ...followed, Copies: AclIdMapping.of() } }
       },
     })
     const { before, followed } = decided

@@ -5,11 +5,11 @@
  * set, to every other datacenter, which runs it on its own LAN pool. A failed pool or datacenter yields an entry with
  * `Error`; the other results are still returned.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { KeyringRequest, KeyringResponse, KeyringResponses } from '#codec'
-import type { KeyOperations, KeyringResult } from '#gossip'
+import type { KeyringManager, KeyringResult } from '#gossip'
 import { endpointError } from '../errors.ts'
-import { ANY_DATACENTER, type CallContext, callOperation } from '../operation.ts'
+import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operation.ts'
 
 /** Timeout for another datacenter's response. The client gets all results together. */
 const OTHER_DATACENTER_TIMEOUT_MS = 20_000
@@ -17,7 +17,7 @@ const MAX_RELAY_FACTOR = 5
 
 const WIRE = { name: 'Internal.KeyringOperation', args: KeyringRequest, reply: KeyringResponses }
 
-export const keyringOperation = callOperation({
+export const keyringOperation = defineCallOperation({
   ...WIRE,
   scope: 'here',
   hasExternalEffects: true,
@@ -56,7 +56,7 @@ const otherDatacenters = ({ router, datacenter }: CallContext): readonly string[
 
 async function runPool(
   { datacenter }: CallContext,
-  keys: KeyOperations,
+  keys: KeyringManager,
   args: KeyringRequest,
   WAN: boolean,
 ): Promise<readonly KeyringResponse[]> {
@@ -78,7 +78,7 @@ async function runPool(
   }
 }
 
-function operate(keys: KeyOperations, { Operation, Key, RelayFactor }: KeyringRequest): Promise<KeyringResult> {
+function operate(keys: KeyringManager, { Operation, Key, RelayFactor }: KeyringRequest): Promise<KeyringResult> {
   const options = { relayFactor: RelayFactor }
   if (Operation === 'install') return keys.install(Key, options)
   if (Operation === 'use') return keys.use(Key, options)
@@ -101,5 +101,5 @@ async function forwardTo(
 }
 
 function failure(Datacenter: string, WAN: boolean, error: unknown): KeyringResponse {
-  return KeyringResponse.of({ WAN, Datacenter, Messages: {}, Keys: {}, PrimaryKeys: {}, Error: messageOf(error) })
+  return KeyringResponse.of({ WAN, Datacenter, Messages: {}, Keys: {}, PrimaryKeys: {}, Error: errorMessageOf(error) })
 }

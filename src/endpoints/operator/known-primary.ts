@@ -12,12 +12,12 @@
  * choose to replicate from that primary.
  */
 import { isRootCertificate } from '#ca'
-import { type CopiedAclIds, type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
+import { type AclIdMapping, type FollowedPrimary, type PrimaryCARoots, UNKNOWN_DATA_ORIGIN } from '#codec'
 import type { ReadTx } from '#state'
-import { readLocallyCreatedData, summarizeLocallyCreatedData } from './own-data.ts'
+import { readLocallyCreatedData, summarizeLocallyCreatedData } from './local-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
-function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
+function clusterIdOf({ TrustDomain }: Pick<PrimaryCARoots, 'TrustDomain'>): string {
   return TrustDomain.replace(/\.consul$/, '')
 }
 
@@ -28,7 +28,7 @@ function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string
 export type PrimaryFingerprint = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
 
 /** Extracts a primary's identity from its response. */
-export function primaryFingerprintOf(roots: PrimaryRoots): PrimaryFingerprint {
+export function primaryFingerprintFromRoots(roots: PrimaryCARoots): PrimaryFingerprint {
   return { ClusterID: clusterIdOf(roots), DataSet: roots.DataSet, DataOrigin: roots.DataOrigin }
 }
 
@@ -36,8 +36,8 @@ export function primaryFingerprintOf(roots: PrimaryRoots): PrimaryFingerprint {
  * Returns whether a primary has the expected cluster ID and data origin (the ID of the store in which its data were
  * first created). The origins are compared only if both are known.
  */
-export function matchesPrimary(found: PrimaryFingerprint, clusterId: string, origin: string): boolean {
-  const isOriginUnknown = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
+export function matchesPrimaryFingerprint(found: PrimaryFingerprint, clusterId: string, origin: string): boolean {
+  const isOriginUnknown = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_DATA_ORIGIN
   return found.ClusterID === clusterId && (isOriginUnknown || found.DataOrigin === origin)
 }
 
@@ -53,10 +53,10 @@ export function hasReplicatedFromPrimary({ ClusterID, DataOrigin }: FollowedPrim
  * A fingerprint with no IDs. While this fingerprint is recorded, replication from any primary starts only after an
  * operator runs `federation follow-primary`.
  */
-export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
+export const EMPTY_PRIMARY_FINGERPRINT: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
 /** Returns whether `follow-primary -keep` has copied any local policy or role to the primary. */
-export function hasMigratedAclObjects(copies: CopiedAclIds | null): boolean {
+export function hasMigratedAclObjects(copies: AclIdMapping | null): boolean {
   return Object.keys({ ...copies?.Policies, ...copies?.Roles }).length > 0
 }
 
@@ -75,7 +75,7 @@ export function hasOriginalAndMigratedAclObjects(tx: ReadTx, { Copies }: Followe
  * Returns whether the responding primary is the one previously replicated from. @param known - the stored record of
  * that primary
  */
-export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
+export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots: PrimaryCARoots): boolean {
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
@@ -83,7 +83,7 @@ export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots:
   // If the store ID or the cluster ID has not been recorded, compare only the data origin. This happens right after an
   // operator has chosen the primary, or if the primary has no CA.
   if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
-  const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
+  const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_DATA_ORIGIN)
   if (!isOriginUnknown && !isKnown(DataOrigin)) return false
   // At this point, a snapshot appears to have been restored into a new store. A matching data origin does not prove
   // that this is the known primary, because the origin is not secret and earlier Hanse versions report none. So also
@@ -105,7 +105,7 @@ export function isSamePrimaryAsBefore(tx: ReadTx, known: FollowedPrimary, roots:
  * belongs to the same cluster. The recorded store IDs (`DataSet`, `DataOrigin`) are cleared, because the promoted
  * secondary has a different store.
  */
-export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | undefined {
+export function readFollowedPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | undefined {
   const known = followedPrimaryRecord(tx)
   if (known === undefined || known.Datacenter === '') return undefined
   return known.Datacenter === datacenter ? known : { ...known, DataSet: '', DataOrigin: '' }
@@ -115,17 +115,17 @@ export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | 
  * Returns whether to replicate from the responding primary without an operator's decision: it is the same primary as
  * before, or no data would be lost.
  */
-export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryRoots): boolean {
-  const known = knownPrimary(tx, datacenter)
+export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryCARoots): boolean {
+  const known = readFollowedPrimary(tx, datacenter)
   if (known !== undefined && hasReplicatedFromPrimary(known)) return isSamePrimaryAsBefore(tx, known, roots)
-  return describeDataAtRisk(tx, datacenter, clusterIdOf(roots)) === ''
+  return describeLocalDataToBeReplaced(tx, datacenter, clusterIdOf(roots)) === ''
 }
 
 /**
  * Describes the local data that would be replaced when this datacenter first replicates from a primary. Empty if all
  * local data were replicated from some primary.
  */
-export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string): string {
+export function describeLocalDataToBeReplaced(tx: ReadTx, datacenter: string, found: string): string {
   return hasReplicatedData(tx, datacenter, found) ? '' : summarizeLocallyCreatedData(readLocallyCreatedData(tx))
 }
 

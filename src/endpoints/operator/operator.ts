@@ -17,22 +17,22 @@ import {
   DCSpecificRequest,
   Empty,
   encode,
+  LeadershipHoldOffRequest,
   LeadershipTransferRequest,
   RaftConfigurationResponse,
   RaftRemovePeerRequest,
   RaftServer,
-  StandDownRequest,
 } from '#codec'
 import type { State } from '#state'
 import { endpointError } from '../errors.ts'
-import { type CallContext, callOperation, writeOperation } from '../operation.ts'
+import { type CallContext, defineCallOperation, defineWriteOperation } from '../operation.ts'
+import type { DatacenterServer, OperationDependencies, ServerCluster } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
 
 export { usage } from '../catalog/usage.ts'
 
 /** How long a server stays out of leader elections after it has stepped down or was told to stand down. */
-export const STAND_DOWN_MS = 5_000
+export const LEADERSHIP_HOLD_OFF_MS = 5_000
 /** How long the target of a leadership transfer has to become the leader. */
 const TRANSFER_TIMEOUT_MS = 4_000
 const TRANSFER_POLL_MS = 50
@@ -44,7 +44,7 @@ const requireWrite = (permissions: AclPermissions) =>
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 
 /** Returns the interface to this datacenter's servers. @throws NO_CLUSTER_LEADER if there is none */
-function serversOf({ ports }: { readonly ports: Pick<Ports, 'servers'> }): ServersPort {
+function serversOf({ ports }: { readonly ports: Pick<OperationDependencies, 'servers'> }): ServerCluster {
   if (!ports.servers) throw endpointError('NO_CLUSTER_LEADER', {})
   return ports.servers
 }
@@ -67,7 +67,7 @@ export interface DatacenterHealth {
 }
 
 /** Collects the health of every server. A server is healthy if it is alive in gossip and responds. */
-export async function collectServerHealth(port: ServersPort): Promise<DatacenterHealth> {
+export async function collectServerHealth(port: ServerCluster): Promise<DatacenterHealth> {
   const servers = await Promise.all(
     (await port.list()).map(async (server) => {
       const stats = server.status === 'alive' ? await port.stats(server) : undefined
@@ -89,7 +89,7 @@ export async function collectServerHealth(port: ServersPort): Promise<Datacenter
   }
 }
 
-export const raftGetConfiguration = callOperation({
+export const raftGetConfiguration = defineCallOperation({
   name: 'Operator.RaftGetConfiguration',
   args: DCSpecificRequest,
   reply: RaftConfigurationResponse,
@@ -129,7 +129,7 @@ async function removePeer(
   return Empty.of()
 }
 
-export const raftRemovePeerByAddress = writeOperation({
+export const raftRemovePeerByAddress = defineWriteOperation({
   name: 'Operator.RaftRemovePeerByAddress',
   args: RaftRemovePeerRequest,
   reply: Empty,
@@ -139,7 +139,7 @@ export const raftRemovePeerByAddress = writeOperation({
   run: (context, { Address }) => removePeer(context, 'address', Address, (server) => server.address),
 })
 
-export const raftRemovePeerById = writeOperation({
+export const raftRemovePeerById = defineWriteOperation({
   name: 'Operator.RaftRemovePeerByID',
   args: RaftRemovePeerRequest,
   reply: Empty,
@@ -150,7 +150,7 @@ export const raftRemovePeerById = writeOperation({
 })
 
 /** Transfers leadership. The target wins the election because all other servers stand down for a while. */
-export const transferLeader = writeOperation({
+export const transferLeader = defineWriteOperation({
   name: 'Operator.TransferLeader',
   args: LeadershipTransferRequest,
   reply: Empty,
@@ -165,14 +165,14 @@ export const transferLeader = writeOperation({
     if (others.length === 0 || (ID !== '' && !target)) throw endpointError('NO_SUCH_PEER', {})
     const rest = target ? others.filter((server) => server !== target) : []
     const holdOff = async (HoldOffMs: number) => {
-      const body = encode(StandDownRequest, StandDownRequest.of({ HoldOffMs, Token }))
+      const body = encode(LeadershipHoldOffRequest, LeadershipHoldOffRequest.of({ HoldOffMs, Token }))
       // A server that does not respond to the stand-down call may win the election instead of the target. The transfer
       // then fails with LEAD_NOT_TAKEN.
-      const calls = rest.map((server) => port.call(server, standDown.name, body).catch(() => undefined))
+      const calls = rest.map((server) => port.call(server, holdOffLeadership.name, body).catch(() => undefined))
       await Promise.all(calls)
       await port.standDown(HoldOffMs)
     }
-    await holdOff(STAND_DOWN_MS)
+    await holdOff(LEADERSHIP_HOLD_OFF_MS)
     const taken = await waitForLeader(context, port, target)
     await holdOff(0)
     if (!taken) {
@@ -183,7 +183,7 @@ export const transferLeader = writeOperation({
 })
 
 /** Waits until the target server is the leader. */
-async function waitForLeader({ clock }: CallContext, port: ServersPort, target?: DatacenterServer): Promise<boolean> {
+async function waitForLeader({ clock }: CallContext, port: ServerCluster, target?: DatacenterServer): Promise<boolean> {
   for (const deadline = clock.nowMs() + TRANSFER_TIMEOUT_MS; clock.nowMs() < deadline; ) {
     const leader = (await port.list()).find((server) => server.leader)
     if (leader && (!target || leader.id === target.id)) return true
@@ -193,41 +193,41 @@ async function waitForLeader({ clock }: CallContext, port: ServersPort, target?:
 }
 
 /** Tells another server to stay out of leader elections for a while. Consul has no such operation. */
-export const standDown = writeOperation({
+export const holdOffLeadership = defineWriteOperation({
   name: 'Hanse.StandDown',
-  args: StandDownRequest,
+  args: LeadershipHoldOffRequest,
   reply: Empty,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
   authorize: (_, permissions) => requireWrite(permissions),
   async run(context, { HoldOffMs }) {
-    await serversOf(context).standDown(Math.min(HoldOffMs, STAND_DOWN_MS))
+    await serversOf(context).standDown(Math.min(HoldOffMs, LEADERSHIP_HOLD_OFF_MS))
     return Empty.of()
   },
 })
 
 /** Returns the stored Autopilot configuration, falling back to the configuration file. */
-export function autopilotConfigOf({
+export function readAutopilotConfig({
   state,
   ports,
 }: {
   readonly state: Pick<State, 'read'>
-  readonly ports: Pick<Ports, 'servers'>
+  readonly ports: Pick<OperationDependencies, 'servers'>
 }): AutopilotConfig {
   return state.read((tx) => tx.autopilotConfig()).value ?? serversOf({ ports }).autopilotDefaults
 }
 
-export const autopilotGetConfiguration = callOperation({
+export const autopilotGetConfiguration = defineCallOperation({
   name: 'Operator.AutopilotGetConfiguration',
   args: DCSpecificRequest,
   reply: AutopilotConfig,
   scope: 'datacenter',
   authorize: (_, permissions) => requireRead(permissions),
-  run: async (context) => autopilotConfigOf(context),
+  run: async (context) => readAutopilotConfig(context),
 })
 
 /** Sets the Autopilot configuration. @returns false if the check-and-set index does not match */
-export const autopilotSetConfiguration = writeOperation({
+export const autopilotSetConfiguration = defineWriteOperation({
   name: 'Operator.AutopilotSetConfiguration',
   args: AutopilotSetConfigRequest,
   reply: bool,
@@ -245,7 +245,7 @@ export const autopilotSetConfiguration = writeOperation({
 
 const stamp = (wallMs: number): string => new Date(wallMs).toISOString().replace(/\.\d+Z$/, 'Z')
 
-export const serverHealth = callOperation({
+export const serverHealth = defineCallOperation({
   name: 'Operator.ServerHealth',
   args: DCSpecificRequest,
   reply: AutopilotHealthReply,
@@ -276,7 +276,7 @@ export const serverHealth = callOperation({
   },
 })
 
-export const autopilotState = callOperation({
+export const autopilotState = defineCallOperation({
   name: 'Operator.AutopilotState',
   args: DCSpecificRequest,
   reply: AutopilotState,

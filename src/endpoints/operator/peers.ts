@@ -10,12 +10,12 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import { endpointError } from '../errors.ts'
-import { readOperation } from '../operation.ts'
+import { defineReadOperation } from '../operation.ts'
 
 const NO_PEERS = 'the result is always empty, because there are no peers'
 
 /** Lists the services exported to each peer. */
-export const exportedPeeredServices = readOperation({
+export const exportedPeeredServices = defineReadOperation({
   name: 'Internal.ExportedPeeredServices',
   args: DCSpecificRequest,
   reply: IndexedExportedServiceList,
@@ -25,7 +25,7 @@ export const exportedPeeredServices = readOperation({
 })
 
 /** Lists the services exported to one peer. */
-export const exportedServicesForPeer = readOperation({
+export const exportedServicesForPeer = defineReadOperation({
   name: 'Internal.ExportedServicesForPeer',
   args: ServiceDumpRequest,
   reply: IndexedServiceList,
@@ -38,7 +38,7 @@ export const exportedServicesForPeer = readOperation({
 })
 
 /** Lists the peered services that local sidecars may call. */
-export const peeredUpstreams = readOperation({
+export const peeredUpstreams = defineReadOperation({
   name: 'Internal.PeeredUpstreams',
   args: PartitionSpecificRequest,
   reply: IndexedPeeredServiceList,

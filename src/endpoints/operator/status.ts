@@ -1,10 +1,10 @@
 /**
  * Status.*: server liveness, the current leader and the list of servers.
  */
-import { DataSet, DCSpecificRequest, Empty, EmptyReadRequest, list, RaftStats, string } from '#codec'
-import { callOperation } from '../operation.ts'
+import { DCSpecificRequest, Empty, EmptyReadRequest, list, RaftStats, StoreIdentity, string } from '#codec'
+import { defineCallOperation } from '../operation.ts'
 
-export const ping = callOperation({
+export const ping = defineCallOperation({
   name: 'Status.Ping',
   args: EmptyReadRequest,
   reply: Empty,
@@ -14,7 +14,7 @@ export const ping = callOperation({
 })
 
 /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
-export const leader = callOperation({
+export const leader = defineCallOperation({
   name: 'Status.Leader',
   args: DCSpecificRequest,
   reply: string,
@@ -24,7 +24,7 @@ export const leader = callOperation({
 })
 
 /** Returns the "ip:port" of every server in the datacenter. */
-export const peers = callOperation({
+export const peers = defineCallOperation({
   name: 'Status.Peers',
   args: DCSpecificRequest,
   reply: list(string),
@@ -34,7 +34,7 @@ export const peers = callOperation({
 })
 
 /** Returns this server's replication progress. */
-export const raftStats = callOperation({
+export const raftStats = defineCallOperation({
   name: 'Status.RaftStats',
   args: EmptyReadRequest,
   reply: RaftStats,
@@ -46,15 +46,15 @@ export const raftStats = callOperation({
 })
 
 /**
- * Returns the random ID that identifies this server's store (`DataSet`), or an empty string if the store has no ID yet.
+ * Returns the random ID that identifies this server's store (`StoreIdentity`), or an empty string if the store has no ID yet.
  */
-export const dataSet = callOperation({
+export const storeId = defineCallOperation({
   name: 'Hanse.DataSet',
   args: EmptyReadRequest,
-  reply: DataSet,
+  reply: StoreIdentity,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
   publicReason:
     'returns only a random ID, which the servers of a datacenter compare to verify that they share one store',
-  run: async ({ state }) => state.read((tx) => tx.dataSet()).value ?? DataSet.of(),
+  run: async ({ state }) => state.read((tx) => tx.dataSet()).value ?? StoreIdentity.of(),
 })

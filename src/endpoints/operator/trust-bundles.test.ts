@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { TRUST_BUNDLE_REPEAT_DELAY_MS, TrustBundles } from './trust-bundles.ts'
+import { TRUST_BUNDLE_REPEAT_DELAY_MS, TrustBundleHandler } from './trust-bundles.ts'
 
-test('TrustBundles responds to a first request immediately, and delays a repeated request', async () => {
+test('TrustBundleHandler responds to a first request immediately, and delays a repeated request', async () => {
   const clock = new ManualClock()
-  const bundles = new TrustBundles(clock)
+  const bundles = new TrustBundleHandler(clock)
   const ended = new AbortController()
   const ask = (service: string) => bundles.serve({ message: Buffer.from(service), signal: ended.signal }).next()
   assert.deepEqual(await ask('mesh-gateway'), { value: Buffer.alloc(0), done: false })

@@ -9,7 +9,7 @@
 import { type Clock, sleep } from '#base'
 import type { GrpcCall } from '#net'
 
-export const TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
+export const GRPC_TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
 /** Delay before responding to a repeated request. */
 export const TRUST_BUNDLE_REPEAT_DELAY_MS = 15_000
 /**
@@ -19,7 +19,7 @@ export const TRUST_BUNDLE_REPEAT_DELAY_MS = 15_000
 const MAX_REMEMBERED = 4096
 
 /** Serves the trust bundle requests of one connection. */
-export class TrustBundles {
+export class TrustBundleHandler {
   readonly #clock: Clock
   readonly #served = new Set<string>()
 

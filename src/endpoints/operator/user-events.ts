@@ -4,7 +4,7 @@
 import { aclError } from '#acl'
 import { decodeUserEvent, EventFireRequest, QueryMeta } from '#codec'
 import { endpointError } from '../errors.ts'
-import { callOperation } from '../operation.ts'
+import { defineCallOperation } from '../operation.ts'
 
 /**
  * Returns the event name inside the payload, which is the name that agents use. Returns an empty list for an
@@ -19,7 +19,7 @@ function namesWithin(payload: Buffer | null): readonly string[] {
 }
 
 /** Sends a user event to all members of the datacenter's LAN pool. */
-export const eventFire = callOperation({
+export const eventFire = defineCallOperation({
   name: 'Internal.EventFire',
   args: EventFireRequest,
   reply: QueryMeta,

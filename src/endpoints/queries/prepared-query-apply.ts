@@ -11,15 +11,15 @@ import { parseDuration, uuid } from '#base'
 import { encode, PreparedQuery, PreparedQueryRequest, string } from '#codec'
 import { isNamedQueryOrTemplate, type WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { writeOperation } from '../operation.ts'
+import { defineWriteOperation } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { isQueryId, MAX_QUERY_NAME_LENGTH } from './query-lookup.ts'
-import { checkTemplate } from './query-template.ts'
+import { isPreparedQueryId, MAX_QUERY_NAME_LENGTH } from './query-lookup.ts'
+import { validateQueryTemplate } from './query-template.ts'
 
 /** Maximum encoded size of a query. */
 export const MAX_PREPARED_QUERY_BYTES = 64 * 1024
 /** Placeholder for a redacted token. */
-export const HIDDEN_TOKEN = '<hidden>'
+export const REDACTED_TOKEN_PLACEHOLDER = '<hidden>'
 
 function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
@@ -30,7 +30,7 @@ function requireWrite(permissions: AclPermissions, query: PreparedQuery): void {
     permissions.need(permissions.allows.queryWrite(query.Name), 'query:write', query.Name)
 }
 
-export const apply = writeOperation({
+export const apply = defineWriteOperation({
   name: 'PreparedQuery.Apply',
   args: PreparedQueryRequest,
   reply: string,
@@ -80,11 +80,11 @@ function checkQuery(query: PreparedQuery): void {
   }
   if (Service.Service === '') throw bad('Must provide a Service name to query')
   if (!isNamedQueryOrTemplate(query) && Session === '') throw bad('Must be bound to a session')
-  if (isQueryId(Name)) throw bad(`Bad name '${Name}': it looks like the ID of a query`)
+  if (isPreparedQueryId(Name)) throw bad(`Bad name '${Name}': it looks like the ID of a query`)
   if (Name.length > MAX_QUERY_NAME_LENGTH) throw bad(`Bad name: it has more than ${MAX_QUERY_NAME_LENGTH} characters`)
-  if (Token === HIDDEN_TOKEN) {
+  if (Token === REDACTED_TOKEN_PLACEHOLDER) {
     throw bad(
-      `Bad Token '${HIDDEN_TOKEN}': this is the placeholder for a redacted token; provide the actual token, or none`,
+      `Bad Token '${REDACTED_TOKEN_PLACEHOLDER}': this is the placeholder for a redacted token; provide the actual token, or none`,
     )
   }
   const isForeign = [Service, ...(Failover.Targets ?? [])].some((each) => each.Peer !== '')
@@ -103,5 +103,5 @@ function checkQuery(query: PreparedQuery): void {
   const ttl = DNS.TTL === '' ? 0 : parseDuration(DNS.TTL)
   if (ttl === undefined) throw bad(`Bad DNS TTL '${DNS.TTL}': time: invalid duration ${JSON.stringify(DNS.TTL)}`)
   if (ttl < 0) throw bad(`DNS TTL '${DNS.TTL}', must be >=0`)
-  checkTemplate(query)
+  validateQueryTemplate(query)
 }

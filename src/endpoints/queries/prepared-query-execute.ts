@@ -7,7 +7,7 @@
  *
  * Source: the public reference of /v1/query.
  */
-import { messageOf, shuffled } from '#base'
+import { errorMessageOf, shuffled } from '#base'
 import {
   type CheckServiceNode,
   type PreparedQuery,
@@ -18,16 +18,16 @@ import {
   type ServiceQuery,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { visibleInstances } from '../acl-filters.ts'
-import { instancesInMesh } from '../catalog/gateway-links.ts'
-import { catchUpWithStore, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
-import { type CallContext, callOperation, type ReadArgs, type RpcMethodSchema } from '../operation.ts'
+import { filterInstancesByAcl } from '../acl-filters.ts'
+import { listMeshCapableInstances } from '../catalog/gateway-links.ts'
+import { catchUpWithStore, satisfiesConsistencyMode, toLeaderContact, withLeaderContact } from '../freshness.ts'
+import { type CallContext, defineCallOperation, type ReadOperationArgs, type RpcMethodSchema } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { hasMetadata } from '../selection.ts'
-import { findQuery } from './query-lookup.ts'
+import { matchesMetadataFilter } from '../selection.ts'
+import { resolvePreparedQuery } from './query-lookup.ts'
 
 /** Timeout per failover datacenter. DNS clients wait only five seconds in total. */
-export const FAILOVER_TIMEOUT_MS = 1_500
+export const QUERY_FAILOVER_TIMEOUT_MS = 1_500
 
 const EXECUTE_REMOTE_CALL: RpcMethodSchema<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
   name: 'PreparedQuery.ExecuteRemote',
@@ -35,7 +35,7 @@ const EXECUTE_REMOTE_CALL: RpcMethodSchema<PreparedQueryExecuteRemoteRequest, Pr
   reply: PreparedQueryExecuteResponse,
 }
 
-export const execute = callOperation({
+export const execute = defineCallOperation({
   name: 'PreparedQuery.Execute',
   args: PreparedQueryExecuteRequest,
   reply: PreparedQueryExecuteResponse,
@@ -45,7 +45,7 @@ export const execute = callOperation({
   async run(context, args) {
     const own = await permissionsWhenFresh(context, args)
     const { query, near } = context.state.read((tx) => {
-      const found = findQuery(tx, args.QueryIDOrName)
+      const found = resolvePreparedQuery(tx, args.QueryIDOrName)
       return { query: found, near: nearTo(tx, found.Service.Near, args) }
     }).value
     const permissions = query.Token === '' ? own : await context.permissionsOf(query.Token)
@@ -60,7 +60,7 @@ export const execute = callOperation({
  * Executes a query on behalf of another datacenter that has no matching instances. The request contains the whole query
  * definition. There is no further failover.
  */
-export const executeRemote = callOperation({
+export const executeRemote = defineCallOperation({
   name: EXECUTE_REMOTE_CALL.name,
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
@@ -73,10 +73,10 @@ export const executeRemote = callOperation({
 })
 
 /** Waits until local state satisfies the consistency mode. @returns the token's permissions at that point */
-async function permissionsWhenFresh(context: CallContext, args: ReadArgs): Promise<AclPermissions> {
+async function permissionsWhenFresh(context: CallContext, args: ReadOperationArgs): Promise<AclPermissions> {
   const { state, clock, ports, permissions } = context
   const { freshness } = ports
-  if (freshEnough(freshness, args)) return permissions
+  if (satisfiesConsistencyMode(freshness, args)) return permissions
   await catchUpWithStore({ state, clock, freshness }, args)
   return context.currentPermissions()
 }
@@ -93,11 +93,11 @@ function found(
   const { Service, DNS } = Query
   const isConnect = Connect || Service.Connect
   const { value, index } = context.state.read((tx) =>
-    isConnect ? instancesInMesh(tx, Service.Service) : tx.instances(Service.Service),
+    isConnect ? listMeshCapableInstances(tx, Service.Service) : tx.instances(Service.Service),
   )
   // A sidecar reveals its destination, so the token must be able to read that service.
   const maySee = !isConnect || permissions.allows.serviceRead(Service.Service)
-  const seen = maySee ? visibleInstances({ Nodes: value }, permissions) : { reply: { Nodes: [] }, filtered: true }
+  const seen = maySee ? filterInstancesByAcl({ Nodes: value }, permissions) : { reply: { Nodes: [] }, filtered: true }
   const fits = seen.reply.Nodes?.filter((instance) => matchesQuery(instance, Service)) ?? []
   const distanceS = near && context.distancesFrom(near)
   const mixed = shuffled(fits, context.random)
@@ -111,7 +111,7 @@ function found(
     KnownLeader: true,
     ResultsFilteredByACLs: seen.filtered && permissions.authenticated,
   })
-  return withLeaderContact(reply, leaderContactOf(context.ports.freshness))
+  return withLeaderContact(reply, toLeaderContact(context.ports.freshness))
 }
 
 const nodeOf = ({ Node }: CheckServiceNode): string => Node?.Node ?? ''
@@ -126,8 +126,8 @@ function matchesQuery({ Node, Service, Checks }: CheckServiceNode, query: Servic
   return (
     isHealthy &&
     hasTags(Service?.Tags ?? null, query.Tags) &&
-    hasMetadata(query.NodeMeta, Node?.Meta ?? null) &&
-    hasMetadata(query.ServiceMeta, Service?.Meta ?? null)
+    matchesMetadataFilter(query.NodeMeta, Node?.Meta ?? null) &&
+    matchesMetadataFilter(query.ServiceMeta, Service?.Meta ?? null)
   )
 }
 
@@ -176,7 +176,7 @@ function failoverDatacenters({ Failover }: ServiceQuery, { router, datacenter }:
 /** Returns the reply of the first failover datacenter that has instances, or else the last empty reply. */
 async function failOver(
   context: CallContext,
-  request: QueryToRun & ReadArgs,
+  request: QueryToRun & ReadOperationArgs,
   here: PreparedQueryExecuteResponse,
 ): Promise<PreparedQueryExecuteResponse> {
   const Query: PreparedQuery = { ...request.Query, Token: '' }
@@ -196,7 +196,10 @@ async function failOver(
       MaxStaleDuration: request.MaxStaleDuration,
     })
     try {
-      const reply = await context.callRemote(EXECUTE_REMOTE_CALL, args, { datacenter, timeoutMs: FAILOVER_TIMEOUT_MS })
+      const reply = await context.callRemote(EXECUTE_REMOTE_CALL, args, {
+        datacenter,
+        timeoutMs: QUERY_FAILOVER_TIMEOUT_MS,
+      })
       if (reply.Nodes?.length) return { ...reply, Failovers }
       last = reply
     } catch (error) {
@@ -204,7 +207,7 @@ async function failOver(
       context.limitedLog.warn(`failover to ${datacenter}`, 'prepared query failover to a datacenter failed', {
         query: Name || ID,
         datacenter,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
   }

@@ -12,13 +12,13 @@ import {
 } from '#codec'
 import { isNamedQueryOrTemplate } from '#state'
 import { endpointError } from '../errors.ts'
-import { readOperation } from '../operation.ts'
-import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
-import { HIDDEN_TOKEN } from './prepared-query-apply.ts'
-import { findQuery } from './query-lookup.ts'
+import { defineReadOperation } from '../operation.ts'
+import { type AclPermissions, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
+import { REDACTED_TOKEN_PLACEHOLDER } from './prepared-query-apply.ts'
+import { resolvePreparedQuery } from './query-lookup.ts'
 
-function withoutToken(query: PreparedQuery, { allows }: SharedPermissions): PreparedQuery {
-  return query.Token === '' || allows.aclWrite() ? query : { ...query, Token: HIDDEN_TOKEN }
+function withoutToken(query: PreparedQuery, { allows }: TokenAgnosticPermissions): PreparedQuery {
+  return query.Token === '' || allows.aclWrite() ? query : { ...query, Token: REDACTED_TOKEN_PLACEHOLDER }
 }
 
 /**
@@ -30,7 +30,7 @@ function requireRead(permissions: AclPermissions, query: PreparedQuery | undefin
     permissions.need(permissions.allows.queryRead(query.Name), 'query:read', query.Name)
 }
 
-export const get = readOperation({
+export const get = defineReadOperation({
   name: 'PreparedQuery.Get',
   args: PreparedQuerySpecificRequest,
   reply: IndexedPreparedQueries,
@@ -51,7 +51,7 @@ export const get = readOperation({
   }),
 })
 
-export const list = readOperation({
+export const list = defineReadOperation({
   name: 'PreparedQuery.List',
   args: DCSpecificRequest,
   reply: IndexedPreparedQueries,
@@ -59,7 +59,7 @@ export const list = readOperation({
   query: (tx) => IndexedPreparedQueries.of({ Queries: tx.preparedQueries.all() }),
   filter(reply, permissions) {
     const { allows } = permissions
-    const seen = filterVisible(reply.Queries, (query) =>
+    const seen = filterVisibleItems(reply.Queries, (query) =>
       isNamedQueryOrTemplate(query) ? allows.queryRead(query.Name) : allows.aclWrite(),
     )
     const Queries = seen.items?.map((query) => withoutToken(query, permissions)) ?? null
@@ -68,7 +68,7 @@ export const list = readOperation({
 })
 
 /** Returns the query that would run for a name, with any template rendered. */
-export const explain = readOperation({
+export const explain = defineReadOperation({
   name: 'PreparedQuery.Explain',
   args: PreparedQueryExecuteRequest,
   reply: PreparedQueryExplainResponse,
@@ -76,9 +76,9 @@ export const explain = readOperation({
   authorize: ({ QueryIDOrName }, permissions, { readState: look }) =>
     requireRead(
       permissions,
-      look((tx) => findQuery(tx, QueryIDOrName)),
+      look((tx) => resolvePreparedQuery(tx, QueryIDOrName)),
     ),
-  query: (tx, { QueryIDOrName }) => PreparedQueryExplainResponse.of({ Query: findQuery(tx, QueryIDOrName) }),
+  query: (tx, { QueryIDOrName }) => PreparedQueryExplainResponse.of({ Query: resolvePreparedQuery(tx, QueryIDOrName) }),
   filter: (reply, permissions) => ({
     reply: { ...reply, Query: withoutToken(reply.Query, permissions) },
     filtered: false,

@@ -4,7 +4,7 @@
 import type { PreparedQuery } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { renderTemplate } from './query-template.ts'
+import { renderQueryTemplate } from './query-template.ts'
 
 /** Maximum length of a stored or requested query name, in characters, as in DNS. */
 export const MAX_QUERY_NAME_LENGTH = 253
@@ -14,19 +14,19 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
  * Returns whether the text looks like a query ID. A query name must not look like an ID, because the same lookup
  * accepts both names and IDs.
  */
-export const isQueryId = (text: string): boolean => UUID.test(text)
+export const isPreparedQueryId = (text: string): boolean => UUID.test(text)
 
 /**
  * Finds a prepared query by ID or name, and renders a template with the requested name.
  *
  * @throws HanseError QUERY_NOT_FOUND; INVALID_REQUEST if a template is requested by ID, because rendering needs a name
  */
-export function findQuery(tx: ReadTx, idOrName: string): PreparedQuery {
+export function resolvePreparedQuery(tx: ReadTx, idOrName: string): PreparedQuery {
   if (idOrName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide a query ID or name' })
-  const query = isQueryId(idOrName) ? tx.preparedQueries.get(idOrName) : byName(tx, idOrName)
+  const query = isPreparedQueryId(idOrName) ? tx.preparedQueries.get(idOrName) : byName(tx, idOrName)
   if (query === undefined) throw endpointError('QUERY_NOT_FOUND', {})
   if (query.Template.Type === '') return query
-  if (!isQueryId(idOrName)) return renderTemplate(query, idOrName)
+  if (!isPreparedQueryId(idOrName)) return renderQueryTemplate(query, idOrName)
   throw endpointError('INVALID_REQUEST', { text: 'Cannot use a prepared query template by its ID: use a name instead' })
 }
 

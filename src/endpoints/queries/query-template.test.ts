@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { PreparedQuery, QueryTemplateOptions, ServiceQuery } from '#codec'
-import { checkTemplate, MAX_TEMPLATE_EXPRESSIONS, renderTemplate } from './query-template.ts'
+import { MAX_TEMPLATE_EXPRESSIONS, renderQueryTemplate, validateQueryTemplate } from './query-template.ts'
 
 const template = (Name: string, service: Partial<ServiceQuery>, more: Partial<QueryTemplateOptions> = {}) =>
   PreparedQuery.of({
@@ -14,29 +14,29 @@ const template = (Name: string, service: Partial<ServiceQuery>, more: Partial<Qu
     Service: ServiceQuery.of(service),
   })
 
-test('renderTemplate() interpolates names and groups, and drops empty tags with RemoveEmptyTags', () => {
+test('renderQueryTemplate() interpolates names and groups, and drops empty tags with RemoveEmptyTags', () => {
   const Regexp = '^geo-db-(.*?)-([^\\-]+?)$'
   const geo = template(
     'geo-db',
     { Service: 'mysql-\x24{match(1)}', Tags: ['\x24{match(2)}', '\x24{match(9)}'] },
     { Regexp },
   )
-  const rendered = renderTemplate(geo, 'geo-db-customer-primary').Service
+  const rendered = renderQueryTemplate(geo, 'geo-db-customer-primary').Service
   assert.deepEqual([rendered.Service, rendered.Tags], ['mysql-customer', ['primary', '']])
   const without = { ...geo, Template: { ...geo.Template, RemoveEmptyTags: true } }
-  assert.deepEqual(renderTemplate(without, 'geo-db-customer-primary').Service.Tags, ['primary'])
-  assert.equal(renderTemplate(geo, 'geo-db').Service.Service, 'mysql-')
+  assert.deepEqual(renderQueryTemplate(without, 'geo-db-customer-primary').Service.Tags, ['primary'])
+  assert.equal(renderQueryTemplate(geo, 'geo-db').Service.Service, 'mysql-')
 
   const all = template('', {
     Service: '\x24{name.full}',
     Near: '\x24{name.prefix}|\x24{ name.suffix }|\x24{agent.segment}',
     NodeMeta: { of: '$\x24{name.full}' },
   })
-  const { Service, Near, NodeMeta } = renderTemplate(all, 'web').Service
+  const { Service, Near, NodeMeta } = renderQueryTemplate(all, 'web').Service
   assert.deepEqual([Service, Near, NodeMeta], ['web', '|web|', { of: '\x24{name.full}' }])
 })
 
-test('checkTemplate() rejects templates that could never be rendered', () => {
+test('validateQueryTemplate() rejects templates that could never be rendered', () => {
   const cases: [query: PreparedQuery, message: RegExp][] = [
     [template('a', { Service: '\x24{name.fool}' }), /unknown expression "name\.fool"; supported: name\.full/],
     [template('a', { Service: 'x\x24{name.full' }), /a "}" is missing/],
@@ -46,7 +46,7 @@ test('checkTemplate() rejects templates that could never be rendered', () => {
     [template('a', { Service: 'x' }, { Type: '', Regexp: 'a' }), /Template\.Type is missing/],
     [template('a', { Service: '\x24{name.full}'.repeat(MAX_TEMPLATE_EXPRESSIONS + 1) }), /more than 256 expressions/],
   ]
-  for (const [query, message] of cases) assert.throws(() => checkTemplate(query), message)
+  for (const [query, message] of cases) assert.throws(() => validateQueryTemplate(query), message)
 })
 
 test('fuzz: every accepted template renders with any name', () => {
@@ -78,13 +78,13 @@ test('fuzz: every accepted template renders with any name', () => {
       { Regexp: text() },
     )
     try {
-      checkTemplate(query)
+      validateQueryTemplate(query)
     } catch (error) {
       assert.ok(error instanceof HanseError && error.code === 'INVALID_REQUEST', String(error))
       continue
     }
     taken++
-    renderTemplate(query, query.Name + text())
+    renderQueryTemplate(query, query.Name + text())
   }
   assert.ok(taken > 100, String(taken))
 })

@@ -7,7 +7,7 @@
 import { compileCapturingRegex, type Json, type PreparedQuery, RegexCompileError, ServiceQuery } from '#codec'
 import { endpointError } from '../errors.ts'
 
-export const TEMPLATE_TYPE = 'name_prefix_match'
+export const NAME_PREFIX_TEMPLATE_TYPE = 'name_prefix_match'
 /** Maximum `${…}` expressions per query, since each can expand to a whole name. */
 export const MAX_TEMPLATE_EXPRESSIONS = 256
 /** `$${` is the escape for a literal `${`. */
@@ -27,12 +27,12 @@ interface TemplateMatch {
  *
  * @throws HanseError INVALID_REQUEST if the template can never be rendered
  */
-export function checkTemplate({ Name, Template, Service }: PreparedQuery): void {
+export function validateQueryTemplate({ Name, Template, Service }: PreparedQuery): void {
   if (Template.Type === '') {
     if (Template.Regexp !== '' || Template.RemoveEmptyTags) throw bad('Template.Type is missing')
     return
   }
-  if (Template.Type !== TEMPLATE_TYPE) throw bad(`unknown Template.Type "${Template.Type}"`)
+  if (Template.Type !== NAME_PREFIX_TEMPLATE_TYPE) throw bad(`unknown Template.Type "${Template.Type}"`)
   groupsOf(Template.Regexp)
   let expressions = 0
   interpolate(Service, (expression) => {
@@ -46,7 +46,7 @@ function bad(problem: string): Error {
 }
 
 /** Renders a template for `name`, which starts with the template's name. */
-export function renderTemplate(query: PreparedQuery, name: string): PreparedQuery {
+export function renderQueryTemplate(query: PreparedQuery, name: string): PreparedQuery {
   const { Regexp, RemoveEmptyTags } = query.Template
   const groups = Regexp === '' ? [] : (groupsOf(Regexp)(name) ?? [])
   const found = { full: name, prefix: name.slice(0, query.Name.length), groups }

@@ -4,11 +4,11 @@
  * Source: docs/protocol/rpc.md §12.
  */
 import { Readable } from 'node:stream'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
-import { readHeader, writeHeader, writeWithHeader } from '#net'
+import { readStreamHeader, writeHeaderAndBody, writeStreamHeader } from '#net'
 import { endpointError } from '../errors.ts'
-import type { Router } from '../ports.ts'
+import type { RpcRouter } from '../operation-dependencies.ts'
 
 /** A snapshot archive and the index that it was taken at. */
 export interface SavedSnapshot {
@@ -27,7 +27,7 @@ const ACL_ERROR_PATTERN = /^Permission denied|ACL not found/
  * @throws REMOTE_ERROR, REMOTE_REFUSED with that datacenter's text; errors from Router.open()
  */
 export async function requestRemoteSnapshot(
-  router: Pick<Router, 'open'>,
+  router: Pick<RpcRouter, 'open'>,
   request: SnapshotRequest,
   signal: AbortSignal | undefined,
   archive?: AsyncIterable<Uint8Array>,
@@ -41,10 +41,11 @@ export async function requestRemoteSnapshot(
   const encoded = encode(SnapshotRequest, request)
   // Half-close the stream only after sending an archive. After a request without an archive, Consul servers treat a
   // half-close as a disconnect and truncate some responses.
-  const written = archive === undefined ? writeHeader(stream, encoded) : writeWithHeader(stream, encoded, archive)
+  const written =
+    archive === undefined ? writeStreamHeader(stream, encoded) : writeHeaderAndBody(stream, encoded, archive)
   const writing = written.catch((error: unknown) => error)
   try {
-    const { header, rest } = await readHeader(stream)
+    const { header, rest } = await readStreamHeader(stream)
     const { Error: error, Index } = decode(SnapshotResponse, header)
     if (error !== '')
       throw endpointError(ACL_ERROR_PATTERN.test(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR', { text: error })
@@ -68,5 +69,5 @@ export async function requestRemoteSnapshot(
  * more informative.
  */
 function isMissingReply(error: unknown): boolean {
-  return /stream ended in its first value|premature close|aborted/i.test(messageOf(error))
+  return /stream ended in its first value|premature close|aborted/i.test(errorMessageOf(error))
 }

@@ -8,7 +8,7 @@ import type { SpoolFile } from '#snapshot'
 export const SNAPSHOT_IDLE_TIMEOUT_MS = 60_000
 
 /** A snapshot that is being saved or restored. `end()` must always be called. */
-export class SnapshotRun {
+export class SnapshotJob {
   readonly spool: SpoolFile
   readonly #onEnd: () => void
   #ended = false

@@ -4,18 +4,18 @@
  * Source: docs/protocol/rpc.md §12.
  */
 import type { Duplex } from 'node:stream'
-import { type Logger, messageOf } from '#base'
+import { errorMessageOf, type Logger } from '#base'
 import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
-import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
+import { discardRemainingInput, readStreamHeader, writeHeaderAndBody } from '#net'
 import { endpointError } from '../errors.ts'
 import type { SavedSnapshot } from './snapshot-call.ts'
-import type { SnapshotOptions, Snapshots } from './snapshots.ts'
+import type { SnapshotManager, SnapshotOptions } from './snapshots.ts'
 
 type SnapshotClient = Omit<SnapshotOptions, 'datacenter' | 'token'>
 
 /** Serves one snapshot stream on the server port: reads the request, runs it, responds and closes. Never rejects. */
 export async function serveSnapshot(
-  snapshots: Snapshots,
+  snapshots: SnapshotManager,
   stream: Duplex,
   log: Logger,
   client: SnapshotClient = {},
@@ -24,16 +24,16 @@ export async function serveSnapshot(
   const gone = new AbortController()
   stream.once('close', () => gone.abort(new Error('the client disconnected')))
   try {
-    const { header, rest } = await readHeader(stream)
+    const { header, rest } = await readStreamHeader(stream)
     await respond(snapshots, stream, decode(SnapshotRequest, header), rest, { ...client, signal: gone.signal })
   } catch (error) {
-    log.debug('snapshot call failed', { error: messageOf(error) })
+    log.debug('snapshot call failed', { error: errorMessageOf(error) })
     stream.destroy()
   }
 }
 
 async function respond(
-  snapshots: Snapshots,
+  snapshots: SnapshotManager,
   stream: Duplex,
   { Op, Datacenter, Token }: SnapshotRequest,
   rest: AsyncIterable<Buffer>,
@@ -47,9 +47,9 @@ async function respond(
     else if (Op === SNAPSHOT_OP.restore) await snapshots.restore(options, rest)
     else throw endpointError('INVALID_REQUEST', { text: `unrecognized snapshot op "${Op}"` })
   } catch (thrown) {
-    error = messageOf(thrown)
+    error = errorMessageOf(thrown)
   }
   const reply = SnapshotResponse.of({ Error: error, Index: saved?.index ?? 0, KnownLeader: true })
   discardRemainingInput(stream)
-  await writeWithHeader(stream, encode(SnapshotResponse, reply), saved?.archive)
+  await writeHeaderAndBody(stream, encode(SnapshotResponse, reply), saved?.archive)
 }

@@ -10,14 +10,14 @@ import { gunzipSync } from 'node:zlib'
 import { globalManagementPolicy } from '#acl'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, DirEntry, decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
-import { discardRemainingInput, readHeader, writeWithHeader } from '#net'
+import { discardRemainingInput, readStreamHeader, writeHeaderAndBody } from '#net'
 import {
   buildSnapshotMeta,
+  createArchiveStream,
   encodeRecords,
   readArchive,
   type SnapshotMeta,
   type SnapshotRecord,
-  writeArchive,
 } from '#snapshot'
 import { eventually } from '../../../test/support/eventually.ts'
 import { seedAcls } from '../acl/bootstrap.ts'
@@ -68,7 +68,7 @@ function archiveOf(records: readonly SnapshotRecord[], change: Partial<SnapshotM
   const chunks = async function* () {
     yield state
   }
-  return buffer(writeArchive({ ...buildSnapshotMeta(facts, 0), ...change }, { chunks, sum }, 0, () => {}))
+  return buffer(createArchiveStream({ ...buildSnapshotMeta(facts, 0), ...change }, { chunks, sum }, 0, () => {}))
 }
 
 test('save() and restore() roll a datacenter back while its index keeps increasing', async () => {
@@ -164,11 +164,11 @@ test('a snapshot client keeps its half of the stream open until the response arr
     SnapshotRequest.of({ Datacenter: 'dc1', Op: SNAPSHOT_OP.save }),
     undefined,
   )
-  const { header } = await readHeader(theirs)
+  const { header } = await readStreamHeader(theirs)
   assert.equal(decode(SnapshotRequest, header).Op, SNAPSHOT_OP.save)
   discardRemainingInput(theirs)
   const answer = encode(SnapshotResponse, SnapshotResponse.of({ Index: 7 }))
-  const answering = writeWithHeader(theirs, answer, Readable.from([Buffer.from('x')]))
+  const answering = writeHeaderAndBody(theirs, answer, Readable.from([Buffer.from('x')]))
   const { index, archive } = await asked
   assert.deepEqual([index, ended], [7, false])
   assert.equal(String(await buffer(archive)), 'x')
@@ -213,8 +213,8 @@ test('a snapshot stream from another server gets the recorded response, and erro
   const ask = async (request: Buffer, body?: AsyncIterable<Uint8Array>) => {
     const [ours, theirs] = duplexPair()
     const serving = serveSnapshot(world.of('dc1').endpoints.snapshots, theirs, silentLogger)
-    await writeWithHeader(ours, request, body)
-    const { header, rest } = await readHeader(ours)
+    await writeHeaderAndBody(ours, request, body)
+    const { header, rest } = await readStreamHeader(ours)
     const answer = { reply: decode(SnapshotResponse, header), header, bytes: await buffer(Readable.from(rest)) }
     await serving
     return answer

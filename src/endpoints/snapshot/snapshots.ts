@@ -7,35 +7,35 @@
  */
 import { createHash } from 'node:crypto'
 import { tmpdir } from 'node:os'
-import { type Clock, type Logger, type Metrics, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics } from '#base'
 import { SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import {
   buildSnapshotMeta,
+  createArchiveStream,
   encodeRecords,
-  MAX_STATE_BYTES,
+  MAX_STATE_FILE_BYTES,
   RecordReader,
   readArchive,
   type SnapshotMeta,
   type SnapshotRecord,
   SpoolFile,
   snapshotError,
-  writeArchive,
 } from '#snapshot'
 import { RestoredRecordValidator, STATE_SCHEMA_VERSION, type State } from '#state'
 import type { AuditLog } from '../audit/audit-log.ts'
-import { auditActorOf } from '../audit/audited-calls.ts'
+import { resolveAuditActor } from '../audit/audited-calls.ts'
+import type { RpcRouter } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import type { Router } from '../ports.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
-import { SnapshotRun, withIdleTimeout } from './snapshot-run.ts'
+import { SnapshotJob, withIdleTimeout } from './snapshot-run.ts'
 
 /** Maximum concurrent saves and restores. */
 export const MAX_CONCURRENT_SNAPSHOTS = 2
 
-export interface SnapshotsDependencies {
+export interface SnapshotManagerDependencies {
   readonly datacenter: string
   readonly state: State
-  readonly router: Router
+  readonly router: RpcRouter
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -61,11 +61,11 @@ export interface SnapshotOptions {
 }
 
 /** Saves and restores snapshots, with limited concurrency. */
-export class Snapshots {
-  readonly #dependencies: SnapshotsDependencies
+export class SnapshotManager {
+  readonly #dependencies: SnapshotManagerDependencies
   #running = 0
 
-  constructor(dependencies: SnapshotsDependencies) {
+  constructor(dependencies: SnapshotManagerDependencies) {
     this.#dependencies = dependencies
   }
 
@@ -101,7 +101,7 @@ export class Snapshots {
       let Records = 0
       const { index, schema } = await state.dump((records) => {
         const bytes = encodeRecords(records)
-        if (spool.bytes + bytes.length > MAX_STATE_BYTES) throw tooLarge()
+        if (spool.bytes + bytes.length > MAX_STATE_FILE_BYTES) throw tooLarge()
         sum.update(bytes)
         spool.appendSync(bytes)
         Records += records.length
@@ -109,7 +109,7 @@ export class Snapshots {
       const facts = { Index: index, Size: spool.bytes, Schema: schema, Datacenter: datacenter, Records }
       const wallMs = clock.wallMs()
       const chunks = () => withIdleTimeout(clock, spool.read(), () => archive.destroy(idle('reader')))
-      const archive = writeArchive(
+      const archive = createArchiveStream(
         buildSnapshotMeta(facts, wallMs),
         { chunks, sum: sum.digest('hex') },
         wallMs,
@@ -142,7 +142,7 @@ export class Snapshots {
       client: options.remoteAddress,
       via: options.callerDatacenter,
       forwardedTo: ['', datacenter].includes(options.datacenter) ? undefined : options.datacenter,
-      actor: () => auditActorOf(permissionsOf(options.token)),
+      actor: () => resolveAuditActor(permissionsOf(options.token)),
     }
     return audit.record(request, run)
   }
@@ -169,7 +169,7 @@ export class Snapshots {
     }
   }
 
-  async #spoolAndVerify({ spool }: SnapshotRun, archive: AsyncIterable<Uint8Array>): Promise<SnapshotMeta> {
+  async #spoolAndVerify({ spool }: SnapshotJob, archive: AsyncIterable<Uint8Array>): Promise<SnapshotMeta> {
     const { datacenter, clock } = this.#dependencies
     const check = new RestoredRecordValidator()
     const gaveUp = Promise.withResolvers<never>()
@@ -205,13 +205,13 @@ export class Snapshots {
   }
 
   /** Takes a concurrency slot and opens a spool file. @throws SNAPSHOT_BUSY, SNAPSHOT_NO_SPACE */
-  async #begin(): Promise<SnapshotRun> {
+  async #begin(): Promise<SnapshotJob> {
     if (this.#running >= MAX_CONCURRENT_SNAPSHOTS)
       throw snapshotError('SNAPSHOT_BUSY', { limit: MAX_CONCURRENT_SNAPSHOTS })
     this.#running++
     try {
       const spool = await SpoolFile.open(this.#dependencies.directory ?? tmpdir())
-      return new SnapshotRun(spool, () => {
+      return new SnapshotJob(spool, () => {
         this.#running--
       })
     } catch (error) {
@@ -221,7 +221,7 @@ export class Snapshots {
   }
 }
 
-const tooLarge = () => snapshotError('SNAPSHOT_TOO_LARGE', { what: 'the datacenter', limitBytes: MAX_STATE_BYTES })
+const tooLarge = () => snapshotError('SNAPSHOT_TOO_LARGE', { what: 'the datacenter', limitBytes: MAX_STATE_FILE_BYTES })
 const idle = (who: string) =>
   snapshotError('SNAPSHOT_DAMAGED', { reason: `the snapshot's ${who} stalled for too long` })
 
@@ -229,7 +229,7 @@ function checkRecord(check: RestoredRecordValidator, record: SnapshotRecord): vo
   try {
     check.check(record)
   } catch (error) {
-    throw snapshotError('SNAPSHOT_UNREADABLE', { reason: messageOf(error) }, error)
+    throw snapshotError('SNAPSHOT_UNREADABLE', { reason: errorMessageOf(error) }, error)
   }
 }
 

@@ -3,21 +3,28 @@
  * between them.
  */
 import { type Duplex, duplexPair } from 'node:stream'
-import { type Clock, type Logger, Metrics, messageOf, seededRandom, silentLogger, systemClock } from '#base'
-import type { KeyOperations, KeyringResult } from '#gossip'
+import { type Clock, errorMessageOf, type Logger, Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import type { KeyringManager, KeyringResult } from '#gossip'
 import { netError } from '#net'
 import { State } from '#state'
-import { type Engine, openMemoryStore } from '#store'
-import { type AclPort, NO_ACLS } from '../acl-port.ts'
-import { Endpoints } from '../endpoints.ts'
-import type { EndpointsOptions } from '../endpoints-options.ts'
-import type { EventPort, FederatedServer, ForwardRequest, Ports, Router, StreamRequest } from '../ports.ts'
+import { openMemoryStore, type StoreEngine } from '#store'
+import { ACLS_DISABLED_SETTINGS, type AclSettingsAndTokens } from '../acl-settings.ts'
+import { RpcEndpoints } from '../endpoints.ts'
+import type { RpcEndpointsOptions } from '../endpoints-options.ts'
+import type {
+  FederatedServer,
+  ForwardedRpcRequest,
+  OperationDependencies,
+  RemoteStreamRequest,
+  RpcRouter,
+  UserEventBroadcaster,
+} from '../operation-dependencies.ts'
 import { serveSnapshot } from '../snapshot/snapshot-stream.ts'
 
 export const KEY = 'I8pGpYyHEpzLyYLkqHXoM97qQ4ySsT3LIGJkg/8eHxM='
 
 /** A fake keyring for one pool, holding a single key. */
-function keyring(nodes: number): KeyOperations {
+function keyring(nodes: number): KeyringManager {
   const done = async (): Promise<KeyringResult> => ({
     messages: {},
     keys: { [KEY]: nodes },
@@ -35,11 +42,11 @@ function keyring(nodes: number): KeyOperations {
 /** A datacenter under test, with a record of its outgoing calls. */
 export interface Datacenter {
   readonly name: string
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly state: State
   readonly metrics: Metrics
   /** Requests forwarded to other datacenters. */
-  readonly sent: ForwardRequest[]
+  readonly sent: ForwardedRpcRequest[]
   /** User events fired in this datacenter. */
   readonly events: { readonly name: string; readonly payload: Buffer }[]
 }
@@ -64,19 +71,19 @@ export interface Federation {
 export interface FederationOptions {
   readonly clock?: Clock
   readonly log?: Logger
-  readonly limits?: EndpointsOptions['limits']
-  readonly operations?: EndpointsOptions['operations']
+  readonly limits?: RpcEndpointsOptions['limits']
+  readonly operations?: RpcEndpointsOptions['operations']
   readonly minSessionTtlMs?: number
   /** Returns further ports of a datacenter. */
-  readonly ports?: (datacenter: string) => Partial<Ports>
+  readonly ports?: (datacenter: string) => Partial<OperationDependencies>
   /** Seed for generated IDs. Federations with different seeds generate different IDs. */
   readonly seed?: number
   /** ACL settings. When ACLs are enabled, the default is to deny. */
-  readonly acl?: Partial<AclPort>
+  readonly acl?: Partial<AclSettingsAndTokens>
   /** Storage engine for all datacenters, which the test must close. By default each has its own in-memory engine. */
-  readonly engine?: Engine
+  readonly engine?: StoreEngine
   /** Like `engine`, per datacenter name. */
-  readonly engines?: Readonly<Record<string, Engine>>
+  readonly engines?: Readonly<Record<string, StoreEngine>>
 }
 
 /** Creates a test federation. The first name is the primary. */
@@ -87,7 +94,7 @@ export async function federation(names: readonly string[], options: FederationOp
   const failing = new Map<string, string>()
   const unaware: FederatedServer[] = []
   const unheard: string[] = []
-  const engines: Engine[] = []
+  const engines: StoreEngine[] = []
   const [primaryDatacenter = ''] = names
   const clock = options.clock ?? systemClock
   for (const name of names) {
@@ -97,12 +104,12 @@ export async function federation(names: readonly string[], options: FederationOp
     const metrics = new Metrics()
     const log = options.log ?? silentLogger
     const state = await State.open({ engine, clock, log, metrics, datacenter: name })
-    const sent: ForwardRequest[] = []
+    const sent: ForwardedRpcRequest[] = []
     const events: Datacenter['events'] = []
-    const fire: EventPort['fire'] = async (event, payload) => {
+    const fire: UserEventBroadcaster['fire'] = async (event, payload) => {
       events.push({ name: event, payload })
     }
-    const forward = async (request: ForwardRequest): Promise<Buffer> => {
+    const forward = async (request: ForwardedRpcRequest): Promise<Buffer> => {
       sent.push(request)
       const target = members.get(request.datacenter)
       if (target === undefined) throw netError('NO_PATH_TO_DATACENTER', { datacenter: request.datacenter })
@@ -125,17 +132,21 @@ export async function federation(names: readonly string[], options: FederationOp
           isServerOf: (datacenter) => datacenter === undefined || datacenter === name,
         })
       } catch (error) {
-        throw netError('RPC_REMOTE', { text: messageOf(error), method: request.method, target: request.datacenter })
+        throw netError('RPC_REMOTE', {
+          text: errorMessageOf(error),
+          method: request.method,
+          target: request.datacenter,
+        })
       }
     }
-    const open = async ({ datacenter }: StreamRequest): Promise<Duplex> => {
+    const open = async ({ datacenter }: RemoteStreamRequest): Promise<Duplex> => {
       const target = members.get(datacenter)
       if (target === undefined) throw netError('NO_PATH_TO_DATACENTER', { datacenter })
       const [ours, theirs] = duplexPair()
       void serveSnapshot(target.endpoints.snapshots, theirs, log, { callerDatacenter: name })
       return ours
     }
-    const router: Router = {
+    const router: RpcRouter = {
       datacenter: name,
       primaryDatacenter,
       forward,
@@ -144,7 +155,7 @@ export async function federation(names: readonly string[], options: FederationOp
       datacenters: () => [name, ...names.filter((each) => each !== name)],
       datacenterMaps: () => names.map((Datacenter) => ({ Datacenter, AreaID: 'wan', Coordinates: [] })),
     }
-    const endpoints = new Endpoints({
+    const endpoints = new RpcEndpoints({
       datacenter: name,
       primaryDatacenter,
       state,
@@ -164,7 +175,7 @@ export async function federation(names: readonly string[], options: FederationOp
       random: seededRandom(options.seed ?? 1),
       log,
       metrics,
-      acl: { ...NO_ACLS, ...options.acl },
+      acl: { ...ACLS_DISABLED_SETTINGS, ...options.acl },
       ...(options.limits && { limits: options.limits }),
       ...(options.operations && { operations: options.operations }),
       ...(options.minSessionTtlMs && { minSessionTtlMs: options.minSessionTtlMs }),

@@ -6,7 +6,7 @@
  */
 import type { ReportingProxyCount } from '#codec'
 import type { ReadTx } from '#state'
-import { proxyKey, type TrafficReporter } from '#traffic'
+import { proxyInstanceKey, type ReportingProxyIdentity } from '#traffic'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 
 /**
@@ -25,12 +25,12 @@ function addTo(counts: Map<string, number>, service: string, count: number): voi
  */
 export function countReportingProxiesByService(
   tx: ReadTx,
-  reporters: readonly TrafficReporter[],
+  reporters: readonly ReportingProxyIdentity[],
 ): ReportingProxyCount[] {
   const reporting = new Set(reporters.map(({ proxy }) => proxy))
   const counts = new Map<string, number>()
   for (const { node, service } of CALLER_KINDS.flatMap((kind) => tx.services.ofKind(kind))) {
-    if (reporting.has(proxyKey(node.Node, service.ID))) addTo(counts, logicalServiceName(service), 1)
+    if (reporting.has(proxyInstanceKey(node.Node, service.ID))) addTo(counts, logicalServiceName(service), 1)
   }
   return [...counts].map(([Service, Proxies]) => ({ Service, Proxies }))
 }

@@ -5,23 +5,23 @@
  * If a datacenter fails to respond, the query still succeeds after a few seconds at most, and the result's coverage
  * list reports the failure.
  */
-import { messageOf } from '#base'
-import { type DatacenterTrafficResult, type EdgeCounters, PartialTrafficRequest, TrafficCoverage } from '#codec'
+import { errorMessageOf } from '#base'
+import { type DatacenterTrafficResult, TrafficCoverage, type TrafficEdgeCounters, TrafficSubqueryRequest } from '#codec'
 import { isValidTrafficPeer, sanitizeDatacenterCounters } from '#traffic'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
-import { collectDatacenterTraffic, datacenterTraffic, SERVER_TIMEOUT_MS } from './parts.ts'
-import { isUnknownOperation, requireTrafficQueryState, runWithTimeout, sanitizeRemoteMessage } from './queries.ts'
-import { MAX_NON_REPORTING_SERVICES, MAX_TALLIES_PER_RESPONSE } from './query-limits.ts'
-import { HIDDEN_SOURCE, TrafficEdgeFilter, type TrafficFilter } from './visibility.ts'
+import { collectDatacenterTraffic, queryDatacenterTraffic, SERVER_QUERY_TIMEOUT_MS } from './partial-results.ts'
+import { isUnknownRpcMethodError, requireTrafficQueryState, runWithTimeout, sanitizeRemoteMessage } from './queries.ts'
+import { MAX_EDGE_COUNTERS_PER_RESPONSE, MAX_NON_REPORTING_SERVICES } from './query-limits.ts'
+import { REDACTED_SOURCE_SERVICE, TrafficEdgeFilter, type TrafficQueryFilter } from './visibility.ts'
 
 /**
  * Timeout for one datacenter's response. It exceeds the per-server timeout, so that the datacenter can still return a
  * partial result if one of its servers times out.
  */
-export const DATACENTER_TIMEOUT_MS = SERVER_TIMEOUT_MS + 1_500
+export const DATACENTER_QUERY_TIMEOUT_MS = SERVER_QUERY_TIMEOUT_MS + 1_500
 /**
- * An RPC timeout that should never fire, because the call is cancelled after DATACENTER_TIMEOUT_MS. The router treats
+ * An RPC timeout that should never fire, because the call is cancelled after DATACENTER_QUERY_TIMEOUT_MS. The router treats
  * an RPC timeout as an outage, so one slow query would fail all other calls to that datacenter.
  */
 const RPC_TIMEOUT_MS = 30_000
@@ -42,7 +42,7 @@ const NOT_ACCEPTED =
 
 interface Contribution {
   readonly coverage: TrafficCoverage
-  readonly tallies: readonly EdgeCounters[]
+  readonly tallies: readonly TrafficEdgeCounters[]
   readonly firstSinceMs?: number
 }
 
@@ -50,7 +50,7 @@ interface Contribution {
 export interface MergedTraffic {
   readonly coverage: readonly TrafficCoverage[]
   /** The traffic counts, one per source-destination edge and time step. */
-  readonly tallies: readonly EdgeCounters[]
+  readonly tallies: readonly TrafficEdgeCounters[]
   readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
@@ -62,14 +62,14 @@ export interface MergedTraffic {
  */
 export async function queryTrafficInAllDatacenters(
   context: CallContext,
-  query: TrafficFilter & { readonly Token: string },
+  query: TrafficQueryFilter & { readonly Token: string },
   bounds: readonly number[],
 ): Promise<MergedTraffic> {
   const { Token, Service, Namespace, InDatacenter } = query
   const datacenters = knownDatacenters(context)
   const share = Math.floor(MAX_TALLIES / datacenters.length)
-  const MaxTallies = Math.min(Math.max(share, MIN_TALLIES_PER_DATACENTER), MAX_TALLIES_PER_RESPONSE)
-  const args = PartialTrafficRequest.of({ Token, Service, Namespace, InDatacenter, BoundsMs: bounds, MaxTallies })
+  const MaxTallies = Math.min(Math.max(share, MIN_TALLIES_PER_DATACENTER), MAX_EDGE_COUNTERS_PER_RESPONSE)
+  const args = TrafficSubqueryRequest.of({ Token, Service, Namespace, InDatacenter, BoundsMs: bounds, MaxTallies })
   const contributions = await Promise.all(
     datacenters.map(async (datacenter) =>
       datacenter === context.datacenter
@@ -110,7 +110,7 @@ function failedContribution(Datacenter: string, Status: string, detail: string):
 async function queryDatacenter(
   context: CallContext,
   datacenter: string,
-  args: PartialTrafficRequest,
+  args: TrafficSubqueryRequest,
 ): Promise<Contribution> {
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
@@ -119,17 +119,17 @@ async function queryDatacenter(
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
-    const part = await runWithTimeout(context.clock, DATACENTER_TIMEOUT_MS, (signal) =>
-      context.callRemote(datacenterTraffic, args, { ...to, signal }),
+    const part = await runWithTimeout(context.clock, DATACENTER_QUERY_TIMEOUT_MS, (signal) =>
+      context.callRemote(queryDatacenterTraffic, args, { ...to, signal }),
     )
     return validatedContribution(context, datacenter, args, part)
   } catch (error) {
-    if (isUnknownOperation(error))
+    if (isUnknownRpcMethodError(error))
       return failedContribution(datacenter, 'unsupported', 'it runs an earlier release of Hanse')
     return failedContribution(
       datacenter,
       endpointError.is(error, 'REMOTE_REFUSED') ? 'forbidden' : 'unreachable',
-      messageOf(error),
+      errorMessageOf(error),
     )
   }
 }
@@ -137,7 +137,7 @@ async function queryDatacenter(
 function validatedContribution(
   { datacenter: here, permissions, wallMs }: CallContext,
   datacenter: string,
-  { BoundsMs }: PartialTrafficRequest,
+  { BoundsMs }: TrafficSubqueryRequest,
   part: DatacenterTrafficResult,
 ): Contribution {
   const isForbidden = part.IsFiltered && part.IsAnonymous && permissions.authenticated
@@ -163,12 +163,12 @@ function validatedContribution(
  * Returns the valid tallies that `datacenter` could have observed. Tallies for callers hidden by ACLs have no source
  * name, so they get a placeholder name during validation.
  */
-function ownTallies(tallies: readonly EdgeCounters[], datacenter: string, steps: number): EdgeCounters[] {
-  const withSource = (Source: string) => (tally: EdgeCounters) => ({ ...tally, Source })
-  const named = tallies.filter(({ Source }) => Source !== HIDDEN_SOURCE)
-  const hidden = tallies.filter(({ Source }) => Source === HIDDEN_SOURCE).map(withSource('hidden'))
+function ownTallies(tallies: readonly TrafficEdgeCounters[], datacenter: string, steps: number): TrafficEdgeCounters[] {
+  const withSource = (Source: string) => (tally: TrafficEdgeCounters) => ({ ...tally, Source })
+  const named = tallies.filter(({ Source }) => Source !== REDACTED_SOURCE_SERVICE)
+  const hidden = tallies.filter(({ Source }) => Source === REDACTED_SOURCE_SERVICE).map(withSource('hidden'))
   return [
     ...sanitizeDatacenterCounters(named, datacenter, steps),
-    ...sanitizeDatacenterCounters(hidden, datacenter, steps).map(withSource(HIDDEN_SOURCE)),
+    ...sanitizeDatacenterCounters(hidden, datacenter, steps).map(withSource(REDACTED_SOURCE_SERVICE)),
   ]
 }

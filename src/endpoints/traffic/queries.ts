@@ -1,7 +1,7 @@
 /**
  * Helpers shared by the federation, datacenter and server stages of a traffic query.
  */
-import { type Clock, credentialHash, escapeControlCharacters, messageOf, raceWithAbort } from '#base'
+import { type Clock, credentialHash, errorMessageOf, escapeControlCharacters, raceWithAbort } from '#base'
 import { netError } from '#net'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
@@ -36,9 +36,9 @@ export async function runWithTimeout<R>(clock: Clock, timeoutMs: number, task: (
 }
 
 /** Whether a server responded that it does not know the operation. */
-export function isUnknownOperation(error: unknown): boolean {
+export function isUnknownRpcMethodError(error: unknown): boolean {
   const isResponse = netError.is(error, 'RPC_REMOTE') || endpointError.is(error, 'REMOTE_ERROR')
-  return isResponse && messageOf(error).includes("rpc: can't find ")
+  return isResponse && errorMessageOf(error).includes("rpc: can't find ")
 }
 
 /** Truncates and escapes a message from another datacenter, so that it is safe to print on one terminal line. */

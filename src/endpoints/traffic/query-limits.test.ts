@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
-import { CoalescingQueryQueue, RESULT_TTL_MS, ThrottledReadQueue } from './query-limits.ts'
+import { CoalescingQueryQueue, ThrottledReadQueue, TRAFFIC_QUERY_CACHE_TTL_MS } from './query-limits.ts'
 
 test('a result is shared for a second, and a failure is not kept', async () => {
   const clock = new ManualClock()
@@ -14,7 +14,7 @@ test('a result is shared for a second, and a failure is not kept', async () => {
   let runs = 0
   const run = () => queries.run('key', 'client', async () => ++runs)
   assert.deepEqual([await run(), await run()], [1, 1])
-  clock.advance(RESULT_TTL_MS)
+  clock.advance(TRAFFIC_QUERY_CACHE_TTL_MS)
   assert.equal(await run(), 2)
 })
 

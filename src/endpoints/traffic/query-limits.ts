@@ -10,7 +10,7 @@ import { trafficError } from './errors.ts'
  * Maximum tallies that one server or datacenter returns for a query. A tally holds the counts for one
  * source-destination edge in one time step.
  */
-export const MAX_TALLIES_PER_RESPONSE = 50_000
+export const MAX_EDGE_COUNTERS_PER_RESPONSE = 50_000
 /**
  * Maximum length of a datacenter's list of silent services, which are services with instances that send no traffic
  * reports.
@@ -21,7 +21,7 @@ export const MAX_NON_REPORTING_SERVICES = 2_000
 const MAX_RUNNING = 16
 const MAX_WAITING = 64
 /** How long a query result is cached. The traffic store publishes new data only once a second. */
-export const RESULT_TTL_MS = 1_000
+export const TRAFFIC_QUERY_CACHE_TTL_MS = 1_000
 /** The pause after each read of the traffic store, as a multiple of that read's duration. */
 const REST_FACTOR = 2
 
@@ -63,7 +63,7 @@ export class CoalescingQueryQueue<R> {
     if (known !== undefined) return known
     const result = this.#queue.run(client, query)
     const forget = () => this.#results.delete(key)
-    const expiresMs = this.#clock.nowMs() + RESULT_TTL_MS
+    const expiresMs = this.#clock.nowMs() + TRAFFIC_QUERY_CACHE_TTL_MS
     this.#results.set(key, result)
     result.then(() => this.#clock.after(expiresMs - this.#clock.nowMs(), forget), forget)
     return result

@@ -10,24 +10,24 @@ import {
   ACLToken,
   ConnectProxyConfig,
   DatacenterTrafficResult,
-  EdgeCounters,
   encode,
   FederationState,
   Node,
   NodeService,
-  PartialTrafficRequest,
   ServerTrafficResult,
-  TrafficRequest,
+  TrafficEdgeCounters,
+  TrafficQueryRequest,
   TrafficSample,
+  TrafficSubqueryRequest,
   type TrafficSummary,
 } from '#codec'
-import { proxyKey, TrafficStore } from '#traffic'
-import { callOperation } from '../operation.ts'
-import type { DatacenterServer, ServersPort } from '../ports.ts'
+import { proxyInstanceKey, TrafficStore } from '#traffic'
+import { defineCallOperation } from '../operation.ts'
+import type { DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import { type FederationOptions, federation } from '../testing/fixture.ts'
-import { DATACENTER_TIMEOUT_MS } from './gather.ts'
+import { DATACENTER_QUERY_TIMEOUT_MS } from './gather.ts'
 import { TrafficQueryState } from './query-state.ts'
-import { datacenterTraffic, series, summary } from './traffic.ts'
+import { queryDatacenterTraffic, series, summary } from './traffic.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const ACLS = { acl: { enabled: true, defaultPolicy: 'deny' } } as const
@@ -51,16 +51,17 @@ async function world(context: TestContext, names: readonly string[], options: Fe
   }
   const all = await federation(names, { ...options, clock, ports })
   context.after(() => all.close())
-  const request = (query: Partial<TrafficRequest>) => TrafficRequest.of({ WindowMs: 10_000, ...query })
+  const request = (query: Partial<TrafficQueryRequest>) => TrafficQueryRequest.of({ WindowMs: 10_000, ...query })
   return {
     all,
     clock,
     report(datacenter: string, service: string, samples: readonly Partial<TrafficSample>[], id = service) {
       const complete = samples.map((each) => TrafficSample.of(each))
-      stores.get(datacenter)?.report({ service, proxy: proxyKey('n1', id) }, complete)
+      stores.get(datacenter)?.report({ service, proxy: proxyInstanceKey('n1', id) }, complete)
     },
-    summary: (query: Partial<TrafficRequest> = {}, at = 'dc1') => all.of(at).endpoints.call(summary, request(query)),
-    series: (query: Partial<TrafficRequest>) => all.of('dc1').endpoints.call(series, request(query)),
+    summary: (query: Partial<TrafficQueryRequest> = {}, at = 'dc1') =>
+      all.of(at).endpoints.call(summary, request(query)),
+    series: (query: Partial<TrafficQueryRequest>) => all.of('dc1').endpoints.call(series, request(query)),
     grant: (datacenter: string, Rules: string, Local = false) =>
       all.of(datacenter).state.write((tx) => {
         tx.putAclPolicy(ACLPolicy.of({ ID: TOKEN, Name: 'p', Rules }))
@@ -151,7 +152,7 @@ test('a series has every step, and its totals count open connections once', asyn
 test('a rate omits the time before the datacenters that saw the calls began to collect', async (context) => {
   const restarted = responding(async () => {
     const ends = { Source: 'job', SourceDatacenter: 'dc2', DestinationDatacenter: 'dc1', Requests: 100 }
-    const Tallies = ['api', 'vault'].map((Destination) => EdgeCounters.of({ ...ends, Destination }))
+    const Tallies = ['api', 'vault'].map((Destination) => TrafficEdgeCounters.of({ ...ends, Destination }))
     return DatacenterTrafficResult.of({ Status: 'ok', FirstSinceMs: mesh.clock.wallMs() - 9_000, Tallies })
   })
   const mesh: World = await world(context, ['dc1', 'dc2'], restarted)
@@ -268,14 +269,14 @@ test('datacenters that cannot answer are marked, and the rest is shown', async (
   assert.ok(dc1.sent.every(({ datacenter }) => datacenter !== 'consul'))
   assert.ok(edgesOf(await mesh.summary({}, 'off')).includes(WEB), 'a server that does not collect still asks')
 
-  mesh.all.failing.set(datacenterTraffic.name, `rpc: can't find method ${datacenterTraffic.name}`)
+  mesh.all.failing.set(queryDatacenterTraffic.name, `rpc: can't find method ${queryDatacenterTraffic.name}`)
   mesh.clock.advance(1_000)
   assert.equal(statusesOf(await mesh.summary()).off, 'unsupported')
 })
 
 /** Makes the other datacenters respond with `run`. */
 const responding = (run: () => Promise<DatacenterTrafficResult>): FederationOptions => ({
-  operations: [callOperation({ ...datacenterTraffic, run })],
+  operations: [defineCallOperation({ ...queryDatacenterTraffic, run })],
 })
 
 test('a slow datacenter is cancelled before its call times out, and identical queries share the wait', async (context) => {
@@ -283,20 +284,27 @@ test('a slow datacenter is cancelled before its call times out, and identical qu
   const mesh = await world(context, ['dc1', 'dc2'], never)
   const queries = [mesh.summary(), mesh.summary()]
   await turn()
-  mesh.clock.advance(DATACENTER_TIMEOUT_MS)
+  mesh.clock.advance(DATACENTER_QUERY_TIMEOUT_MS)
   for (const seen of await Promise.all(queries)) {
     assert.deepEqual(statusesOf(seen), { dc1: 'ok', dc2: 'unreachable' })
     assert.equal(seen.Datacenters?.[1]?.Detail, 'no response within 3.5s')
   }
   assert.deepEqual(
-    mesh.all.of('dc1').sent.map(({ signal, timeoutMs }) => [signal?.aborted, timeoutMs > DATACENTER_TIMEOUT_MS]),
+    mesh.all.of('dc1').sent.map(({ signal, timeoutMs }) => [signal?.aborted, timeoutMs > DATACENTER_QUERY_TIMEOUT_MS]),
     [[true, true]],
   )
 })
 
 test('a datacenter may speak only for its own services, within limits', async (context) => {
-  const tally = (SourceDatacenter: string, DestinationDatacenter: string, more: Partial<EdgeCounters> = {}) =>
-    EdgeCounters.of({ Source: 'a', SourceDatacenter, Destination: 'b', DestinationDatacenter, Requests: 5, ...more })
+  const tally = (SourceDatacenter: string, DestinationDatacenter: string, more: Partial<TrafficEdgeCounters> = {}) =>
+    TrafficEdgeCounters.of({
+      Source: 'a',
+      SourceDatacenter,
+      Destination: 'b',
+      DestinationDatacenter,
+      Requests: 5,
+      ...more,
+    })
   let Tallies = [
     tally('dc2', 'dc1', { DeniedAtCallee: 9 }),
     tally('dc1', 'dc2', { DeniedAtCallee: 2 }),
@@ -327,13 +335,13 @@ test('a request of another datacenter is bounded', async (context) => {
   const mesh = await world(context, ['dc1', 'dc2'])
   reportShop(mesh)
   const { endpoints } = mesh.all.of('dc1')
-  const ask = (BoundsMs: readonly number[]) => PartialTrafficRequest.of({ BoundsMs, MaxTallies: 1 })
+  const ask = (BoundsMs: readonly number[]) => TrafficSubqueryRequest.of({ BoundsMs, MaxTallies: 1 })
   const caller = { remote: 'test', callerDatacenter: 'dc2', isServerOf: () => true }
   for (const bounds of [[], [1], [2, 1], Array.from({ length: 100 }, (_, at) => at)]) {
-    const body = encode(PartialTrafficRequest, ask(bounds))
-    await assert.rejects(endpoints.handle(datacenterTraffic.name, body, caller), /ascending steps/)
+    const body = encode(TrafficSubqueryRequest, ask(bounds))
+    await assert.rejects(endpoints.handle(queryDatacenterTraffic.name, body, caller), /ascending steps/)
   }
-  const { Tallies, IsTruncated } = await endpoints.call(datacenterTraffic, ask([0, mesh.clock.wallMs()]))
+  const { Tallies, IsTruncated } = await endpoints.call(queryDatacenterTraffic, ask([0, mesh.clock.wallMs()]))
   assert.deepEqual([Tallies?.length, IsTruncated], [1, true])
 })
 
@@ -342,17 +350,20 @@ test('a limit drops the same edges, whichever server of the datacenter is asked'
   const known = ['s1', 's2'].map((name) => ({ name, status: 'alive' }) as DatacenterServer)
   for (const own of known) {
     // Each server has one edge, from a service with the server's name.
-    const servers: Partial<ServersPort> = {
+    const servers: Partial<ServerCluster> = {
       now: () => known,
       isOwn: (server) => server === own,
       call: async ({ name }) =>
-        encode(ServerTrafficResult, ServerTrafficResult.of({ Tallies: [EdgeCounters.of({ ...ends, Source: name })] })),
+        encode(
+          ServerTrafficResult,
+          ServerTrafficResult.of({ Tallies: [TrafficEdgeCounters.of({ ...ends, Source: name })] }),
+        ),
     }
-    const mesh = await world(context, ['dc1'], { ports: () => ({ servers: servers as ServersPort }) })
+    const mesh = await world(context, ['dc1'], { ports: () => ({ servers: servers as ServerCluster }) })
     mesh.report('dc1', own.name, [{ Peer: 'db', Requests: 1 }])
     mesh.clock.advance(1_000)
-    const request = PartialTrafficRequest.of({ BoundsMs: [0, mesh.clock.wallMs()], MaxTallies: 1 })
-    const { Tallies, IsTruncated } = await mesh.all.of('dc1').endpoints.call(datacenterTraffic, request)
+    const request = TrafficSubqueryRequest.of({ BoundsMs: [0, mesh.clock.wallMs()], MaxTallies: 1 })
+    const { Tallies, IsTruncated } = await mesh.all.of('dc1').endpoints.call(queryDatacenterTraffic, request)
     assert.deepEqual([Tallies?.map(({ Source }) => Source), IsTruncated], [['s1'], true])
   }
 })

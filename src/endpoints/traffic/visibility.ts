@@ -7,23 +7,23 @@
  * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
-import type { EdgeCounters, TrafficRequest } from '#codec'
+import type { TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
 import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters } from '#traffic'
-import type { AclPermissions, SharedPermissions } from '../permissions.ts'
+import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
 
-export type TrafficFilter = Pick<TrafficRequest, 'Service' | 'Namespace' | 'InDatacenter'>
+export type TrafficQueryFilter = Pick<TrafficQueryRequest, 'Service' | 'Namespace' | 'InDatacenter'>
 
 /** The `Source` value that replaces the name of a calling service that the token may not read. */
-export const HIDDEN_SOURCE = ''
+export const REDACTED_SOURCE_SERVICE = ''
 
 /** Requires `service:read` on the service in the query's filter, if any. @throws HanseError PERMISSION_DENIED */
-export function authorizeServiceFilter({ Service }: TrafficFilter, permissions: AclPermissions): void {
+export function authorizeServiceFilter({ Service }: TrafficQueryFilter, permissions: AclPermissions): void {
   if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
 }
 
 /** Validates a traffic query's filter. @throws HanseError TRAFFIC_QUERY_INVALID */
-export function validateTrafficFilter({ Service, Namespace, InDatacenter }: TrafficFilter): void {
+export function validateTrafficQueryFilter({ Service, Namespace, InDatacenter }: TrafficQueryFilter): void {
   if (Math.max(Service.length, InDatacenter.length) > MAX_PEER_NAME_LENGTH) {
     throw trafficError('TRAFFIC_QUERY_INVALID', {
       problem: `the service or datacenter name is longer than ${MAX_PEER_NAME_LENGTH} characters`,
@@ -41,11 +41,11 @@ export function validateTrafficFilter({ Service, Namespace, InDatacenter }: Traf
  * edges share few names.
  */
 export class TrafficEdgeFilter {
-  readonly #permissions: SharedPermissions
-  readonly #filter: TrafficFilter
+  readonly #permissions: TokenAgnosticPermissions
+  readonly #filter: TrafficQueryFilter
   readonly #names = new Map<string, { readonly isReadable: boolean; readonly matches: boolean }>()
 
-  constructor(permissions: SharedPermissions, { Service, Namespace, InDatacenter }: TrafficFilter) {
+  constructor(permissions: TokenAgnosticPermissions, { Service, Namespace, InDatacenter }: TrafficQueryFilter) {
     this.#permissions = permissions
     this.#filter = { Service: foldCase(Service), Namespace: foldCase(Namespace), InDatacenter: foldCase(InDatacenter) }
   }
@@ -54,7 +54,7 @@ export class TrafficEdgeFilter {
     let known = this.#names.get(service)
     if (known === undefined) {
       const { Service, Namespace } = this.#filter
-      const isReadable = service !== HIDDEN_SOURCE && this.#permissions.allows.serviceRead(service)
+      const isReadable = service !== REDACTED_SOURCE_SERVICE && this.#permissions.allows.serviceRead(service)
       const name = foldCase(service)
       const matches =
         (Service === '' || (isReadable && name === Service)) &&
@@ -84,10 +84,10 @@ export class TrafficEdgeFilter {
    * Returns one tally for each visible edge and time step. Sources that the token may not read are merged into one
    * unnamed source per datacenter.
    */
-  apply(tallies: readonly EdgeCounters[]): EdgeCounters[] {
+  apply(tallies: readonly TrafficEdgeCounters[]): TrafficEdgeCounters[] {
     const shown = tallies.filter((tally) => this.shows(tally))
     return mergeEdgeCounters(
-      shown.map((tally) => (this.canRead(tally.Source) ? tally : { ...tally, Source: HIDDEN_SOURCE })),
+      shown.map((tally) => (this.canRead(tally.Source) ? tally : { ...tally, Source: REDACTED_SOURCE_SERVICE })),
     )
   }
 }

@@ -7,7 +7,11 @@ import { ManualClock, Metrics, silentLogger } from '#base'
 import { FederationState } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { DATACENTER_RETENTION_MS, POOL_POLL_INTERVAL_MS, startDatacenterReaper } from './datacenter-reaper.ts'
+import {
+  ABSENT_DATACENTER_RETENTION_MS,
+  startDatacenterReaper,
+  WAN_POOL_POLL_INTERVAL_MS,
+} from './datacenter-reaper.ts'
 
 test('a datacenter that left is removed, but one not seen since startup is removed only after days', async (context) => {
   const clock = new ManualClock()
@@ -31,7 +35,7 @@ test('a datacenter that left is removed, but one not seen since startup is remov
     await engine.close()
   })
   const pass = async (ms: number) => {
-    for (let passed = 0; passed < ms; passed += POOL_POLL_INTERVAL_MS) clock.advance(POOL_POLL_INTERVAL_MS)
+    for (let passed = 0; passed < ms; passed += WAN_POOL_POLL_INTERVAL_MS) clock.advance(WAN_POOL_POLL_INTERVAL_MS)
     await new Promise((resolve) => setImmediate(resolve))
   }
   await pass(2 * 3_600_000)
@@ -39,6 +43,6 @@ test('a datacenter that left is removed, but one not seen since startup is remov
   there = ['dc1']
   await pass(3_600_000)
   assert.deepEqual([...forgotten], ['leaves'])
-  await pass(DATACENTER_RETENTION_MS)
+  await pass(ABSENT_DATACENTER_RETENTION_MS)
   assert.deepEqual([...forgotten], ['leaves', 'silent'])
 })

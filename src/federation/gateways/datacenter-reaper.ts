@@ -3,22 +3,22 @@
  *
  * A datacenter counts as decommissioned once it has left the WAN pool, or once gossip has reaped its servers after a
  * long failure. If a datacenter has not been seen since this server became leader, the datacenter's federation state is
- * retained for DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the
+ * retained for ABSENT_DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the
  * datacenter.
  */
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import type { FederationState } from '#codec'
 import type { State } from '#state'
 
 /** How often the WAN pool is polled. */
-export const POOL_POLL_INTERVAL_MS = 60_000
+export const WAN_POOL_POLL_INTERVAL_MS = 60_000
 /** Number of polls between cleanup rounds. */
 const POLLS_PER_CLEANUP = 60
 /**
  * A datacenter that has not been in the WAN pool for this long counts as decommissioned. Gossip reaps failed members
  * after the same time.
  */
-export const DATACENTER_RETENTION_MS = 72 * 3_600_000
+export const ABSENT_DATACENTER_RETENTION_MS = 72 * 3_600_000
 
 export interface DatacenterReaperDependencies {
   readonly state: State
@@ -44,7 +44,7 @@ export function startDatacenterReaper({
   const sinceMs = clock.nowMs()
   let polls = 0
   const forget = async (known: ReadonlySet<string>) => {
-    const isOver = clock.nowMs() - sinceMs >= DATACENTER_RETENTION_MS
+    const isOver = clock.nowMs() - sinceMs >= ABSENT_DATACENTER_RETENTION_MS
     for (const entry of state.read((tx) => tx.federationStates.all()).value) {
       const { Datacenter: datacenter } = entry
       if (known.has(datacenter) || !(isOver || seen.has(datacenter))) continue
@@ -52,12 +52,12 @@ export function startDatacenterReaper({
         await remove(entry)
         log.info('deleted the federation state of a departed datacenter', { datacenter })
       } catch (error) {
-        const facts = { datacenter, error: messageOf(error) }
+        const facts = { datacenter, error: errorMessageOf(error) }
         log.warn('failed to delete the federation state of a departed datacenter', facts)
       }
     }
   }
-  const timer = clock.every(POOL_POLL_INTERVAL_MS, () => {
+  const timer = clock.every(WAN_POOL_POLL_INTERVAL_MS, () => {
     const known = new Set(datacenters())
     for (const datacenter of known) seen.add(datacenter)
     if (++polls % POLLS_PER_CLEANUP === 0) void forget(known)

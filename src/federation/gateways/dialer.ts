@@ -10,12 +10,12 @@ import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { formatHostPort, type Random } from '#base'
 import { dialTls, isLocalLimitError, netError, type TlsIdentity } from '#net'
-import type { DatacenterGate } from '../wan/datacenter-gate.ts'
+import type { RemovedDatacenterBlocker } from '../wan/datacenter-gate.ts'
 import type { GatewayLocator } from './gateway-locator.ts'
-import { isConnectFailure, type Reachability } from './reachability.ts'
+import { isConnectFailure, type ReachabilityTracker } from './reachability.ts'
 
 /** Maximum number of gateways that one dial tries. */
-export const MAX_GATEWAYS_TRIED = 4
+export const MAX_GATEWAYS_PER_DIAL = 4
 /** Timeout per gateway for the TCP and TLS handshakes. */
 export const DIAL_TIMEOUT_MS = 5_000
 /** ALPN protocol of the connection that probes a failed gateway. */
@@ -29,8 +29,8 @@ export interface RemoteServer {
 
 export interface DialerDependencies {
   readonly locator: GatewayLocator
-  readonly reachability: Reachability
-  readonly gate: DatacenterGate
+  readonly reachability: ReachabilityTracker
+  readonly gate: RemovedDatacenterBlocker
   readonly random: Random
   /** Returns this server's WAN identity; undefined while it has no certificate for other datacenters. */
   readonly identity: () => TlsIdentity | undefined
@@ -99,7 +99,7 @@ export class RemoteDialer {
         'this server has no certificate for cross-datacenter connections yet',
       )
     const outcomeOf = (address: string) => reachability.route(server.datacenter, address)
-    const gateways = locator.candidates(server.datacenter, random, outcomeOf).slice(0, MAX_GATEWAYS_TRIED)
+    const gateways = locator.candidates(server.datacenter, random, outcomeOf).slice(0, MAX_GATEWAYS_PER_DIAL)
     const tried: string[] = []
     let last: unknown
     for (const { host, port } of gateways) {

@@ -7,7 +7,7 @@ import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import { FederationState, Node, NodeService, ServiceConnect } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
+import { diffFederationStates, FEDERATION_STATE_REPUBLISH_MS, FederationStateAntiEntropy } from './federation-states.ts'
 
 const remote = (datacenter: string, index: number) => FederationState.of({ Datacenter: datacenter, ModifyIndex: index })
 const copy = (datacenter: string, primaryIndex: number) =>
@@ -15,19 +15,15 @@ const copy = (datacenter: string, primaryIndex: number) =>
 
 const names = (states: readonly FederationState[]) => states.map((state) => state.Datacenter)
 
-test('compareFederationStates() upserts new and changed states, and deletes removed ones', () => {
+test('diffFederationStates() upserts new and changed states, and deletes removed ones', () => {
   const local = [copy('dc1', 10), copy('dc2', 11), copy('dc4', 5)]
-  const { deletions, upserts } = compareFederationStates(local, [
-    remote('dc1', 10),
-    remote('dc2', 20),
-    remote('dc3', 21),
-  ])
+  const { deletions, upserts } = diffFederationStates(local, [remote('dc1', 10), remote('dc2', 20), remote('dc3', 21)])
   assert.deepEqual(names(deletions), ['dc4'])
   assert.deepEqual(names(upserts), ['dc2', 'dc3'])
 })
 
-test('compareFederationStates() also upserts the lower indexes of a reinitialized primary', () => {
-  const { upserts } = compareFederationStates([copy('dc1', 500)], [remote('dc1', 3)])
+test('diffFederationStates() also upserts the lower indexes of a reinitialized primary', () => {
+  const { upserts } = diffFederationStates([copy('dc1', 500)], [remote('dc1', 3)])
   assert.deepEqual(names(upserts), ['dc1'])
 })
 
@@ -51,7 +47,7 @@ test('the federation state is republished until it comes back through replicatio
   const minutesPass = async (minutes: number) => {
     for (let step = 0; step < 10 * minutes; step++) {
       await new Promise(setImmediate)
-      dependencies.clock.advance(REPUBLISH_INTERVAL_MS / 10)
+      dependencies.clock.advance(FEDERATION_STATE_REPUBLISH_MS / 10)
     }
     await new Promise(setImmediate)
   }

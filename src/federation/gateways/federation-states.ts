@@ -11,29 +11,29 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  errorMessageOf,
   foldCase,
   InterruptibleSleep,
   type Logger,
   type Metrics,
-  messageOf,
   type Random,
   raceWithAbort,
   sleep,
 } from '#base'
-import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
-import { deleteFederationStateRetainingExports, servicesInMesh } from '#endpoints'
+import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
+import { deleteFederationStateRetainingExports, listMeshServiceNames } from '#endpoints'
 import { parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
-import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
-import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
+import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
+import { type ReplicationDiff, type ReplicationSpec, readStringField } from '../replication/replication.ts'
 import {
-  MAX_PUBLISHED_BYTES,
+  kubernetesServicesToPublish,
+  MAX_PUBLISHED_SERVICES_BYTES,
   type PublishedKubernetesServices,
-  publishedKubernetesServices,
-  serializeRecordsForComparison,
+  serializeServicesForComparison,
 } from './published-kubernetes-services.ts'
-import { ExportPublisher, serializeExportsForComparison } from './published-service-exports.ts'
+import { PublishedServiceExportsCache, serializeExportsForComparison } from './published-service-exports.ts'
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -46,7 +46,7 @@ const DEBOUNCE_MS = 25
  * The federation state is published again if the write has not been replicated back within this time. The primary may
  * have lost the write, for example in a snapshot restore.
  */
-export const REPUBLISH_INTERVAL_MS = 60_000
+export const FEDERATION_STATE_REPUBLISH_MS = 60_000
 /** Federation states written per transaction. */
 const STATES_PER_COMMIT = 64
 
@@ -59,7 +59,7 @@ const MAX_SERVICES = 10_000
 const MAX_NAME_BYTES = 480 * 1024
 
 /** The mesh gateways in this datacenter's catalog, in a stable order. */
-export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
+export function listLocalMeshGateways(tx: ReadTx): readonly CheckServiceNode[] {
   return tx.services
     .ofKind('mesh-gateway')
     .map(({ node, service }) => ({
@@ -74,11 +74,13 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
  * Returns the sorted names of the services and named ports to publish to other datacenters, and how many were omitted
  * because of size limits. Excludes services that are callable only through a published Kubernetes Service record.
  */
-export function catalogServices(
+export function serviceNamesToPublish(
   tx: ReadTx,
   { names, needRecord }: PublishedKubernetesServices,
 ): { readonly services: readonly string[]; readonly omitted: number } {
-  const all = [...new Set([...servicesInMesh(tx), ...names])].filter((name) => !needRecord.has(foldCase(name))).sort()
+  const all = [...new Set([...listMeshServiceNames(tx), ...names])]
+    .filter((name) => !needRecord.has(foldCase(name)))
+    .sort()
   const { services = [], ports = [] } = Object.groupBy(all, (name) =>
     parseUpstreamId(name, '').port === '' ? 'services' : 'ports',
   )
@@ -105,7 +107,7 @@ function comparableForm(gateways: readonly CheckServiceNode[] | null): string {
 export interface AntiEntropyDependencies {
   readonly state: State
   /** The live servers of this datacenter. */
-  readonly servers: () => readonly ReportingServer[]
+  readonly servers: () => readonly FederationStateReporter[]
   /** Writes the state to the primary. */
   readonly apply: (request: Pick<FederationStateRequest, 'Op' | 'State'>) => Promise<void>
   readonly clock: Clock
@@ -132,7 +134,7 @@ export class FederationStateAntiEntropy {
         readonly sinceWallMs: number
       })
     | undefined
-  readonly #exports: ExportPublisher
+  readonly #exports: PublishedServiceExportsCache
   #hasOmittedNames = false
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
@@ -140,7 +142,7 @@ export class FederationStateAntiEntropy {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
     this.#pause = new InterruptibleSleep(dependencies.clock)
-    this.#exports = new ExportPublisher(dependencies)
+    this.#exports = new PublishedServiceExportsCache(dependencies)
   }
 
   start(): void {
@@ -164,18 +166,21 @@ export class FederationStateAntiEntropy {
     while (!signal.aborted) {
       const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
       const { value, watch } = state.read((tx) => ({
-        ours: catalogGateways(tx),
-        ...catalogServices(tx, kubernetes),
+        ours: listLocalMeshGateways(tx),
+        ...serviceNamesToPublish(tx, kubernetes),
         stored: tx.federationStates.get(this.#datacenter),
       }))
       this.#reportOmittedNames(value.omitted)
       const services = value.services.join()
-      const records = serializeRecordsForComparison(kubernetes.records)
+      const records = serializeServicesForComparison(kubernetes.records)
       const gateways = comparableForm(value.ours)
       // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
       // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
       const otherBytes =
-        gateways.length + services.length + 2 * value.services.length + Math.min(records.length, MAX_PUBLISHED_BYTES)
+        gateways.length +
+        services.length +
+        2 * value.services.length +
+        Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
       const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
       const exports = serializeExportsForComparison(exported.records)
       const watches = [watch, kubernetesWatch, exportWatch]
@@ -187,7 +192,7 @@ export class FederationStateAntiEntropy {
       const arrived = last?.before === copied || isOlder ? undefined : last
       const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
       const storedRecords = value.stored?.KubernetesServices
-      const knownRecords = storedRecords ? serializeRecordsForComparison(storedRecords) : (arrived?.records ?? '')
+      const knownRecords = storedRecords ? serializeServicesForComparison(storedRecords) : (arrived?.records ?? '')
       const storedExports = value.stored?.ServiceExports
       const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
       const same =
@@ -204,7 +209,7 @@ export class FederationStateAntiEntropy {
             (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
           // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
           // forever.
-          const dueMs = (this.#published?.atMs ?? 0) + REPUBLISH_INTERVAL_MS
+          const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
           await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
           if (!watches.some(({ fired }) => fired)) this.#published = undefined
           await sleep(clock, DEBOUNCE_MS, signal)
@@ -230,11 +235,11 @@ export class FederationStateAntiEntropy {
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
         // Nothing to publish until the write is replicated back or the catalog changes again.
-        await this.#untilFired(watches, signal, REPUBLISH_INTERVAL_MS)
+        await this.#untilFired(watches, signal, FEDERATION_STATE_REPUBLISH_MS)
         await sleep(clock, DEBOUNCE_MS, signal)
       } catch (error) {
         if (signal.aborted) return
-        log[failure.failed()]('failed to publish the mesh gateways to the primary', { error: messageOf(error) })
+        log[failure.failed()]('failed to publish the mesh gateways to the primary', { error: errorMessageOf(error) })
         await this.#pause.wait(backoff.nextMs(), signal)
       }
     }
@@ -257,13 +262,13 @@ export class FederationStateAntiEntropy {
     const last = this.#kubernetes
     if (last !== undefined && !last.watch.fired) return last
     const { state, log, metrics } = this.#dependencies
-    this.#kubernetes = state.read(publishedKubernetesServices)
+    this.#kubernetes = state.read(kubernetesServicesToPublish)
     const { omitted } = this.#kubernetes.value
     if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_kubernetes_services' })
     if (omitted.length > (last?.value.omitted.length ?? 0)) {
       log.warn(
         'too many Kubernetes Services to publish in the federation state, so other datacenters cannot call some services or pods by virtual IP',
-        { omitted: omitted.length, example: omitted.at(-1), limitBytes: MAX_PUBLISHED_BYTES },
+        { omitted: omitted.length, example: omitted.at(-1), limitBytes: MAX_PUBLISHED_SERVICES_BYTES },
       )
     }
     return this.#kubernetes
@@ -284,7 +289,7 @@ export class FederationStateAntiEntropy {
 }
 
 /** Diffs states by datacenter: changed states are upserted, and states that the primary lacks are deleted. */
-export function compareFederationStates(
+export function diffFederationStates(
   local: readonly FederationState[],
   remote: readonly FederationState[],
 ): ReplicationDiff<FederationState> {
@@ -306,24 +311,24 @@ export function compareFederationStates(
   }
 }
 
-/** The ReplicatedType for federation states. `list` calls the primary's FederationState.List. */
-export function replicatedFederationStates(
+/** The ReplicationSpec for federation states. `list` calls the primary's FederationState.List. */
+export function federationStateReplicationSpec(
   state: State,
-  list: ReplicatedType<FederationState>['list'],
-): ReplicatedType<FederationState> {
+  list: ReplicationSpec<FederationState>['list'],
+): ReplicationSpec<FederationState> {
   return {
     name: 'federation-state',
     list,
     local: () => state.read((tx) => tx.federationStates.all()).value,
-    keyOf: (record) => stringField(record, 'Datacenter'),
-    compare: compareFederationStates,
+    keyOf: (record) => readStringField(record, 'Datacenter'),
+    compare: diffFederationStates,
     apply: async ({ deletions, upserts }, round) => {
       const remove = (tx: WriteTx, { Datacenter }: FederationState) =>
         deleteFederationStateRetainingExports(tx, Datacenter)
       const put = (tx: WriteTx, entry: FederationState) =>
         tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
-      await writeReplicas(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)
-      await writeReplicas(state, toReplicaChanges(upserts, put), STATES_PER_COMMIT, round)
+      await applyReplicaChanges(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)
+      await applyReplicaChanges(state, toReplicaChanges(upserts, put), STATES_PER_COMMIT, round)
     },
   }
 }

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { CheckServiceNode, FederationState, HealthCheck, Node, NodeService } from '#codec'
-import { type Gateway, GatewayLocator, MAX_PUSHED_GATEWAYS } from './gateway-locator.ts'
-import { Reachability } from './reachability.ts'
+import { GatewayLocator, MAX_GATEWAY_ADDRESSES_PER_PUSH, type MeshGatewayAddress } from './gateway-locator.ts'
+import { ReachabilityTracker } from './reachability.ts'
 
 interface GatewayFacts {
   readonly lan?: string
@@ -58,7 +58,8 @@ function locator(datacenter: string): GatewayLocator {
   return made
 }
 
-const show = (gateways: readonly Gateway[]) => gateways.map(({ host, port, source }) => `${source} ${host}:${port}`)
+const show = (gateways: readonly MeshGatewayAddress[]) =>
+  gateways.map(({ host, port, source }) => `${source} ${host}:${port}`)
 const random = () => seededRandom(1)
 
 test('candidates() from the primary to a secondary are the local gateways, by LAN address', () => {
@@ -125,8 +126,8 @@ test('any number of bogus pushed addresses never displaces a working gateway or 
     gateway({ wan: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}:1` }),
   )
   secondary.setPushed(told)
-  assert.equal(secondary.of('dc1').length, MAX_PUSHED_GATEWAYS + 1)
-  const reachability = new Reachability(new ManualClock())
+  assert.equal(secondary.of('dc1').length, MAX_GATEWAY_ADDRESSES_PER_PUSH + 1)
+  const reachability = new ReachabilityTracker(new ManualClock())
   const first = (count: number) =>
     show(secondary.candidates('dc1', random(), (at) => reachability.route('dc1', at))).slice(0, count)
   assert.ok(first(2).includes('configured 198.51.100.9:443'))

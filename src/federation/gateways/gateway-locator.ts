@@ -13,13 +13,13 @@ import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
 import { type GatewayDialResult, sortByLastDialResult } from './gateway-order.ts'
 
-export interface Gateway {
+export interface MeshGatewayAddress {
   readonly host: string
   readonly port: number
   readonly source: 'federation-state' | 'pushed' | 'configured' | 'local'
 }
 
-export interface LocatorOptions {
+export interface GatewayLocatorOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
   /** The parsed `primary_gateways` setting. */
@@ -27,7 +27,7 @@ export interface LocatorOptions {
 }
 
 /** Maximum number of gateway addresses accepted in one push from the primary; the rest are ignored. */
-export const MAX_PUSHED_GATEWAYS = 64
+export const MAX_GATEWAY_ADDRESSES_PER_PUSH = 64
 
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */
 export const FAILURES_BEFORE_DIRECT_DIAL = 3
@@ -48,11 +48,11 @@ function usable(entry: CheckServiceNode): boolean {
 }
 
 /** The addresses of the usable gateways: `lan` from within their datacenter, `wan` from outside. */
-export function gatewayAddresses(
+export function usableGatewayAddresses(
   gateways: readonly CheckServiceNode[] | null | undefined,
   tag: 'lan' | 'wan',
-  source: Gateway['source'],
-): readonly Gateway[] {
+  source: MeshGatewayAddress['source'],
+): readonly MeshGatewayAddress[] {
   return (gateways ?? []).filter(usable).flatMap((entry) => {
     const at = taggedAddress(entry, tag)
     return at ? [{ ...at, source }] : []
@@ -60,7 +60,7 @@ export function gatewayAddresses(
 }
 
 /** Deduplicates gateways by host:port, retaining the first occurrence. */
-function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
+function distinct(gateways: readonly MeshGatewayAddress[]): readonly MeshGatewayAddress[] {
   const seen = new Set<string>()
   return gateways.filter(({ host, port }) => {
     const key = formatHostPort(host, port)
@@ -72,21 +72,21 @@ function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
 
 /** Tracks the mesh gateways of all datacenters, and picks the ones to dial. */
 export class GatewayLocator {
-  readonly #options: LocatorOptions
+  readonly #options: GatewayLocatorOptions
   #states: ReadonlyMap<string, FederationState> = new Map()
   #own: readonly CheckServiceNode[] = []
-  #pushed: readonly Gateway[] = []
-  #configured: LocatorOptions['configured']
+  #pushed: readonly MeshGatewayAddress[] = []
+  #configured: GatewayLocatorOptions['configured']
   /** Consecutive replication failures. */
   #failures = 0
 
-  constructor(options: LocatorOptions) {
+  constructor(options: GatewayLocatorOptions) {
     this.#options = options
     this.#configured = options.configured
   }
 
   /** Replaces the configured `primary_gateways` after a configuration reload. */
-  setConfigured(gateways: LocatorOptions['configured']): void {
+  setConfigured(gateways: GatewayLocatorOptions['configured']): void {
     this.#configured = gateways
   }
 
@@ -101,7 +101,7 @@ export class GatewayLocator {
 
   /** Sets the gateways that the primary pushed. */
   setPushed(gateways: readonly CheckServiceNode[]): void {
-    this.#pushed = distinct(gatewayAddresses(gateways, 'wan', 'pushed')).slice(0, MAX_PUSHED_GATEWAYS)
+    this.#pushed = distinct(usableGatewayAddresses(gateways, 'wan', 'pushed')).slice(0, MAX_GATEWAY_ADDRESSES_PER_PUSH)
   }
 
   replicationSucceeded(): void {
@@ -117,15 +117,15 @@ export class GatewayLocator {
   }
 
   /** The LAN addresses of the local gateways. */
-  local(): readonly Gateway[] {
-    return gatewayAddresses(this.#own, 'lan', 'local')
+  local(): readonly MeshGatewayAddress[] {
+    return usableGatewayAddresses(this.#own, 'lan', 'local')
   }
 
   /** The WAN addresses of another datacenter's gateways, unordered. */
-  of(datacenter: string): readonly Gateway[] {
-    const known = gatewayAddresses(this.#states.get(datacenter)?.MeshGateways, 'wan', 'federation-state')
+  of(datacenter: string): readonly MeshGatewayAddress[] {
+    const known = usableGatewayAddresses(this.#states.get(datacenter)?.MeshGateways, 'wan', 'federation-state')
     if (datacenter !== this.#options.primaryDatacenter) return known
-    const configured = this.#configured.map((at): Gateway => ({ ...at, source: 'configured' }))
+    const configured = this.#configured.map((at): MeshGatewayAddress => ({ ...at, source: 'configured' }))
     return distinct([...this.#pushed, ...known, ...configured])
   }
 
@@ -138,12 +138,12 @@ export class GatewayLocator {
     datacenter: string,
     random: Random,
     outcomeOf: (address: string) => GatewayDialResult | undefined = () => undefined,
-  ): readonly Gateway[] {
+  ): readonly MeshGatewayAddress[] {
     const local = sortByLastDialResult(shuffled(this.local(), random), outcomeOf)
     const { datacenter: own, primaryDatacenter } = this.#options
     if (own === primaryDatacenter || datacenter !== primaryDatacenter) return local
     const primary = sortByLastDialResult(shuffled(this.of(datacenter), random), outcomeOf)
-    const hasFailed = ({ host, port }: Gateway) => outcomeOf(formatHostPort(host, port))?.answered === false
+    const hasFailed = ({ host, port }: MeshGatewayAddress) => outcomeOf(formatHostPort(host, port))?.answered === false
     const all = distinct(this.dialsThroughLocal ? [...local, ...primary] : [...primary, ...local])
     return [...all.filter((gateway) => !hasFailed(gateway)), ...sortByLastDialResult(all.filter(hasFailed), outcomeOf)]
   }

@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics } from '#base'
 import { GatewayTrafficRequest } from '#codec'
-import { GatewayTraffic, REPORT_TTL_MS } from './gateway-traffic.ts'
+import { GATEWAY_TRAFFIC_REPORT_TTL_MS, GatewayTrafficCollector } from './gateway-traffic.ts'
 
 const clock = new ManualClock()
 const metrics = new Metrics()
-const traffic = new GatewayTraffic({ clock, metrics, datacenters: () => ['dc2', 'constructor'] })
+const traffic = new GatewayTrafficCollector({ clock, metrics, datacenters: () => ['dc2', 'constructor'] })
 
 function report(Address: string, [Connections, BytesSent, BytesReceived]: readonly [number, number, number]): void {
   const dc2 = { Connections, BytesSent, BytesReceived }
@@ -30,7 +30,7 @@ test('rates cover the time since the last report, sum all gateways, and ignore u
   await clock.advance(5_000)
   report('10.0.0.1:8443', [1, 5_000, 0])
   assert.equal(traffic.status.dc2?.SentPerSecond, 1_000)
-  await clock.advance(REPORT_TTL_MS - 1_000)
+  await clock.advance(GATEWAY_TRAFFIC_REPORT_TTL_MS - 1_000)
   assert.equal(traffic.status.dc2?.Connections, 1, "the other gateway's report has expired")
   await clock.advance(2_000)
   assert.deepEqual(traffic.status, {})

@@ -8,13 +8,13 @@
 import type { Clock, Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
 import { authorizeRegistration, type CallOperation } from '#endpoints'
-import type { TrafficStatus } from '../status/status.ts'
+import type { GatewayTrafficStatus } from '../status/status.ts'
 
 /**
  * A gateway's report expires after three missed reporting intervals. By then the gateway has either stopped or is
  * reporting to another server.
  */
-export const REPORT_TTL_MS = 15_000
+export const GATEWAY_TRAFFIC_REPORT_TTL_MS = 15_000
 /** Maximum number of gateways tracked. At the limit, the gateway with the oldest report is evicted. */
 const MAX_GATEWAYS = 1_024
 
@@ -28,19 +28,19 @@ const MAX_KEY_LENGTH = 400
 
 interface Report {
   readonly atMs: number
-  readonly rates: ReadonlyMap<string, TrafficStatus>
+  readonly rates: ReadonlyMap<string, GatewayTrafficStatus>
   readonly passed: ReadonlyMap<string, { readonly BytesSent: number; readonly BytesReceived: number }>
 }
 
-export interface TrafficDependencies {
+export interface GatewayTrafficDependencies {
   readonly clock: Clock
   readonly metrics: Metrics
   /** Returns the known remote datacenters. Traffic reported for an unknown datacenter is ignored. */
   readonly datacenters: () => readonly string[]
 }
 
-export class GatewayTraffic {
-  readonly #dependencies: TrafficDependencies
+export class GatewayTrafficCollector {
+  readonly #dependencies: GatewayTrafficDependencies
   /** The last report of each gateway, the newest last. */
   readonly #reports = new Map<string, Report>()
 
@@ -50,14 +50,14 @@ export class GatewayTraffic {
    */
   readonly #gauged = new Set<string>()
 
-  constructor(dependencies: TrafficDependencies) {
+  constructor(dependencies: GatewayTrafficDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** Traffic by datacenter, excluding reports older than REPORT_TTL_MS. */
-  get status(): Readonly<Record<string, TrafficStatus>> {
-    const sums = new Map<string, TrafficStatus>()
-    const sinceMs = this.#dependencies.clock.nowMs() - REPORT_TTL_MS
+  /** Traffic by datacenter, excluding reports older than GATEWAY_TRAFFIC_REPORT_TTL_MS. */
+  get status(): Readonly<Record<string, GatewayTrafficStatus>> {
+    const sums = new Map<string, GatewayTrafficStatus>()
+    const sinceMs = this.#dependencies.clock.nowMs() - GATEWAY_TRAFFIC_REPORT_TTL_MS
     for (const [gateway, { atMs, rates }] of this.#reports) {
       if (atMs < sinceMs) this.#reports.delete(gateway)
       else for (const [datacenter, rate] of rates) sums.set(datacenter, added(sums.get(datacenter), rate))
@@ -75,7 +75,7 @@ export class GatewayTraffic {
     const before = this.#reports.get(gateway)
     const atMs = clock.nowMs()
     const seconds = before === undefined ? 0 : (atMs - before.atMs) / 1_000
-    const rates = new Map<string, TrafficStatus>()
+    const rates = new Map<string, GatewayTrafficStatus>()
     const passed = new Map<string, { BytesSent: number; BytesReceived: number }>()
     for (const datacenter of datacenters()) {
       const now = (Passed !== null && Object.hasOwn(Passed, datacenter) && Passed[datacenter]) || NO_TRAFFIC
@@ -113,7 +113,7 @@ export class GatewayTraffic {
   }
 }
 
-function added(one: TrafficStatus | undefined, other: TrafficStatus): TrafficStatus {
+function added(one: GatewayTrafficStatus | undefined, other: GatewayTrafficStatus): GatewayTrafficStatus {
   if (one === undefined) return other
   return {
     Connections: one.Connections + other.Connections,
@@ -122,9 +122,9 @@ function added(one: TrafficStatus | undefined, other: TrafficStatus): TrafficSta
   }
 }
 
-export type TrafficOperation = CallOperation<GatewayTrafficRequest, Empty>
+export type GatewayTrafficOperation = CallOperation<GatewayTrafficRequest, Empty>
 
-export function trafficOperation(traffic: GatewayTraffic): TrafficOperation {
+export function createGatewayTrafficOperation(traffic: GatewayTrafficCollector): GatewayTrafficOperation {
   return {
     name: 'Hanse.GatewayTraffic',
     access: 'call',

@@ -8,14 +8,14 @@ import { Node, NodeService } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
-import { asServer, type ServerMember, serverTags } from '../wan/servers.ts'
+import { buildServerGossipTags, parseServerMember, type ServerMember } from '../wan/servers.ts'
 import { PrimaryGatewaysPusher } from './primary-gateways.ts'
 
 function server(datacenter: string, node: string, tags: Readonly<Record<string, string>> = {}): ServerMember {
   const own = { datacenter, nodeId: node, rpcPort: 8300, bootstrap: false, useTls: true, acls: false }
-  const found = asServer({
+  const found = parseServerMember({
     ...{ name: `${node}.${datacenter}`, address: '192.0.2.1', port: 8302, status: 'alive' },
-    tags: { ...serverTags({ ...own, grpcPort: -1, grpcTlsPort: -1 }), ...tags },
+    tags: { ...buildServerGossipTags({ ...own, grpcPort: -1, grpcTlsPort: -1 }), ...tags },
     ...{ protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 },
   })
   assert.ok(found)

@@ -8,22 +8,22 @@
  * Only the primary's servers may push, as proven by their certificate. Pushed addresses never displace working gateways
  * (gateway-order.ts).
  */
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random } from '#base'
+import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random } from '#base'
 import { CheckServiceNode, Empty, encode, list, string, struct } from '#codec'
 import type { CallOperation } from '#endpoints'
 import { netError } from '#net'
 import type { State } from '#state'
 import type { WanRouter } from '../wan/router.ts'
-import { catalogGateways } from './federation-states.ts'
+import { listLocalMeshGateways } from './federation-states.ts'
 import type { GatewayLocator } from './gateway-locator.ts'
 
 /** The push request: the primary's mesh gateways from its catalog. */
-export const PrimaryGatewaysRequest = struct('PrimaryGatewaysRequest', {
+export const PushPrimaryGatewaysRequest = struct('PrimaryGatewaysRequest', {
   Datacenter: string,
   PrimaryDatacenter: string,
   MeshGateways: list(CheckServiceNode),
 })
-export type PrimaryGatewaysRequest = ReturnType<typeof PrimaryGatewaysRequest.of>
+export type PushPrimaryGatewaysRequest = ReturnType<typeof PushPrimaryGatewaysRequest.of>
 
 const METHOD = 'Hanse.PrimaryGateways'
 const PUSH_TIMEOUT_MS = 10_000
@@ -36,14 +36,14 @@ const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 /**
  * The RPC operation with which a secondary receives the gateways. `onPushed` runs after the locator has been updated.
  */
-export function primaryGatewaysOperation(
+export function createGatewayPushOperation(
   locator: GatewayLocator,
   onPushed: () => void,
-): CallOperation<PrimaryGatewaysRequest, Empty> {
+): CallOperation<PushPrimaryGatewaysRequest, Empty> {
   return {
     name: METHOD,
     access: 'call',
-    args: PrimaryGatewaysRequest,
+    args: PushPrimaryGatewaysRequest,
     reply: Empty,
     scope: 'here',
     callers: (_, { primaryDatacenter }) => primaryDatacenter,
@@ -58,7 +58,7 @@ export function primaryGatewaysOperation(
   }
 }
 
-export interface PusherDependencies {
+export interface GatewaysPusherDependencies {
   readonly state: State
   readonly router: Pick<WanRouter, 'datacenters' | 'servers' | 'forward'>
   readonly clock: Clock
@@ -68,20 +68,20 @@ export interface PusherDependencies {
 
 export class PrimaryGatewaysPusher {
   readonly #datacenter: string
-  readonly #dependencies: PusherDependencies
+  readonly #dependencies: GatewaysPusherDependencies
   readonly #stop = new AbortController()
   /** The push in flight per secondary; a newer push replaces it. */
   readonly #pushes = new Map<string, AbortController>()
   #cancelWatch: () => void = () => {}
 
-  constructor(datacenter: string, dependencies: PusherDependencies) {
+  constructor(datacenter: string, dependencies: GatewaysPusherDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
   }
 
   start(): void {
     this.pushToAll()
-    const { watch } = this.#dependencies.state.read(catalogGateways)
+    const { watch } = this.#dependencies.state.read(listLocalMeshGateways)
     this.#cancelWatch = watch.onFire(() => {
       if (!this.#stop.signal.aborted) this.start()
     })
@@ -118,11 +118,11 @@ export class PrimaryGatewaysPusher {
     const backoff = new Backoff(RETRY, this.#dependencies)
     const pushed = new Set<string>()
     while (!signal.aborted) {
-      const gateways = state.read(catalogGateways).value
+      const gateways = state.read(listLocalMeshGateways).value
       if (gateways.length === 0) return
       const body = encode(
-        PrimaryGatewaysRequest,
-        PrimaryGatewaysRequest.of({ PrimaryDatacenter: this.#datacenter, MeshGateways: gateways }),
+        PushPrimaryGatewaysRequest,
+        PushPrimaryGatewaysRequest.of({ PrimaryDatacenter: this.#datacenter, MeshGateways: gateways }),
       )
       const pending = router
         .servers(datacenter)
@@ -135,7 +135,7 @@ export class PrimaryGatewaysPusher {
             pushed.add(node)
           } catch (error) {
             if (netError.is(error, 'RPC_REMOTE')) pushed.add(node)
-            else log.trace('failed to push the mesh gateways to a secondary', { node, error: messageOf(error) })
+            else log.trace('failed to push the mesh gateways to a secondary', { node, error: errorMessageOf(error) })
           }
         }),
       )

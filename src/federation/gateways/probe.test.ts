@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { DatacenterProbe } from './probe.ts'
-import { Reachability } from './reachability.ts'
+import { ReachabilityTracker } from './reachability.ts'
 
 /** Probes one datacenter, whose responses the test controls. */
 function probed() {
   const clock = new ManualClock()
-  const reachability = new Reachability(clock)
+  const reachability = new ReachabilityTracker(clock)
   const state = { answers: true, pings: 0 }
   const router = {
     datacenter: 'dc1',
@@ -73,7 +73,7 @@ test('Probe backs off after each failure, up to a second, and pingNow() resets t
 
 test('resetCircuit() allows calls immediately, and leaves the datacenter unreachable until one succeeds', () => {
   const clock = new ManualClock()
-  const reachability = new Reachability(clock)
+  const reachability = new ReachabilityTracker(clock)
   reachability.failed('dc2', new Error('connection refused'))
   assert.equal(reachability.circuitOpen('dc2'), true)
   reachability.resetCircuit('dc2')

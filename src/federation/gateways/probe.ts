@@ -10,9 +10,9 @@ import { Backoff, type BackoffLimits, type Clock, type Random, sleep } from '#ba
 import { EmptyReadRequest, encode } from '#codec'
 import { netError } from '#net'
 import type { WanRouter } from '../wan/router.ts'
-import type { Reachability } from './reachability.ts'
+import type { ReachabilityTracker } from './reachability.ts'
 
-export interface ProbedRouter {
+export interface RouterForProbes {
   readonly datacenter: string
   servers(): readonly { readonly datacenter: string }[]
   forward(...request: Parameters<WanRouter['forward']>): Promise<unknown>
@@ -26,8 +26,8 @@ const TICK_MS = 1_000
 const PING_TIMEOUT_MS = 3_000
 
 export interface DatacenterProbeDependencies {
-  readonly router: ProbedRouter
-  readonly reachability: Reachability
+  readonly router: RouterForProbes
+  readonly reachability: ReachabilityTracker
   readonly clock: Clock
   readonly random: Random
   /** Probes a datacenter's failed mesh gateways while the datacenter is reachable through other gateways. */
@@ -35,8 +35,8 @@ export interface DatacenterProbeDependencies {
 }
 
 export class DatacenterProbe {
-  readonly #router: ProbedRouter
-  readonly #reachability: Reachability
+  readonly #router: RouterForProbes
+  readonly #reachability: ReachabilityTracker
   readonly #clock: Clock
   readonly #random: Random
   readonly #retryFailed: DatacenterProbeDependencies['retryFailed']

@@ -18,12 +18,12 @@ import {
 import { State } from '#state'
 import { MAX_TRANSACTION_BYTES, openMemoryStore } from '#store'
 import {
-  catalogServices,
-  compareFederationStates,
+  diffFederationStates,
+  FEDERATION_STATE_REPUBLISH_MS,
   FederationStateAntiEntropy,
-  REPUBLISH_INTERVAL_MS,
+  serviceNamesToPublish,
 } from './federation-states.ts'
-import { publishedKubernetesServices } from './published-kubernetes-services.ts'
+import { kubernetesServicesToPublish } from './published-kubernetes-services.ts'
 
 const Ports = [
   KubernetesServicePort.of({ Port: 80, Protocol: 'http', Default: true }),
@@ -45,7 +45,7 @@ async function datacenter(t: TestContext) {
       for (const each of records) tx.putKubernetesService(each)
       for (const Service of withAddress) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address: '240.0.0.1' }))
     })
-  return { dependencies, state, put, published: () => state.read(publishedKubernetesServices).value }
+  return { dependencies, state, put, published: () => state.read(kubernetesServicesToPublish).value }
 }
 
 test('only the ports and pods of services with a virtual IP are published', async (t) => {
@@ -79,7 +79,7 @@ test('2,000 Services fit into a federation state, and huge ones are omitted firs
   )
   const { records, omitted } = published()
   assert.ok(omitted.length > 0 && omitted.every((name) => huge.includes(name)))
-  const Services = state.read((tx) => catalogServices(tx, published())).value.services
+  const Services = state.read((tx) => serviceNamesToPublish(tx, published())).value.services
   assert.ok(records.some(({ Service }) => Service === 'namespace-9_service-99'))
   const sent = FederationState.of({ Services, KubernetesServices: records })
   assert.ok(encode(FederationState, sent).length < MAX_TRANSACTION_BYTES * 0.9)
@@ -94,7 +94,10 @@ test('a service with named ports is announced only together with them', async (t
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Proxy: sidecar }))
   })
   const kubernetes = published()
-  assert.deepEqual(state.read((tx) => catalogServices(tx, kubernetes)).value.services, ['api?port=metrics', 'single'])
+  assert.deepEqual(state.read((tx) => serviceNamesToPublish(tx, kubernetes)).value.services, [
+    'api?port=metrics',
+    'single',
+  ])
 })
 
 test('a namespace with too many records loses its pods, then its ports, and displaces no other', async (t) => {
@@ -159,7 +162,7 @@ test('records are published again, slowly, until an upgraded primary stores them
     for (let step = 0; step < 10 * minutes; step++) {
       await written
       await new Promise(setImmediate)
-      dependencies.clock.advance(REPUBLISH_INTERVAL_MS / 10)
+      dependencies.clock.advance(FEDERATION_STATE_REPUBLISH_MS / 10)
     }
   }
   const stored = () => state.read((tx) => tx.federationStates.get('dc2')?.KubernetesServices).value
@@ -183,6 +186,6 @@ test('an upgraded secondary replaces a copy that lacks the records', () => {
   const KubernetesServices = [FederatedKubernetesService.of({ Service: 'api' })]
   const remote = [FederationState.of({ Datacenter: 'dc1', ModifyIndex: 7, KubernetesServices })]
   const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
-  assert.deepEqual(compareFederationStates([copy], remote).upserts, remote)
-  assert.deepEqual(compareFederationStates([{ ...copy, KubernetesServices }], remote).upserts, [])
+  assert.deepEqual(diffFederationStates([copy], remote).upserts, remote)
+  assert.deepEqual(diffFederationStates([{ ...copy, KubernetesServices }], remote).upserts, [])
 })

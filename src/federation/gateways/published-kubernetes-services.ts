@@ -14,7 +14,7 @@ import type { ReadTx } from '#state'
  * Maximum encoded size of the published records. A federation state must fit into one store transaction, together with
  * the service names and the mesh gateways.
  */
-export const MAX_PUBLISHED_BYTES = 384 * 1024
+export const MAX_PUBLISHED_SERVICES_BYTES = 384 * 1024
 
 export interface PublishedKubernetesServices {
   /** The service names and named ports of all Kubernetes Services that have a virtual IP, even those without pods. */
@@ -25,7 +25,7 @@ export interface PublishedKubernetesServices {
    * datacenter that had just the service's name would route traffic for every port to the default port.
    */
   readonly needRecord: ReadonlySet<string>
-  /** The services whose records or pods exceed MAX_PUBLISHED_BYTES. */
+  /** The services whose records or pods exceed MAX_PUBLISHED_SERVICES_BYTES. */
   readonly omitted: readonly string[]
 }
 
@@ -33,7 +33,7 @@ export interface PublishedKubernetesServices {
  * Returns the Kubernetes Services to publish in the federation state, in a stable order. Reads no service instances, so
  * instance changes do not fire the caller's watch.
  */
-export function publishedKubernetesServices(tx: ReadTx): PublishedKubernetesServices {
+export function kubernetesServicesToPublish(tx: ReadTx): PublishedKubernetesServices {
   const byService = kubernetesServicesByMeshName(tx)
   if (byService.size === 0) return { names: [], records: [], needRecord: new Set(), omitted: [] }
   // Take the pod names from the virtual IP table, which includes restarting pods and already enforces the pod limits.
@@ -86,7 +86,7 @@ function partsOf(record: FederatedKubernetesService): readonly Part[] {
 }
 
 /**
- * Trims the records to `MAX_PUBLISHED_BYTES`. The namespaces that use the most space are trimmed first, so that one
+ * Trims the records to `MAX_PUBLISHED_SERVICES_BYTES`. The namespaces that use the most space are trimmed first, so that one
  * tenant cannot displace the others.
  */
 function trimToSizeLimit(
@@ -107,7 +107,7 @@ function trimToSizeLimit(
   let total = 0
   for (const { record, bytes } of parts.sort((a, b) => a.used - b.used)) {
     total += bytes
-    if (total > MAX_PUBLISHED_BYTES) omitted.add(record.Service)
+    if (total > MAX_PUBLISHED_SERVICES_BYTES) omitted.add(record.Service)
     else kept.set(record.Service, record)
   }
   return { records: all.flatMap(({ Service }) => kept.get(Service) ?? []), omitted: [...omitted] }
@@ -119,7 +119,7 @@ const comparableForms = new WeakMap<object, string>()
  * Serializes records for comparison. The result is memoized, because they are compared after every service instance
  * change.
  */
-export function serializeRecordsForComparison(records: readonly FederatedKubernetesService[]): string {
+export function serializeServicesForComparison(records: readonly FederatedKubernetesService[]): string {
   if (records.length === 0) return ''
   const text = comparableForms.get(records) ?? JSON.stringify(records.map(FederatedKubernetesService.toJson))
   comparableForms.set(records, text)

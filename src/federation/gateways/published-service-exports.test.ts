@@ -4,16 +4,24 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
-import { ExportedEndpoint, ExportedSlice, encode, FederationState, Node, NodeService, ServiceExport } from '#codec'
-import { exportIdOf } from '#mesh'
+import {
+  ExportedEndpoint,
+  ExportedEndpointSlice,
+  encode,
+  FederationState,
+  Node,
+  NodeService,
+  ServiceExport,
+} from '#codec'
+import { serviceExportId } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
-import { publishedServiceExports } from './published-service-exports.ts'
+import { diffFederationStates, FEDERATION_STATE_REPUBLISH_MS, FederationStateAntiEntropy } from './federation-states.ts'
+import { serviceExportsToPublish } from './published-service-exports.ts'
 
 function exported(Namespace: string, Name: string, pods: number, fields: Partial<ServiceExport> = {}) {
   const Endpoints = Array.from({ length: pods }, (_, at) => ExportedEndpoint.of({ Address: `10.0.0.${at}` }))
-  const Slices = pods === 0 ? null : [ExportedSlice.of({ AddressType: 'IPv4', Endpoints })]
+  const Slices = pods === 0 ? null : [ExportedEndpointSlice.of({ AddressType: 'IPv4', Endpoints })]
   return ServiceExport.of({ Namespace, Name, Slices, ...fields })
 }
 const sizeOf = (records: readonly ServiceExport[]) =>
@@ -47,7 +55,7 @@ async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
   let Port = 0
   return {
     ...{ state, primary, publisher },
-    within: (limitBytes: number) => state.read((tx) => publishedServiceExports(tx, limitBytes)).value,
+    within: (limitBytes: number) => state.read((tx) => serviceExportsToPublish(tx, limitBytes)).value,
     stored: () => state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value,
     /** Advances the clock in ten steps, and changes a sidecar in each step to wake the publisher. */
     pass: async (ms: number) => {
@@ -77,7 +85,10 @@ test('the namespace that uses the most space loses its newest exports', async (t
   const shop = exported('shop', 'db', 1, { Headless: true, CreatedAt: 99 })
   const limitBytes = sizeOf([shop, ...greedy.slice(1)])
   const { records, omitted } = (await datacenter(t, [...greedy, shop])).within(limitBytes)
-  assert.deepEqual([records.map(exportIdOf), omitted], [['greedy/b', 'greedy/c', 'greedy/d', 'shop/db'], ['greedy/a']])
+  assert.deepEqual(
+    [records.map(serviceExportId), omitted],
+    [['greedy/b', 'greedy/c', 'greedy/d', 'shop/db'], ['greedy/a']],
+  )
   assert.equal(sizeOf(records), limitBytes)
 })
 
@@ -87,12 +98,12 @@ test('exports are published once a minute until an upgraded primary stores them,
   ])
   primary.storesExports = false
   publisher.start()
-  await pass(REPUBLISH_INTERVAL_MS / 2)
+  await pass(FEDERATION_STATE_REPUBLISH_MS / 2)
   assert.equal(primary.writes, 1)
   primary.storesExports = true
-  await pass(REPUBLISH_INTERVAL_MS)
+  await pass(FEDERATION_STATE_REPUBLISH_MS)
   assert.equal(stored(), 1)
-  await pass(3 * REPUBLISH_INTERVAL_MS)
+  await pass(3 * FEDERATION_STATE_REPUBLISH_MS)
   assert.equal(primary.writes, 2)
 })
 
@@ -110,6 +121,6 @@ test('an upgraded secondary replaces a copy that lacks the exports', () => {
   const ServiceExports = [exported('shop', 'api', 0)]
   const remote = [FederationState.of({ Datacenter: 'dc1', ModifyIndex: 7, ServiceExports })]
   const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
-  assert.deepEqual(compareFederationStates([copy], remote).upserts, remote)
-  assert.deepEqual(compareFederationStates([{ ...copy, ServiceExports }], remote).upserts, [])
+  assert.deepEqual(diffFederationStates([copy], remote).upserts, remote)
+  assert.deepEqual(diffFederationStates([{ ...copy, ServiceExports }], remote).upserts, [])
 })

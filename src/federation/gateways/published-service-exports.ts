@@ -7,7 +7,7 @@
 
 import type { Logger, Metrics } from '#base'
 import { encode, ServiceExport } from '#codec'
-import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
+import { SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 
 /** The size that a federation state can have and still fit into one store transaction. */
@@ -68,7 +68,7 @@ function partsOf(record: ServiceExport): readonly Part[] {
  * Returns the ServiceExports to publish, trimmed to `limitBytes`. The namespaces that use the most space are trimmed
  * first, so that one tenant cannot displace the others.
  */
-export function publishedServiceExports(tx: ReadTx, limitBytes: number): PublishedServiceExports {
+export function serviceExportsToPublish(tx: ReadTx, limitBytes: number): PublishedServiceExports {
   const all = tx.isMultiClusterEnabled() ? tx.serviceExports.all().slice(0, SERVICE_EXPORT_LIMITS.exports) : []
   const parts = [...Map.groupBy(all.flatMap(partsOf), ({ record }) => record.Namespace).values()].flatMap((own) => {
     let used = 0
@@ -86,10 +86,10 @@ export function publishedServiceExports(tx: ReadTx, limitBytes: number): Publish
   const isOptional = ({ rank }: Part) => Number(rank === 2)
   for (const { record, bytes } of parts.sort((a, b) => isOptional(a) - isOptional(b) || a.used - b.used)) {
     total += bytes
-    if (total > limitBytes) omitted.add(exportIdOf(record))
-    else kept.set(exportIdOf(record), record)
+    if (total > limitBytes) omitted.add(serviceExportId(record))
+    else kept.set(serviceExportId(record), record)
   }
-  const records = all.flatMap((record) => kept.get(exportIdOf(record)) ?? [])
+  const records = all.flatMap((record) => kept.get(serviceExportId(record)) ?? [])
   return { records, omitted: [...omitted] }
 }
 
@@ -100,7 +100,7 @@ interface Dependencies {
 }
 
 /** Caches the ServiceExports to publish until they change, and logs a warning if some exceed the size limit. */
-export class ExportPublisher {
+export class PublishedServiceExportsCache {
   readonly #dependencies: Dependencies
   #last: (StateReadResult<PublishedServiceExports> & { readonly limitBytes: number }) | undefined
 
@@ -116,7 +116,7 @@ export class ExportPublisher {
     const { state, log, metrics } = this.#dependencies
     const [last, limitBytes] = [this.#last, spaceForExports(otherBytes)]
     if (last?.limitBytes === limitBytes && !last.watch.fired) return last
-    this.#last = { ...state.read((tx) => publishedServiceExports(tx, limitBytes)), limitBytes }
+    this.#last = { ...state.read((tx) => serviceExportsToPublish(tx, limitBytes)), limitBytes }
     const { omitted } = this.#last.value
     if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_service_exports' })
     if (omitted.length > 0 && !last?.value.omitted.length) {

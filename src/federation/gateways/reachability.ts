@@ -4,14 +4,14 @@
  * The dialer records the results. The WAN router uses the results for a circuit breaker, which fails calls fast while a
  * datacenter is down. The replicators use the results to retry on recovery, and diagnostics report them.
  */
-import { type Clock, codeOf, HanseError, messageOf } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, HanseError } from '#base'
 import { netError } from '#net'
 import type { GatewayDialResult } from './gateway-order.ts'
 
 /**
  * How long a datacenter's circuit breaker stays open after a failure. Calls fail fast meanwhile, but probes continue.
  */
-export const CIRCUIT_OPEN_MS = 5_000
+export const CIRCUIT_BREAKER_OPEN_MS = 5_000
 /** Maximum number of datacenters or gateways tracked; the oldest record is evicted. */
 export const MAX_REACHABILITY_RECORDS = 4_096
 /** How long a gateway that failed to reach a datacenter is deprioritized. */
@@ -59,7 +59,7 @@ export function isConnectFailure(error: unknown): boolean {
 }
 
 /** Records whether each datacenter is reachable, and notifies listeners of changes. */
-export class Reachability {
+export class ReachabilityTracker {
   readonly #clock: Clock
   readonly #paths = new Map<string, DatacenterReachability>()
   /**
@@ -121,8 +121,8 @@ export class Reachability {
     remember(this.#paths, datacenter, {
       lastSuccessMs: before?.lastSuccessMs,
       lastFailureMs: this.#clock.nowMs(),
-      lastError: messageOf(error),
-      lastErrorCode: codeOf(error) ?? '',
+      lastError: errorMessageOf(error),
+      lastErrorCode: errorCodeOf(error) ?? '',
       lastGateway: gatewayAddressOfError(error),
       sinceWallMs: down ? before.sinceWallMs : this.#clock.wallMs(),
       reachable: false,
@@ -137,9 +137,9 @@ export class Reachability {
 
   /** Records a failed dial through a gateway, caused by either the gateway or the servers behind it. */
   gatewayFailed(datacenter: string, address: string, error: unknown): void {
-    const text = messageOf(error)
+    const text = errorMessageOf(error)
     if (isConnectFailure(error)) {
-      remember(this.#gateways, address, { error: text, code: codeOf(error) ?? '', wallMs: this.#clock.wallMs() })
+      remember(this.#gateways, address, { error: text, code: errorCodeOf(error) ?? '', wallMs: this.#clock.wallMs() })
     } else this.#gateways.delete(address)
     remember(this.#routes, routeKey(datacenter, address), { answered: false, atMs: this.#clock.nowMs(), error: text })
   }
@@ -151,7 +151,7 @@ export class Reachability {
   circuitOpen(datacenter: string): boolean {
     const path = this.#paths.get(datacenter)
     if (!path || path.reachable || path.lastFailureMs === undefined) return false
-    return this.#clock.nowMs() - path.lastFailureMs < CIRCUIT_OPEN_MS
+    return this.#clock.nowMs() - path.lastFailureMs < CIRCUIT_BREAKER_OPEN_MS
   }
 
   /**

@@ -13,18 +13,18 @@ import { endpointError } from '#endpoints'
 import type { ReadTx, State, WriteTx } from '#state'
 import { federationError } from '../errors.ts'
 import {
-  type FullReadResult,
-  fetchFullObjects,
-  type ListedToken,
-  listPolicies,
-  listRoles,
-  type PrimaryDependencies,
-  readPolicies,
-  readRoles,
-  type TokenSource,
+  type AclObjectFetchResult,
+  fetchFullAclObjects,
+  fetchPoliciesFromPrimary,
+  fetchRolesFromPrimary,
+  listPoliciesInPrimary,
+  listRolesInPrimary,
+  type PrimaryAclFetchDependencies,
+  type TokenListItem,
+  type TokenReplicationSource,
 } from './primary-acl.ts'
-import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
-import { type ReplicationDiff, type ReplicationRound, stringField } from './replication.ts'
+import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
+import { type ReplicationDiff, type ReplicationRound, readStringField } from './replication.ts'
 
 /**
  * Number of ACL objects per transaction when atomicity is not required. Each object uses a few of the store keys that
@@ -32,7 +32,7 @@ import { type ReplicationDiff, type ReplicationRound, stringField } from './repl
  */
 const OBJECTS_PER_COMMIT = 16
 /** Maximum number of ACL objects in one atomic change. This number is close to the store's limit for a transaction. */
-export const MAX_ATOMIC_OBJECTS = 900
+export const MAX_ACL_OBJECTS_PER_COMMIT = 900
 /**
  * Maximum number of attempts to read a consistent snapshot. After that, an inconsistent snapshot is used: otherwise a
  * primary whose policies change constantly would never have its revocations replicated.
@@ -47,7 +47,7 @@ type Linking = Pick<ACLToken, 'Policies' | 'Roles'>
 type Identified = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 type ListedRole = Pick<ACLRole, 'Name' | 'Description' | 'Policies' | 'Hash'> & Identified
 
-export function sameHash(left: Hashed, right: Hashed): boolean {
+export function haveSameHash(left: Hashed, right: Hashed): boolean {
   return left.Hash !== null && right.Hash !== null && Buffer.compare(left.Hash, right.Hash) === 0
 }
 
@@ -57,7 +57,7 @@ export function sameHash(left: Hashed, right: Hashed): boolean {
  * to the rules, when a node identity becomes a service identity, or when a link to a deleted object is dropped.
  */
 function isSame(own: Hashed & Partial<ListedFields>, theirs: Hashed & Partial<ListedFields>): boolean {
-  return sameHash(own, theirs) && listedFields(own) === listedFields(theirs)
+  return haveSameHash(own, theirs) && listedFields(own) === listedFields(theirs)
 }
 
 type ListedFields = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description' | 'Datacenters'>
@@ -70,18 +70,18 @@ function listedFields(object: Partial<ListedFields>): string {
   return JSON.stringify(all, (_, value: unknown) => (Array.isArray(value) && value.length === 0 ? null : value))
 }
 
-export const samePolicy = (own: ListedPolicy, theirs: ListedPolicy): boolean => isSame(own, theirs)
-export const sameRole = (own: ListedRole, theirs: ListedRole): boolean => isSame(own, theirs)
+export const isPolicyReplicaCurrent = (own: ListedPolicy, theirs: ListedPolicy): boolean => isSame(own, theirs)
+export const isRoleReplicaCurrent = (own: ListedRole, theirs: ListedRole): boolean => isSame(own, theirs)
 
 /**
  * Whether a token's replica matches the primary's token. CreateTime is compared too, because replacing a SecretID
  * recreates the token under the same AccessorID, which does not change the hash.
  */
-export function sameToken(own: ListedToken, theirs: ListedToken): boolean {
+export function isTokenReplicaCurrent(own: TokenListItem, theirs: TokenListItem): boolean {
   return Date.parse(own.CreateTime) === Date.parse(theirs.CreateTime) && isSame(own, theirs)
 }
 
-export function storedGlobalTokens(state: State): readonly ACLToken[] {
+export function listStoredGlobalTokens(state: State): readonly ACLToken[] {
   return state.read((tx) => tx.aclTokens.all().filter(({ Local }) => !Local)).value
 }
 
@@ -104,9 +104,9 @@ interface Links {
   readonly roles: RemoteList<ACLRole>
 }
 
-export interface AclReplicaWriterDependencies extends PrimaryDependencies {
+export interface AclReplicaWriterDependencies extends PrimaryAclFetchDependencies {
   readonly state: State
-  readonly tokens: TokenSource
+  readonly tokens: TokenReplicationSource
 }
 
 export class AclReplicaWriter {
@@ -132,7 +132,7 @@ export class AclReplicaWriter {
    * Replicates the tokens that differ from the primary's. If the policies or roles linked by those tokens differ too,
    * replicates all ACL objects instead.
    */
-  replicateTokens({ deletions, upserts }: ReplicationDiff<ListedToken>, round: ReplicationRound): Promise<void> {
+  replicateTokens({ deletions, upserts }: ReplicationDiff<TokenListItem>, round: ReplicationRound): Promise<void> {
     return this.withLock(round, async () => {
       // Delete tokens first, so that revocations apply even if the upserts fail because the primary redacts SecretIDs.
       const isDone =
@@ -171,21 +171,21 @@ export class AclReplicaWriter {
    * @returns false if other ACL objects have changed too, so that the caller must replicate all of them
    */
   async #replicateTokens(
-    { deletions, upserts }: ReplicationDiff<ListedToken>,
+    { deletions, upserts }: ReplicationDiff<TokenListItem>,
     round: ReplicationRound,
   ): Promise<boolean> {
     const { state, tokens } = this.#dependencies
-    const here = indexed(storedGlobalTokens(state), 'AccessorID')
-    const isHere = (token: ListedToken) => {
+    const here = indexed(listStoredGlobalTokens(state), 'AccessorID')
+    const isHere = (token: TokenListItem) => {
       const own = here.get(token.AccessorID)
-      return own !== undefined && sameToken(own, token)
+      return own !== undefined && isTokenReplicaCurrent(own, token)
     }
     // Some of these changes may already have been replicated since the token list was fetched.
     const gone = deletions.flatMap(({ AccessorID }) => here.get(AccessorID) ?? [])
     const wanted = upserts.filter((token) => !isHere(token))
     if (gone.length + wanted.length === 0) return true
     const [details, back, isCurrent] = await Promise.all([
-      fetchFullObjects(wanted, 'AccessorID', tokens.read, round),
+      fetchFullAclObjects(wanted, 'AccessorID', tokens.read, round),
       gone.length === 0
         ? []
         : tokens.read(
@@ -201,7 +201,7 @@ export class AclReplicaWriter {
     const found =
       isCurrent === undefined ? details.found.map((token) => this.#restrictIfLinksMissing(token)) : details.found
     const all = [...this.#deletedTokens(gone), ...this.#putTokens(found, round)]
-    await writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
+    await applyReplicaChanges(state, all, OBJECTS_PER_COMMIT, round)
     return true
   }
 
@@ -237,13 +237,14 @@ export class AclReplicaWriter {
     const policyIds = new Set([...holders, ...own].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
     try {
       const [roles, policies] = await Promise.all([
-        readRoles(this.#dependencies, [...roleIds], round),
-        readPolicies(this.#dependencies, [...policyIds], round),
+        fetchRolesFromPrimary(this.#dependencies, [...roleIds], round),
+        fetchPoliciesFromPrimary(this.#dependencies, [...policyIds], round),
       ])
       const [rolesThere, policiesThere] = [indexed(roles, 'ID'), indexed(policies, 'ID')]
       return state.read((tx) => {
-        const isPolicyHere = (ID: string) => isEqual(tx.aclPolicies.get(ID), policiesThere.get(ID), samePolicy)
-        const isRoleHere = (ID: string) => isEqual(tx.aclRoles.get(ID), rolesThere.get(ID), sameRole)
+        const isPolicyHere = (ID: string) =>
+          isEqual(tx.aclPolicies.get(ID), policiesThere.get(ID), isPolicyReplicaCurrent)
+        const isRoleHere = (ID: string) => isEqual(tx.aclRoles.get(ID), rolesThere.get(ID), isRoleReplicaCurrent)
         return [...policyIds].every((ID) => builtinPolicyById(ID) || isPolicyHere(ID)) && [...roleIds].every(isRoleHere)
       }).value
     } catch (error) {
@@ -268,7 +269,7 @@ export class AclReplicaWriter {
       )
     const putRoles = (some: readonly ACLRole[]) =>
       toReplicaChanges(some, (tx, role) => tx.putAclRole(withoutPrimaryIndexes(role)))
-    const putTokens = (some: readonly ListedToken[]) =>
+    const putTokens = (some: readonly TokenListItem[]) =>
       this.#putTokens(
         some.flatMap(({ AccessorID }) => secretsById.get(AccessorID) ?? []),
         round,
@@ -291,10 +292,10 @@ export class AclReplicaWriter {
     const newTokens = putTokens(tokens.added)
     await round.confirmPrimary()
     const all = [...deletedTokens, ...newLinks, ...changed, ...newTokens]
-    if (all.length <= OBJECTS_PER_COMMIT) return writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
-    await writeReplicas(state, [...deletedTokens, ...newLinks], OBJECTS_PER_COMMIT, round)
-    await writeReplicas(state, changed, MAX_ATOMIC_OBJECTS, round)
-    await writeReplicas(state, newTokens, OBJECTS_PER_COMMIT, round)
+    if (all.length <= OBJECTS_PER_COMMIT) return applyReplicaChanges(state, all, OBJECTS_PER_COMMIT, round)
+    await applyReplicaChanges(state, [...deletedTokens, ...newLinks], OBJECTS_PER_COMMIT, round)
+    await applyReplicaChanges(state, changed, MAX_ACL_OBJECTS_PER_COMMIT, round)
+    await applyReplicaChanges(state, newTokens, OBJECTS_PER_COMMIT, round)
   }
 
   /** Fetches everything that differs from the primary, retrying until the responses form a consistent snapshot. */
@@ -304,14 +305,14 @@ export class AclReplicaWriter {
     for (let attempts = 1; ; attempts++) {
       const there = await listRemote('AccessorID', round, async (subRound) => (await source.list(0, subRound)).items)
       const own = state.read((tx) => ({ policies: tx.aclPolicies.all(), roles: tx.aclRoles.all() })).value
-      const policies = diffObjects(own.policies, before.policies, 'ID', samePolicy)
-      const roles = diffObjects(own.roles, before.roles, 'ID', sameRole)
-      const tokens = diffObjects(storedGlobalTokens(state), there, 'AccessorID', sameToken)
+      const policies = diffObjects(own.policies, before.policies, 'ID', isPolicyReplicaCurrent)
+      const roles = diffObjects(own.roles, before.roles, 'ID', isRoleReplicaCurrent)
+      const tokens = diffObjects(listStoredGlobalTokens(state), there, 'AccessorID', isTokenReplicaCurrent)
       const [rules, secrets, after] = await Promise.all([
-        fetchFullObjects<ACLPolicyListStub, ACLPolicy>(
+        fetchFullAclObjects<ACLPolicyListStub, ACLPolicy>(
           [...policies.added, ...policies.changed],
           'ID',
-          (ids, subRound) => readPolicies(this.#dependencies, ids, subRound),
+          (ids, subRound) => fetchPoliciesFromPrimary(this.#dependencies, ids, subRound),
           round,
         ),
         this.#secretsOf([...tokens.added, ...tokens.changed], round),
@@ -331,8 +332,8 @@ export class AclReplicaWriter {
 
   async #links(round: ReplicationRound): Promise<Links> {
     const [policies, roles] = await Promise.all([
-      listRemote('ID', round, async (subRound) => (await listPolicies(this.#dependencies, 0, subRound)).items),
-      listRemote('ID', round, async (subRound) => (await listRoles(this.#dependencies, 0, subRound)).items),
+      listRemote('ID', round, async (subRound) => (await listPoliciesInPrimary(this.#dependencies, 0, subRound)).items),
+      listRemote('ID', round, async (subRound) => (await listRolesInPrimary(this.#dependencies, 0, subRound)).items),
     ])
     return { policies, roles }
   }
@@ -341,9 +342,9 @@ export class AclReplicaWriter {
    * Reads tokens with their SecretIDs. If the primary redacts the SecretIDs, policies and roles are still replicated;
    * the token replicator reports the error.
    */
-  async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<FullReadResult<ACLToken>> {
+  async #secretsOf(wanted: readonly TokenListItem[], round: ReplicationRound): Promise<AclObjectFetchResult<ACLToken>> {
     try {
-      return await fetchFullObjects(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
+      return await fetchFullAclObjects(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
     } catch (error) {
       if (!federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')) throw error
       return { found: [], staleIds: [], latest: [] }
@@ -372,7 +373,7 @@ async function listRemote<T>(
   list: (subRound: ReplicationRound) => Promise<readonly T[]>,
 ): Promise<RemoteList<T>> {
   const unreadable = new Set<string>()
-  const items = await list({ ...round, onUnreadable: (record) => unreadable.add(stringField(record, id)) })
+  const items = await list({ ...round, onUnreadable: (record) => unreadable.add(readStringField(record, id)) })
   return { items, unreadable }
 }
 
@@ -383,16 +384,16 @@ function diffObjects<L, T extends L>(
   isSame: (own: T, theirs: L) => boolean,
 ): ObjectDiff<L, T> {
   const here = indexed(own, id)
-  const there = new Set([...items.map((one) => stringField(one, id)), ...unreadable])
+  const there = new Set([...items.map((one) => readStringField(one, id)), ...unreadable])
   const isChanged = (one: L) => {
-    const known = here.get(stringField(one, id))
+    const known = here.get(readStringField(one, id))
     return known !== undefined && !isSame(known, one)
   }
   return {
     // An undecodable record without a key could be any local record, so delete nothing.
-    gone: unreadable.has('') ? [] : own.filter((one) => !there.has(stringField(one, id))),
+    gone: unreadable.has('') ? [] : own.filter((one) => !there.has(readStringField(one, id))),
     changed: items.filter(isChanged),
-    added: items.filter((one) => !here.has(stringField(one, id))),
+    added: items.filter((one) => !here.has(readStringField(one, id))),
   }
 }
 
@@ -410,7 +411,7 @@ function isEqual<L, T>(own: L | undefined, theirs: T | undefined, isSame: (own: 
 }
 
 function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
-  return new Map(all.map((one) => [stringField(one, id), one]))
+  return new Map(all.map((one) => [readStringField(one, id), one]))
 }
 
 /** Returns a record without the primary's indexes, because the local commit sets them. */

@@ -19,26 +19,32 @@ import {
   type QueryOptions,
   ZERO_TIME,
 } from '#codec'
-import { acl, type Endpoints } from '#endpoints'
+import { acl, type RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 import {
   type AclReplicaWriter,
-  sameHash,
-  samePolicy,
-  sameRole,
-  sameToken,
-  storedGlobalTokens,
+  haveSameHash,
+  isPolicyReplicaCurrent,
+  isRoleReplicaCurrent,
+  isTokenReplicaCurrent,
+  listStoredGlobalTokens,
 } from './acl-replica-writer.ts'
-import { type ListedToken, listPolicies, listRoles, type PrimaryDependencies, type TokenSource } from './primary-acl.ts'
 import {
-  type PrimaryList,
+  listPoliciesInPrimary,
+  listRolesInPrimary,
+  type PrimaryAclFetchDependencies,
+  type TokenListItem,
+  type TokenReplicationSource,
+} from './primary-acl.ts'
+import {
+  type RecordsFromPrimary,
   type ReplicatedRecord,
-  type ReplicatedType,
   type ReplicationDiff,
   type ReplicationRound,
+  type ReplicationSpec,
   type ReplicationStatus,
-  stringField,
-  toPrimaryList,
+  readStringField,
+  toRecordsFromPrimary,
 } from './replication.ts'
 
 interface Hashed extends ReplicatedRecord {
@@ -50,12 +56,12 @@ interface Hashed extends ReplicatedRecord {
  *
  * @param lastIndex - the last round's index; objects that are not newer are assumed unchanged
  */
-export function compareByHash<T extends Hashed>(
+export function diffAclObjectsByHash<T extends Hashed>(
   local: readonly T[],
   remote: readonly T[],
   idOf: (item: T) => string,
   lastIndex: number,
-  isSame: (own: T, theirs: T) => boolean = sameHash,
+  isSame: (own: T, theirs: T) => boolean = haveSameHash,
 ): ReplicationDiff<T> {
   const theirs = new Set(remote.map(idOf))
   const ours = new Map(local.map((item) => [idOf(item), item]))
@@ -83,7 +89,7 @@ function isApplied<T, L extends T>(
   return deletions.every((item) => !ours.has(idOf(item))) && upserts.every(isHere)
 }
 
-export interface AclReplicationDependencies extends PrimaryDependencies {
+export interface AclReplicationDependencies extends PrimaryAclFetchDependencies {
   readonly state: State
   readonly copies: AclReplicaWriter
 }
@@ -92,20 +98,28 @@ const idOf = ({ ID }: { readonly ID: string }) => ID
 const accessorOf = ({ AccessorID }: { readonly AccessorID: string }) => AccessorID
 
 /** Defines how ACL policies are listed, diffed and written during replication. */
-export function replicatedPolicies(dependencies: AclReplicationDependencies): ReplicatedType<ACLPolicyListStub> {
+export function policyReplicationSpec(dependencies: AclReplicationDependencies): ReplicationSpec<ACLPolicyListStub> {
   const local = () => dependencies.state.read((tx) => tx.aclPolicies.all()).value
-  return replicatedLinks('acl-policies', { list: listPolicies, local, isSame: samePolicy }, dependencies)
+  return replicatedLinks(
+    'acl-policies',
+    { list: listPoliciesInPrimary, local, isSame: isPolicyReplicaCurrent },
+    dependencies,
+  )
 }
 
 /** Defines how ACL roles are listed, diffed and written during replication. */
-export function replicatedRoles(dependencies: AclReplicationDependencies): ReplicatedType<ACLRole> {
+export function roleReplicationSpec(dependencies: AclReplicationDependencies): ReplicationSpec<ACLRole> {
   const local = () => dependencies.state.read((tx) => tx.aclRoles.all()).value
-  return replicatedLinks('acl-roles', { list: listRoles, local, isSame: sameRole }, dependencies)
+  return replicatedLinks('acl-roles', { list: listRolesInPrimary, local, isSame: isRoleReplicaCurrent }, dependencies)
 }
 
 /** Policies or roles: the object types that tokens link to. */
 interface LinkedType<T> {
-  readonly list: (primary: PrimaryDependencies, minIndex: number, round: ReplicationRound) => Promise<PrimaryList<T>>
+  readonly list: (
+    primary: PrimaryAclFetchDependencies,
+    minIndex: number,
+    round: ReplicationRound,
+  ) => Promise<RecordsFromPrimary<T>>
   readonly local: () => readonly T[]
   readonly isSame: (own: T, theirs: T) => boolean
 }
@@ -114,15 +128,15 @@ function replicatedLinks<T extends Hashed & { readonly ID: string }>(
   name: string,
   { list, local, isSame }: LinkedType<T>,
   dependencies: AclReplicationDependencies,
-): ReplicatedType<T> {
+): ReplicationSpec<T> {
   const { copies } = dependencies
   return {
     name,
     list: (minIndex, round) => list(dependencies, minIndex, round),
     local,
     untilWritten: (signal) => copies.untilWritten(signal),
-    keyOf: (record) => stringField(record, 'ID'),
-    compare: (ours, remote, lastIndex) => compareByHash(ours, remote, idOf, lastIndex, isSame),
+    keyOf: (record) => readStringField(record, 'ID'),
+    compare: (ours, remote, lastIndex) => diffAclObjectsByHash(ours, remote, idOf, lastIndex, isSame),
     apply: (difference, round) => copies.replicateAll(round, () => !isApplied(difference, local(), idOf, isSame)),
   }
 }
@@ -131,18 +145,19 @@ function replicatedLinks<T extends Hashed & { readonly ID: string }>(
  * Defines how ACL tokens are listed, diffed and written during replication. Covers all global tokens or, with token
  * replication disabled, only the anonymous token.
  */
-export function replicatedTokens(
+export function tokenReplicationSpec(
   name: 'acl-tokens' | 'acl-anonymous',
-  source: TokenSource,
+  source: TokenReplicationSource,
   { state, copies }: Pick<AclReplicationDependencies, 'state' | 'copies'>,
-): ReplicatedType<ListedToken> {
+): ReplicationSpec<TokenListItem> {
   return {
     name,
     list: source.list,
-    local: () => storedGlobalTokens(state),
+    local: () => listStoredGlobalTokens(state),
     untilWritten: (signal) => copies.untilWritten(signal),
-    keyOf: (record) => stringField(record, 'AccessorID'),
-    compare: (local, remote, lastIndex) => compareByHash(local, remote, accessorOf, lastIndex, sameToken),
+    keyOf: (record) => readStringField(record, 'AccessorID'),
+    compare: (local, remote, lastIndex) =>
+      diffAclObjectsByHash(local, remote, accessorOf, lastIndex, isTokenReplicaCurrent),
     apply: (difference, round) => copies.replicateTokens(difference, round),
   }
 }
@@ -155,10 +170,10 @@ export function replicatedTokens(
  * @param queryOptions - builds the query options, without a token: anyone may read the anonymous token
  */
 export function anonymousTokenSource(
-  endpoints: Endpoints,
+  endpoints: RpcEndpoints,
   queryOptions: (minIndex: number) => Partial<QueryOptions> & { readonly Datacenter: string },
-): TokenSource {
-  const fetchToken = async (minIndex: number, round: Parameters<TokenSource['list']>[1]) => {
+): TokenReplicationSource {
+  const fetchToken = async (minIndex: number, round: Parameters<TokenReplicationSource['list']>[1]) => {
     const args = ACLTokenGetRequest.of({ ...queryOptions(minIndex), TokenID: ANONYMOUS_SECRET, TokenIDType: 'secret' })
     const reply = await endpoints.call(acl.tokenRead, args, round)
     if (reply.Token === null) throw aclError('ACL_NOT_FOUND', { subject: 'anonymous token' })
@@ -167,7 +182,7 @@ export function anonymousTokenSource(
   return {
     async list(minIndex, round) {
       const { reply, token } = await fetchToken(minIndex, round)
-      return toPrimaryList(reply, [token])
+      return toRecordsFromPrimary(reply, [token])
     },
     async read(accessors, round) {
       const { token } = await fetchToken(0, round)

@@ -9,23 +9,23 @@ import { FederationState, ServiceDefaults } from '#codec'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from './primary-identity.ts'
-import type { Replicators } from './replicators.ts'
+import { PrimaryIdentityGuard } from './primary-identity.ts'
+import type { ReplicationManager } from './replicators.ts'
 import { createReplicators } from './testing/replication-fixture.ts'
 
 const CLUSTER = '22222222-2222-2222-2222-222222222222'
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let identity: PrimaryIdentity
-let copies: Replicators
+let identity: PrimaryIdentityGuard
+let copies: ReplicationManager
 
 beforeEach(async () => {
   both = await federation(['dc1', 'dc2'])
   dc1 = both.of('dc1')
   dc2 = both.of('dc2')
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
-  identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
+  identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...dependencies, state: dc2.state })
   copies = createReplicators(dc2.state, dependencies)
   await write(dc1, 'of-primary')
 })

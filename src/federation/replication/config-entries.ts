@@ -8,14 +8,14 @@
  * Source: docs/protocol/rpc.md §11.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, wildcardRank } from '#base'
+import { foldCase, intentionWildcardRank } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { State } from '#state'
-import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
-import { type ReplicatedType, type ReplicationDiff, stringField } from './replication.ts'
+import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
+import { type ReplicationDiff, type ReplicationSpec, readStringField } from './replication.ts'
 
 /** Number of config entries per transaction. Each entry uses a few of the store keys that one transaction may write. */
-export const ENTRIES_PER_COMMIT = 24
+export const CONFIG_ENTRIES_PER_COMMIT = 24
 /** Maximum number of intention entries in one atomic change. */
 const MAX_ATOMIC_INTENTIONS = 512
 
@@ -23,8 +23,8 @@ const isReplicated = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-serv
 
 /** Returns a config entry's key, "kind/name"; empty if the entry lacks a kind or a name. */
 function keyOf(entry: unknown): string {
-  const kind = stringField(entry, 'Kind')
-  const name = kind === 'mesh' ? kind : foldCase(stringField(entry, 'Name'))
+  const kind = readStringField(entry, 'Kind')
+  const name = kind === 'mesh' ? kind : foldCase(readStringField(entry, 'Name'))
   return kind === '' || name === '' ? '' : `${kind}/${name}`
 }
 
@@ -43,7 +43,7 @@ function isSame(ours: ConfigEntry, theirs: ConfigEntry): boolean {
  *
  * @param lastIndex - the primary's index at the last round; entries that are not newer are assumed unchanged
  */
-export function compareConfigEntries(
+export function diffConfigEntries(
   local: readonly ConfigEntry[],
   remote: readonly ConfigEntry[],
   lastIndex: number,
@@ -64,16 +64,16 @@ export function compareConfigEntries(
  * Defines how config entries are listed, diffed and written during replication. `list` calls the primary's
  * ConfigEntry.ListAll for all supported kinds.
  */
-export function replicatedConfigEntries(
+export function configEntryReplicationSpec(
   state: State,
-  list: ReplicatedType<ConfigEntry>['list'],
-): ReplicatedType<ConfigEntry> {
+  list: ReplicationSpec<ConfigEntry>['list'],
+): ReplicationSpec<ConfigEntry> {
   return {
     name: 'config-entries',
     list,
     local: () => state.read((tx) => tx.configEntries.all()).value,
     keyOf,
-    compare: compareConfigEntries,
+    compare: diffConfigEntries,
     apply: async ({ deletions, upserts }, round) => {
       const removed = (entries: readonly ConfigEntry[]) =>
         toReplicaChanges(entries, (tx, entry) => tx.deleteConfigEntry(entry.Kind, configEntryName(entry)))
@@ -84,10 +84,11 @@ export function replicatedConfigEntries(
       // be absent from both entries.
       const intentions = [...put(coming.intentions.sort(wildcardLast)), ...removed(going.intentions)]
       const all = [...put(coming.others), ...intentions, ...removed(going.others)]
-      if (all.length <= ENTRIES_PER_COMMIT) return writeReplicas(state, all, ENTRIES_PER_COMMIT, round)
-      await writeReplicas(state, put(coming.others), ENTRIES_PER_COMMIT, round)
-      await writeReplicas(state, intentions, MAX_ATOMIC_INTENTIONS, round)
-      await writeReplicas(state, removed(going.others), ENTRIES_PER_COMMIT, round)
+      if (all.length <= CONFIG_ENTRIES_PER_COMMIT)
+        return applyReplicaChanges(state, all, CONFIG_ENTRIES_PER_COMMIT, round)
+      await applyReplicaChanges(state, put(coming.others), CONFIG_ENTRIES_PER_COMMIT, round)
+      await applyReplicaChanges(state, intentions, MAX_ATOMIC_INTENTIONS, round)
+      await applyReplicaChanges(state, removed(going.others), CONFIG_ENTRIES_PER_COMMIT, round)
     },
   }
 }
@@ -102,5 +103,5 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
  * intentions do not fit in one transaction, a wildcard entry is then written only after the entries that override it.
  */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
-  return wildcardRank(configEntryName(one)) - wildcardRank(configEntryName(other))
+  return intentionWildcardRank(configEntryName(one)) - intentionWildcardRank(configEntryName(other))
 }

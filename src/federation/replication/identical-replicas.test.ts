@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { policyHash, roleHash, tokenHash } from '#acl'
 import { seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken } from '#codec'
-import { samePolicy, sameRole, sameToken } from './acl-replica-writer.ts'
+import { isPolicyReplicaCurrent, isRoleReplicaCurrent, isTokenReplicaCurrent } from './acl-replica-writer.ts'
 
 const PAIRS = 8_000
 const random = seededRandom(6)
@@ -36,26 +36,26 @@ function check<T extends object>(make: () => T, isSame: (one: T, other: T) => bo
   assert.ok(equal > 0)
 }
 
-test('samePolicy() is true exactly for equal policies', () => {
+test('isPolicyReplicaCurrent() is true exactly for equal policies', () => {
   const make = () => {
     const policy = ACLPolicy.of({ Name: text(), Description: text(), Rules: text(), Datacenters: list(text) })
     return { ...policy, Hash: policyHash(policy) }
   }
-  check(make, samePolicy)
+  check(make, isPolicyReplicaCurrent)
 })
 
-test('sameRole() is true exactly for equal roles', () => {
+test('isRoleReplicaCurrent() is true exactly for equal roles', () => {
   const make = () => {
     const role = ACLRole.of({ Name: text(), Description: text(), Policies: links(), ...identities() })
     return { ...role, Hash: roleHash(role) }
   }
-  check(make, sameRole)
+  check(make, isRoleReplicaCurrent)
 })
 
-test('sameToken() is true exactly for equal tokens', () => {
+test('isTokenReplicaCurrent() is true exactly for equal tokens', () => {
   const make = () => {
     const token = ACLToken.of({ Description: text(), Policies: links(), Roles: links(), ...identities() })
     return { ...token, Hash: tokenHash(token) }
   }
-  check(make, sameToken)
+  check(make, isTokenReplicaCurrent)
 })

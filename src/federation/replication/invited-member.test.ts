@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, before, test } from 'node:test'
-import { createTokenAssertion, GLOBAL_MANAGEMENT_ID, hashedToken, parseAssertion } from '#acl'
-import { credentialHash, messageOf } from '#base'
+import { createTokenAssertion, GLOBAL_MANAGEMENT_ID, parseTokenAssertion, replaceSecretWithVerifier } from '#acl'
+import { credentialHash, errorMessageOf } from '#base'
 import { type ConfigEntry, decode, encode, FederationMember, type FederationTrust, parseGoJson } from '#codec'
-import { type AnyOperation, allOperations, MEMBER_CREDENTIAL_SECRET_NAME, seedAcls } from '#endpoints'
-import { entryFromValue } from '#mesh'
+import { type AnyOperation, allRpcOperations, MEMBER_CREDENTIAL_SECRET_NAME, seedAcls } from '#endpoints'
+import { decodeEntryValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { putTokenReplica } from './acl-replica-writer.ts'
-import type { Replicators } from './replicators.ts'
+import type { ReplicationManager } from './replicators.ts'
 import { createReplicators, dependencies, tokenReplicationAcl } from './testing/replication-fixture.ts'
 
 const MANAGEMENT: string = randomUUID()
@@ -23,13 +23,13 @@ const GRANT = /hanse federation grant/
 
 let all: Federation
 let [dc1, dc2, dc3] = [] as unknown as [Datacenter, Datacenter, Datacenter]
-let replicators: Replicators
+let replicators: ReplicationManager
 
 // biome-ignore lint/suspicious/noExplicitAny: the tests read the replies of many different operations.
 type Reply = any
 
 function operationOf(name: string): AnyOperation {
-  return allOperations.find((each) => each.name === name) ?? assert.fail(name)
+  return allRpcOperations.find((each) => each.name === name) ?? assert.fail(name)
 }
 
 /** Builds an operation's arguments from their JSON form. Arguments with a config entry are already decoded. */
@@ -70,7 +70,7 @@ const changeMember = (fields: Partial<FederationMember>) =>
 const stored = ({ state }: Datacenter, secret: string) => state.read((tx) => tx.aclTokens.bySecret(secret)).value
 const newToken = (ACLToken: object, at = dc1, Token = MANAGEMENT) => call(at, 'ACL.TokenSet', { ACLToken, Token })
 const writeEntry = (value: object, at = dc3, Token = LOCAL, Op = 'upsert') => {
-  const Entry = entryFromValue(value)
+  const Entry = decodeEntryValue(value)
   return call(at, 'ConfigEntry.Apply', { Op, Entry, Token })
 }
 const setPolicy = (Policy: object, Token = LOCAL) => call(dc3, 'ACL.PolicySet', { Policy, Token })
@@ -153,8 +153,8 @@ test('a credential grants nothing beyond replication', async () => {
 
 test('even with a management token that it has seen, the member cannot call what reveals or issues secrets', async () => {
   const closed: string[] = []
-  for (const { name } of allOperations) {
-    const error = await rpc('dc3', dc1, name, { Token: MANAGEMENT }).then(() => '', messageOf)
+  for (const { name } of allRpcOperations) {
+    const error = await rpc('dc3', dc1, name, { Token: MANAGEMENT }).then(() => '', errorMessageOf)
     if (/joined by invitation|servers/.test(error)) closed.push(name)
   }
   const expected = `ACL.AuthMethodRead ACL.AuthMethodSet ACL.BindingRuleSet ACL.BootstrapTokens ACL.Login ACL.TokenClone
@@ -211,7 +211,7 @@ test('the member receives an assertion in place of a token, which is useless els
   for (const { body } of dc1.sent) assert.ok(!body.includes(Token) && !body.includes(MANAGEMENT))
 
   const seen = (decode(operationOf('KVS.Get').args as never, dc1.sent[0]?.body ?? assert.fail()) as Reply).Token
-  assert.equal(parseAssertion(seen)?.datacenter, 'dc3')
+  assert.equal(parseTokenAssertion(seen)?.datacenter, 'dc3')
   for (const to of [dc1, dc2])
     await assert.rejects(rpc('dc3', to, 'KVS.Get', { Key: 'k', Token: seen }), /forwarded to "dc3"/)
   await assert.rejects(rpc('dc3', dc1, 'KVS.Get', { Key: 'k', Token: seen.replace('.dc3.', '.dc1.') }), /ACL not found/)
@@ -230,7 +230,7 @@ test('a token that the member has not replicated yet is looked up with its asser
 test('a primary that has only the hash of a token updates, clones, replicates and deletes it', async () => {
   const made = await newToken({ Description: 'old' })
   await dc2.state.write((tx) => tx.putAclToken(made))
-  await dc1.state.write((tx) => tx.putAclToken(hashedToken(made)))
+  await dc1.state.write((tx) => tx.putAclToken(replaceSecretWithVerifier(made)))
   const { AccessorID, SecretID } = made
   assert.equal((await newToken({ AccessorID, SecretID: '<hidden>', Description: 'new' })).SecretID, '<hidden>')
   await assert.rejects(newToken({ AccessorID, SecretID: randomUUID() }), /not permitted/)

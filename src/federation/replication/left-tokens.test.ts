@@ -11,7 +11,7 @@ import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import type { Replicators } from './replicators.ts'
+import type { ReplicationManager } from './replicators.ts'
 import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
@@ -27,7 +27,7 @@ const dependencies = { clock: systemClock, random: systemRandom, log: silentLogg
 let all: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 
 function put({ state }: Datacenter, ...tokens: Partial<ACLToken>[]) {
   return state.write((tx) => {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { compileAuthorizer } from '#acl'
-import { Metrics, messageOf, silentLogger, systemClock, systemRandom } from '#base'
+import { errorMessageOf, Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import type { ACLToken } from '#codec'
 import { seedAcls } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
@@ -88,7 +88,7 @@ for (const seed of [1, 2, 3]) {
       )
       assert.deepEqual(wrong, [])
     } catch (error) {
-      throw new Error(`seed ${seed}: ${messageOf(error)}`, { cause: error })
+      throw new Error(`seed ${seed}: ${errorMessageOf(error)}`, { cause: error })
     } finally {
       copies.stop()
       await both.close()

@@ -13,7 +13,7 @@ import type { WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import type { Replicators } from './replicators.ts'
+import type { ReplicationManager } from './replicators.ts'
 import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
@@ -32,7 +32,7 @@ const dependencies = { clock: systemClock, random: systemRandom, log: silentLogg
 let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 /** Responses from the primary that are held until `end` resolves. */
 let held = { method: '', answers: 0, end: Promise.withResolvers<void>() }
 

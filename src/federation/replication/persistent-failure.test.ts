@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { PersistentFailureTracker, WARN_AFTER_MS } from './persistent-failure.ts'
+import { FAILURE_WARNING_DELAY_MS, PersistentFailureTracker } from './persistent-failure.ts'
 
 test('PersistentFailureTracker warns once when a failure persists, and again only after a success', () => {
   const clock = new ManualClock()
@@ -14,9 +14,9 @@ test('PersistentFailureTracker warns once when a failure persists, and again onl
     return failure.failed()
   }
   assert.deepEqual(
-    [after(0), after(WARN_AFTER_MS - 1), after(1), after(WARN_AFTER_MS)],
+    [after(0), after(FAILURE_WARNING_DELAY_MS - 1), after(1), after(FAILURE_WARNING_DELAY_MS)],
     ['debug', 'debug', 'warn', 'debug'],
   )
   failure.succeeded()
-  assert.deepEqual([after(WARN_AFTER_MS), after(WARN_AFTER_MS)], ['debug', 'warn'])
+  assert.deepEqual([after(FAILURE_WARNING_DELAY_MS), after(FAILURE_WARNING_DELAY_MS)], ['debug', 'warn'])
 })

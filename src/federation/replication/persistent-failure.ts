@@ -6,7 +6,7 @@
 import type { Clock } from '#base'
 
 /** How long attempts may fail without a warning. */
-export const WARN_AFTER_MS = 10_000
+export const FAILURE_WARNING_DELAY_MS = 10_000
 
 export class PersistentFailureTracker {
   readonly #clock: Pick<Clock, 'nowMs'>
@@ -25,7 +25,7 @@ export class PersistentFailureTracker {
   failed(): 'debug' | 'warn' {
     const nowMs = this.#clock.nowMs()
     this.#sinceMs ??= nowMs
-    if (this.#hasWarned || nowMs - this.#sinceMs < WARN_AFTER_MS) return 'debug'
+    if (this.#hasWarned || nowMs - this.#sinceMs < FAILURE_WARNING_DELAY_MS) return 'debug'
     this.#hasWarned = true
     return 'warn'
   }

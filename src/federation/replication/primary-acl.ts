@@ -20,12 +20,12 @@ import {
   type ACLTokenListStub,
   type QueryOptions,
 } from '#codec'
-import { acl, type Endpoints, readInBatches } from '#endpoints'
+import { acl, type RpcEndpoints, readByIdInBatches } from '#endpoints'
 import { federationError } from '../errors.ts'
-import { type PrimaryList, type ReplicationRound, stringField, toPrimaryList } from './replication.ts'
+import { type RecordsFromPrimary, type ReplicationRound, readStringField, toRecordsFromPrimary } from './replication.ts'
 
 /** The token fields in a list response. */
-export type ListedToken = Pick<
+export type TokenListItem = Pick<
   ACLTokenListStub,
   | 'AccessorID'
   | 'Description'
@@ -40,69 +40,72 @@ export type ListedToken = Pick<
 >
 
 /** The source of the tokens that a secondary replicates. */
-export interface TokenSource {
-  list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<ListedToken>>
+export interface TokenReplicationSource {
+  list(minIndex: number, round: ReplicationRound): Promise<RecordsFromPrimary<TokenListItem>>
   /** Reads the tokens with these AccessorIDs, including their SecretIDs. Tokens that no longer exist are omitted. */
   read(accessors: readonly string[], round: ReplicationRound): Promise<readonly ACLToken[]>
 }
 
-export interface PrimaryDependencies {
-  readonly endpoints: Endpoints
+export interface PrimaryAclFetchDependencies {
+  readonly endpoints: RpcEndpoints
   /** Builds the options for a query to the primary: datacenter, token and wait time. */
   readonly asking: (minIndex: number) => Partial<QueryOptions> & { readonly Datacenter: string }
 }
 
-export async function listPolicies(
-  { endpoints, asking: queryOptions }: PrimaryDependencies,
+export async function listPoliciesInPrimary(
+  { endpoints, asking: queryOptions }: PrimaryAclFetchDependencies,
   minIndex: number,
   round: ReplicationRound,
-): Promise<PrimaryList<ACLPolicyListStub>> {
+): Promise<RecordsFromPrimary<ACLPolicyListStub>> {
   const reply = await endpoints.call(acl.policyList, ACLPolicyListRequest.of(queryOptions(minIndex)), round)
-  return toPrimaryList(reply, reply.Policies)
+  return toRecordsFromPrimary(reply, reply.Policies)
 }
 
-export async function listRoles(
-  { endpoints, asking: queryOptions }: PrimaryDependencies,
+export async function listRolesInPrimary(
+  { endpoints, asking: queryOptions }: PrimaryAclFetchDependencies,
   minIndex: number,
   round: ReplicationRound,
-): Promise<PrimaryList<ACLRole>> {
+): Promise<RecordsFromPrimary<ACLRole>> {
   const reply = await endpoints.call(acl.roleList, ACLRoleListRequest.of(queryOptions(minIndex)), round)
-  return toPrimaryList(reply, reply.Roles)
+  return toRecordsFromPrimary(reply, reply.Roles)
 }
 
 /** Reads policies from the primary in full, including their rules. The policy list response omits the rules. */
-export function readPolicies(
-  { endpoints, asking: queryOptions }: PrimaryDependencies,
+export function fetchPoliciesFromPrimary(
+  { endpoints, asking: queryOptions }: PrimaryAclFetchDependencies,
   ids: readonly string[],
   round: ReplicationRound,
 ): Promise<readonly ACLPolicy[]> {
-  return readInBatches(ids, async (PolicyIDs) => {
+  return readByIdInBatches(ids, async (PolicyIDs) => {
     const args = ACLPolicyBatchGetRequest.of({ ...queryOptions(0), PolicyIDs })
     return (await endpoints.call(acl.policyBatchRead, args, round)).Policies
   })
 }
 
-export function readRoles(
-  { endpoints, asking: queryOptions }: PrimaryDependencies,
+export function fetchRolesFromPrimary(
+  { endpoints, asking: queryOptions }: PrimaryAclFetchDependencies,
   ids: readonly string[],
   round: ReplicationRound,
 ): Promise<readonly ACLRole[]> {
-  return readInBatches(ids, async (RoleIDs) => {
+  return readByIdInBatches(ids, async (RoleIDs) => {
     const args = ACLRoleBatchGetRequest.of({ ...queryOptions(0), RoleIDs })
     return (await endpoints.call(acl.roleBatchRead, args, round)).Roles
   })
 }
 
 /** A token source for all global tokens. */
-export function globalTokenSource({ endpoints, asking: queryOptions }: PrimaryDependencies): TokenSource {
+export function globalTokenSource({
+  endpoints,
+  asking: queryOptions,
+}: PrimaryAclFetchDependencies): TokenReplicationSource {
   return {
     async list(minIndex, round) {
       const args = ACLTokenListRequest.of({ ...queryOptions(minIndex), IncludeGlobal: true })
       const reply = await endpoints.call(acl.tokenList, args, round)
-      return toPrimaryList(reply, reply.Tokens)
+      return toRecordsFromPrimary(reply, reply.Tokens)
     },
     read: (accessors, round) =>
-      readInBatches(accessors, async (AccessorIDs) => {
+      readByIdInBatches(accessors, async (AccessorIDs) => {
         const args = ACLTokenBatchGetRequest.of({ ...queryOptions(0), AccessorIDs })
         const { Tokens, Redacted } = await endpoints.call(acl.tokenBatchRead, args, round)
         if (Redacted || Tokens?.some(({ SecretID }) => SecretID === HIDDEN_SECRET)) {
@@ -114,7 +117,7 @@ export function globalTokenSource({ endpoints, asking: queryOptions }: PrimaryDe
 }
 
 /** The result of reading listed objects in full. */
-export interface FullReadResult<T> {
+export interface AclObjectFetchResult<T> {
   /** Objects that are unchanged since they were listed. */
   readonly found: readonly T[]
   /** IDs of the objects that were changed or deleted since they were listed. */
@@ -127,7 +130,7 @@ export interface FullReadResult<T> {
  * Reads listed objects in full, and detects those that have changed since.
  * @param id - the name of the ID field
  */
-export async function fetchFullObjects<
+export async function fetchFullAclObjects<
   L extends { readonly ModifyIndex: number },
   T extends { readonly ModifyIndex: number },
 >(
@@ -135,16 +138,16 @@ export async function fetchFullObjects<
   id: string,
   read: (ids: readonly string[], round: ReplicationRound) => Promise<readonly T[]>,
   round: ReplicationRound,
-): Promise<FullReadResult<T>> {
+): Promise<AclObjectFetchResult<T>> {
   const unreadable = new Set<string>()
   const onUnreadable = (record: unknown, error: unknown) => {
-    unreadable.add(stringField(record, id))
+    unreadable.add(readStringField(record, id))
     round.onUnreadable(record, error)
   }
-  const left = new Map(wanted.map((one) => [stringField(one, id), one.ModifyIndex]))
+  const left = new Map(wanted.map((one) => [readStringField(one, id), one.ModifyIndex]))
   const latest = left.size === 0 ? [] : await read([...left.keys()], { ...round, onUnreadable })
-  const found = latest.filter((one) => left.get(stringField(one, id)) === one.ModifyIndex)
-  for (const one of found) left.delete(stringField(one, id))
+  const found = latest.filter((one) => left.get(readStringField(one, id)) === one.ModifyIndex)
+  for (const one of found) left.delete(readStringField(one, id))
   // Records that could not be decoded do not count as changed. If even the key of such a record is unknown, the record
   // could be any of the missing objects, so no missing object counts as changed.
   const staleIds = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))

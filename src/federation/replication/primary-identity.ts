@@ -17,25 +17,32 @@
  * that time, the datacenter is treated as never having replicated. Its tokens may link to either version, and only an
  * operator's decision ensures that the tokens retain their deny rules.
  */
-import { type Clock, type Logger, messageOf } from '#base'
-import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
+import { type Clock, errorMessageOf, type Logger } from '#base'
+import {
+  AclIdMapping,
+  DCSpecificRequest,
+  FollowedPrimary,
+  type PrimaryCARoots,
+  UNKNOWN_DATA_ORIGIN,
+  ZERO_TIME,
+} from '#codec'
 import {
   connectCa,
-  describeDataAtRisk,
-  type Endpoints,
+  describeLocalDataToBeReplaced,
+  EMPTY_PRIMARY_FINGERPRINT,
   hasOriginalAndMigratedAclObjects,
   hasReplicatedFromPrimary,
   isSamePrimaryAsBefore,
-  knownPrimary,
-  matchesPrimary,
-  NO_REPLICATED_PRIMARY,
+  matchesPrimaryFingerprint,
   type PrimaryFingerprint,
-  primaryFingerprintOf,
+  primaryFingerprintFromRoots,
+  type RpcEndpoints,
+  readFollowedPrimary,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { federationError } from '../errors.ts'
 
-export interface PrimaryIdentityDependencies {
+export interface PrimaryIdentityGuardDependencies {
   readonly state: State
   readonly clock: Clock
   readonly log: Logger
@@ -49,11 +56,11 @@ function isSame(one: PrimaryFingerprint, other: PrimaryFingerprint): boolean {
 }
 
 /** Records which primary cluster is replicated, and rejects any other. */
-export class PrimaryIdentity {
+export class PrimaryIdentityGuard {
   readonly #options: { readonly primaryDatacenter: string }
-  readonly #dependencies: PrimaryIdentityDependencies
+  readonly #dependencies: PrimaryIdentityGuardDependencies
 
-  constructor(options: { readonly primaryDatacenter: string }, dependencies: PrimaryIdentityDependencies) {
+  constructor(options: { readonly primaryDatacenter: string }, dependencies: PrimaryIdentityGuardDependencies) {
     this.#options = options
     this.#dependencies = dependencies
   }
@@ -72,7 +79,7 @@ export class PrimaryIdentity {
    * Fetches the primary's CA roots and verifies its identity.
    * @throws PRIMARY_REPLACED, OWN_DATA, and RPC errors
    */
-  async confirm(endpoints: Endpoints, signal: AbortSignal): Promise<void> {
+  async confirm(endpoints: RpcEndpoints, signal: AbortSignal): Promise<void> {
     const args = DCSpecificRequest.of({ Datacenter: this.#datacenter })
     await this.check(await endpoints.call(connectCa.roots, args, { signal, internal: true }), args.Datacenter)
   }
@@ -83,12 +90,12 @@ export class PrimaryIdentity {
    * @param source - the datacenter that has sent them
    * @throws PRIMARY_REPLACED, OWN_DATA
    */
-  async check(roots: PrimaryRoots, source = this.#datacenter): Promise<void> {
+  async check(roots: PrimaryCARoots, source = this.#datacenter): Promise<void> {
     // Discard a response from the previous primary. If its identity were stored under the new primary's name, the new
     // primary would then be rejected with PRIMARY_REPLACED.
     if (source !== this.#datacenter) throw new Error(`datacenter "${source}" is no longer the primary`)
     const { state, log } = this.#dependencies
-    const found = primaryFingerprintOf(roots)
+    const found = primaryFingerprintFromRoots(roots)
     const known = this.#known()
     if (known === undefined || !hasReplicatedFromPrimary(known)) {
       // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
@@ -101,15 +108,15 @@ export class PrimaryIdentity {
     // there is one, and otherwise the primary being replicated.
     const hasGotCopies =
       known.Offered === ''
-        ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
-        : !isCopied && matchesPrimary(found, known.Offered, known.OfferedDataOrigin)
+        ? isCopied && matchesPrimaryFingerprint(found, known.ClusterID, known.DataOrigin)
+        : !isCopied && matchesPrimaryFingerprint(found, known.Offered, known.OfferedDataOrigin)
     // An operator cannot accept a primary that has no cluster ID.
     if (
       !hasGotCopies &&
       found.ClusterID !== '' &&
       state.read((tx) => hasOriginalAndMigratedAclObjects(tx, known)).value
     ) {
-      await this.#write({ ...NO_REPLICATED_PRIMARY, ...this.#offerOf(found) }, known)
+      await this.#write({ ...EMPTY_PRIMARY_FINGERPRINT, ...this.#offerOf(found) }, known)
       return this.check(roots, source)
     }
     if (!isCopied) {
@@ -118,7 +125,7 @@ export class PrimaryIdentity {
       throw federationError('PRIMARY_REPLACED', { datacenter: this.#datacenter, known: others, found: found.ClusterID })
     }
     const hasSaid = found.DataSet !== '' || known.DataOrigin !== ''
-    const now = { ...found, DataOrigin: found.DataOrigin || (hasSaid ? UNKNOWN_ORIGIN : '') }
+    const now = { ...found, DataOrigin: found.DataOrigin || (hasSaid ? UNKNOWN_DATA_ORIGIN : '') }
     if (known.Offered === '' && isSame(now, known)) return
     if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.check(roots, source)
     if (known.Offered === '') return
@@ -128,7 +135,7 @@ export class PrimaryIdentity {
   /** Records a newly seen primary cluster as awaiting acceptance by an operator. */
   async #offer(found: PrimaryFingerprint, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
-    if (found.ClusterID === '' || matchesPrimary(found, Offered, OfferedDataOrigin)) return
+    if (found.ClusterID === '' || matchesPrimaryFingerprint(found, Offered, OfferedDataOrigin)) return
     await this.#write({ ClusterID, DataSet, DataOrigin, ...this.#offerOf(found) }, known)
   }
 
@@ -145,7 +152,7 @@ export class PrimaryIdentity {
    */
   async #checkFirstPrimary(found: PrimaryFingerprint, known: FollowedPrimary | undefined): Promise<boolean> {
     const amount = this.#dependencies.state.read((tx) =>
-      describeDataAtRisk(tx, this.#datacenter, found.ClusterID),
+      describeLocalDataToBeReplaced(tx, this.#datacenter, found.ClusterID),
     ).value
     if (amount === '') {
       // Record the primary even if it has no CA: a new primary has no CA yet, and a primary with Connect disabled never
@@ -172,13 +179,13 @@ export class PrimaryIdentity {
     // secondary.
     return state.onRestored(() => {
       note().catch((error: unknown) => {
-        log.warn('failed to record that this datacenter has no primary', { error: messageOf(error) })
+        log.warn('failed to record that this datacenter has no primary', { error: errorMessageOf(error) })
       })
     })
   }
 
   #known(): FollowedPrimary | undefined {
-    return this.#dependencies.state.read((tx) => knownPrimary(tx, this.#datacenter)).value
+    return this.#dependencies.state.read((tx) => readFollowedPrimary(tx, this.#datacenter)).value
   }
 
   /**
@@ -193,10 +200,10 @@ export class PrimaryIdentity {
     // - If this write is about the accepted primary, retain it: the first replication round may not have deleted the
     //   original policies and roles yet.
     const kept = change.Offered === '' ? known?.Copies : undefined
-    const Copies = known?.Offered ? null : (kept ?? CopiedAclIds.of())
+    const Copies = known?.Offered ? null : (kept ?? AclIdMapping.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })
     const { value } = await this.#dependencies.state.write((tx) => {
-      if (knownPrimary(tx, this.#datacenter)?.ModifyIndex !== known?.ModifyIndex) return false
+      if (readFollowedPrimary(tx, this.#datacenter)?.ModifyIndex !== known?.ModifyIndex) return false
       tx.putFollowedPrimary(record)
       return true
     })

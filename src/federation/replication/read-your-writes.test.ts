@@ -19,14 +19,18 @@ import { acl, configEntry, seedAcls } from '#endpoints'
 import type { ReadTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from './primary-identity.ts'
-import { REPLICATION_WAIT_MS, replicateNowOperation, untilReplicated } from './read-your-writes.ts'
-import { Replicators } from './replicators.ts'
+import { PrimaryIdentityGuard } from './primary-identity.ts'
+import {
+  createReplicateNowOperation,
+  READ_YOUR_WRITES_TIMEOUT_MS,
+  waitUntilWriteReplicated,
+} from './read-your-writes.ts'
+import { ReplicationManager } from './replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 let both: Federation
 let dc2: Datacenter
-let copies: Replicators
+let copies: ReplicationManager
 
 before(async () => {
   const rules = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => Token } as const
@@ -35,13 +39,13 @@ before(async () => {
   const { state } = dc2
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), state }
   await seedAcls(both.of('dc1').state, dependencies, { primary: true, initialManagement: Token })
-  copies = new Replicators(
+  copies = new ReplicationManager(
     { primaryDatacenter: 'dc1' },
     {
       ...dependencies,
       locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
       requireFederationStates: () => {},
-      identity: new PrimaryIdentity({ primaryDatacenter: 'dc1' }, dependencies),
+      identity: new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, dependencies),
     },
   )
   copies.start(dc2.endpoints)
@@ -56,8 +60,8 @@ after(async () => {
 /** Waits for replication as a forwarded write does. `copyNow` replaces the leader's response. */
 async function arrived(method: string, copyNow = (type: string) => copies.replicateNow(type)): Promise<void> {
   const { endpoints, state } = dc2
-  const operation = replicateNowOperation(copyNow)
-  await untilReplicated(method, { endpoints, state, operation, clock: systemClock, log: silentLogger })
+  const operation = createReplicateNowOperation(copyNow)
+  await waitUntilWriteReplicated(method, { endpoints, state, operation, clock: systemClock, log: silentLogger })
 }
 
 const here = <T>(query: (tx: ReadTx) => T): T => dc2.state.read(query).value
@@ -119,7 +123,7 @@ test('stuck replication does not delay a response for long', async () => {
   const startedMs = performance.now()
   await arrived('ConfigEntry.Apply', () => new Promise(() => {}))
   const tookMs = performance.now() - startedMs
-  assert.ok(tookMs >= REPLICATION_WAIT_MS - 50, `${tookMs} ms`)
+  assert.ok(tookMs >= READ_YOUR_WRITES_TIMEOUT_MS - 50, `${tookMs} ms`)
   await arrived('ConfigEntry.Apply', () => Promise.reject(new Error('no leader')))
   await arrived('KVS.Apply', () => assert.fail('this method is not forwarded to the primary'))
 })

@@ -5,13 +5,13 @@
  * The server requests from the leader a replication round that starts after the write. The wait is short, and the write
  * still succeeds if the wait times out.
  */
-import { type Clock, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorMessageOf, type Logger, sleep } from '#base'
 import { bool, string, struct } from '#codec'
-import type { CallOperation, Endpoints } from '#endpoints'
+import type { CallOperation, RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** Maximum time that a response waits for its write to be replicated. */
-export const REPLICATION_WAIT_MS = 3_000
+export const READ_YOUR_WRITES_TIMEOUT_MS = 3_000
 
 /** The replicated type that each operation changes. */
 const REPLICATED_TYPE_BY_METHOD: Readonly<Record<string, string>> = {
@@ -35,7 +35,7 @@ type CopyNowRequest = ReturnType<typeof CopyNowRequest.of>
  * Creates the Hanse.CopyNow operation, which the leader serves. Consul has no equivalent.
  * @param copyNow - runs a new round and returns whether it succeeded
  */
-export function replicateNowOperation(
+export function createReplicateNowOperation(
   copyNow: (type: string) => Promise<boolean>,
 ): CallOperation<CopyNowRequest, boolean> {
   return {
@@ -52,15 +52,18 @@ export function replicateNowOperation(
 }
 
 export interface ReadYourWritesDependencies {
-  readonly endpoints: Endpoints
-  readonly operation: ReturnType<typeof replicateNowOperation>
+  readonly endpoints: RpcEndpoints
+  readonly operation: ReturnType<typeof createReplicateNowOperation>
   readonly state: Pick<State, 'consistent'>
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** Waits, for at most REPLICATION_WAIT_MS, until a write made in the primary is visible on this server. */
-export async function untilReplicated(method: string, dependencies: ReadYourWritesDependencies): Promise<void> {
+/** Waits, for at most READ_YOUR_WRITES_TIMEOUT_MS, until a write made in the primary is visible on this server. */
+export async function waitUntilWriteReplicated(
+  method: string,
+  dependencies: ReadYourWritesDependencies,
+): Promise<void> {
   const Type = REPLICATED_TYPE_BY_METHOD[method]
   if (Type === undefined) return
   const { endpoints, operation, state, clock, log } = dependencies
@@ -70,9 +73,9 @@ export async function untilReplicated(method: string, dependencies: ReadYourWrit
     // The leader may be another server, so wait until the leader's writes are visible on this server.
     if (worked) await state.consistent()
   }
-  const late = sleep(clock, REPLICATION_WAIT_MS, end.signal).catch(() => {})
+  const late = sleep(clock, READ_YOUR_WRITES_TIMEOUT_MS, end.signal).catch(() => {})
   const done = copied().catch((error: unknown) => {
-    log.debug('failed to wait for a write to be replicated', { method, error: messageOf(error) })
+    log.debug('failed to wait for a write to be replicated', { method, error: errorMessageOf(error) })
   })
   await Promise.race([done, late])
   end.abort(new Error('the wait for replication has ended'))

@@ -2,7 +2,7 @@
  * Writes replicated records in batches. A batch that the store rejects is split down to single records, so that one bad
  * record does not block the others.
  */
-import { codeOf, type ErrorCode } from '#base'
+import { type ErrorCode, errorCodeOf } from '#base'
 import type { codecError } from '#codec'
 import type { State, stateError, WriteTx } from '#state'
 import { storeError } from '#store'
@@ -47,7 +47,7 @@ export function toReplicaChanges<T extends ReplicatedRecord>(
  * @throws REPLICATED_ELSEWHERE if another server has taken over replication since the round began; PRIMARY_REPLACED if
  *   a different primary has been detected since; the abort reason of the round; store errors
  */
-export async function writeReplicas(
+export async function applyReplicaChanges(
   state: State,
   all: readonly ReplicaChange[],
   perCommit: number,
@@ -65,9 +65,10 @@ export async function writeReplicas(
     } catch (error) {
       const [only] = some
       const isContended = some.length > CONTENDED_BATCH_SIZE && storeError.is(error, 'STORE_CONTENDED')
-      if (!isContended && !RECORD_ERROR_CODES.has(codeOf(error) ?? '')) throw error
+      if (!isContended && !RECORD_ERROR_CODES.has(errorCodeOf(error) ?? '')) throw error
       if (some.length === 1) round.onUnreadable(only?.record, error)
-      else await writeReplicas(state, some, isContended ? CONTENDED_BATCH_SIZE : Math.ceil(some.length / 2), round)
+      else
+        await applyReplicaChanges(state, some, isContended ? CONTENDED_BATCH_SIZE : Math.ceil(some.length / 2), round)
     }
   }
 }

@@ -14,18 +14,25 @@ import {
   configEntryName,
   ServiceDefaults,
 } from '#codec'
-import { acl, Endpoints, type ForwardRequest, NO_ACLS, type Router, seedAcls } from '#endpoints'
+import {
+  ACLS_DISABLED_SETTINGS,
+  acl,
+  type ForwardedRpcRequest,
+  RpcEndpoints,
+  type RpcRouter,
+  seedAcls,
+} from '#endpoints'
 import { netError } from '#net'
 import { State } from '#state'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { createPrimaryCaClient } from '../primary-ca.ts'
-import { replicatedConfigEntries } from './config-entries.ts'
-import { PrimaryIdentity } from './primary-identity.ts'
+import { configEntryReplicationSpec } from './config-entries.ts'
+import { PrimaryIdentityGuard } from './primary-identity.ts'
 import { Replicator } from './replication.ts'
-import { ReplicationTerm } from './replication-term.ts'
-import { Replicators } from './replicators.ts'
+import { ReplicationFence } from './replication-term.ts'
+import { ReplicationManager } from './replicators.ts'
 import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000aaaa'
@@ -35,7 +42,7 @@ const base = () => ({ clock: systemClock, random: seededRandom(1), log: silentLo
 const nowhere = async () => assert.fail('unexpected call')
 
 /** Wraps the primary's store for a server that the test can partition from it. */
-function behind(engine: Engine) {
+function behind(engine: StoreEngine) {
   let isCutOff = false
   const seen = new Proxy(engine, {
     get(target, name) {
@@ -43,7 +50,7 @@ function behind(engine: Engine) {
         return () => (isCutOff ? Promise.reject(new Error('etcd does not answer')) : target.barrier())
       }
       if (name === 'subscribe') {
-        return (...[after, onBatch, onLost]: Parameters<Engine['subscribe']>) =>
+        return (...[after, onBatch, onLost]: Parameters<StoreEngine['subscribe']>) =>
           target.subscribe(after, (batch) => void (isCutOff || onBatch(batch)), onLost)
       }
       const value: unknown = Reflect.get(target, name)
@@ -58,7 +65,7 @@ function behind(engine: Engine) {
 }
 
 const ACL = {
-  ...NO_ACLS,
+  ...ACLS_DISABLED_SETTINGS,
   enabled: true,
   defaultPolicy: 'deny',
   replicatesTokens: true,
@@ -78,8 +85,12 @@ async function primaryAndCopies(context: TestContext, replicationToken = ACL.rep
   return { dc1, dc2, copies }
 }
 
-function endpointsOf(state: State, router: Router, freshness?: ReturnType<typeof behind>['freshness']): Endpoints {
-  return new Endpoints({
+function endpointsOf(
+  state: State,
+  router: RpcRouter,
+  freshness?: ReturnType<typeof behind>['freshness'],
+): RpcEndpoints {
+  return new RpcEndpoints({
     ...base(),
     datacenter: router.datacenter,
     primaryDatacenter: 'dc1',
@@ -100,13 +111,13 @@ function endpointsOf(state: State, router: Router, freshness?: ReturnType<typeof
 test('a deleted token stays deleted when a server that is partitioned from its store responds', async (context) => {
   const engine = await openMemoryStore()
   const far = behind(engine)
-  const open = (of: Engine, datacenter: string) => State.open({ ...base(), engine: of, datacenter })
+  const open = (of: StoreEngine, datacenter: string) => State.open({ ...base(), engine: of, datacenter })
   const [near, cut] = [await open(engine, 'dc1'), await open(far.engine, 'dc1')]
   const places = { aliveServers: () => [], datacenters: () => ['dc1', 'dc2'], datacenterMaps: () => [], open: nowhere }
-  const alone: Router = { ...places, datacenter: 'dc1', primaryDatacenter: 'dc1', forward: nowhere }
+  const alone: RpcRouter = { ...places, datacenter: 'dc1', primaryDatacenter: 'dc1', forward: nowhere }
   const servers = { near: endpointsOf(near, alone), cut: endpointsOf(cut, alone, far.freshness) }
   let answering = servers.near
-  const forward = async ({ method, body, signal }: ForwardRequest) => {
+  const forward = async ({ method, body, signal }: ForwardedRpcRequest) => {
     try {
       return await answering.handle(method, body, { remote: 'dc2', signal })
     } catch (error) {
@@ -195,11 +206,11 @@ const protocol = (Protocol: string, ModifyIndex: number): ConfigEntry =>
 
 /** Replicates config entries from a list that the test controls. */
 function copier(state: State, primary: { index: number; readonly items: readonly ConfigEntry[] }) {
-  const type = replicatedConfigEntries(state, async (minIndex, { signal }) => {
+  const type = configEntryReplicationSpec(state, async (minIndex, { signal }) => {
     if (primary.index > minIndex) return { ...primary, isCurrent: true }
     return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
   })
-  const term = new ReplicationTerm(state)
+  const term = new ReplicationFence(state)
   return new Replicator(type, { ...base(), confirmPrimary: async () => {}, term, onRound: () => {} })
 }
 
@@ -232,7 +243,7 @@ async function twoServers(context: TestContext) {
   const slow = new Proxy(engine, {
     get(target, name) {
       if (name === 'commit') {
-        return async (transaction: Parameters<Engine['commit']>[0]) => {
+        return async (transaction: Parameters<StoreEngine['commit']>[0]) => {
           if (transaction.writes.some(({ key }) => key.startsWith('config-entries/'))) {
             writing.resolve()
             await held.promise
@@ -342,7 +353,7 @@ test("a server's own requests to the primary are marked so that client load cann
   await dc1.state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
   copies.start(dc2.endpoints)
   await eventually('the entry is replicated', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
-  const identity = new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...base(), state: dc2.state })
+  const identity = new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...base(), state: dc2.state })
   const authority = createPrimaryCaClient(
     () => dc2.endpoints,
     () => MANAGEMENT,
@@ -357,14 +368,14 @@ test("a server's own requests to the primary are marked so that client load cann
 test("a leader term that ends late does not stop the next term's replication", async (context) => {
   const both = await federation(['dc1', 'dc2'])
   const { state, endpoints } = both.of('dc2')
-  const copies = new Replicators(
+  const copies = new ReplicationManager(
     { primaryDatacenter: 'dc1' },
     {
       ...base(),
       state,
       locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
       requireFederationStates: () => {},
-      identity: new PrimaryIdentity({ primaryDatacenter: 'dc1' }, { ...base(), state }),
+      identity: new PrimaryIdentityGuard({ primaryDatacenter: 'dc1' }, { ...base(), state }),
     },
   )
   context.after(async () => {

@@ -7,33 +7,33 @@ import { hasReplicatedFromPrimary, readLocallyCreatedData, summarizeLocallyCreat
 import type { State } from '#state'
 import {
   type DiagnosisContext,
-  diagnoseLocalData,
+  diagnoseLocalDataConflict,
   diagnoseReplacedPrimary,
   diagnoseReplicationFailure,
   diagnoseUnreadableRecords,
-  wasReinitialized,
+  wasPrimaryReinitialized,
 } from '../status/problem-texts.ts'
 import type { FederationProblem, ReplicationTypeStatus } from '../status/status.ts'
-import type { PrimaryIdentity } from './primary-identity.ts'
+import type { PrimaryIdentityGuard } from './primary-identity.ts'
 import type { ReplicationStatus } from './replication.ts'
 
 /** Replication failures shorter than this are not reported, because the primary may just be electing a leader. */
 const FAILING_AFTER_MS = 3_000
 
-export interface ReplicationProblemsDependencies {
+export interface ReplicationDiagnosticsDependencies {
   readonly state: State
   /** Returns the status of each replicated type; empty in the primary. */
   readonly replication: () => Readonly<Record<string, ReplicationStatus>>
-  readonly identity: Pick<PrimaryIdentity, 'unacceptedPrimary'>
+  readonly identity: Pick<PrimaryIdentityGuard, 'unacceptedPrimary'>
   readonly clock: Clock
 }
 
-export class ReplicationProblems {
+export class ReplicationDiagnostics {
   readonly #options: DiagnosisContext
-  readonly #dependencies: ReplicationProblemsDependencies
+  readonly #dependencies: ReplicationDiagnosticsDependencies
   readonly #startedWallMs: number
 
-  constructor(options: DiagnosisContext, dependencies: ReplicationProblemsDependencies) {
+  constructor(options: DiagnosisContext, dependencies: ReplicationDiagnosticsDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#startedWallMs = dependencies.clock.wallMs()
@@ -61,12 +61,12 @@ export class ReplicationProblems {
   /** Briefly explains why replication from a reachable primary is stalled; undefined while replication works. */
   summary(): string | undefined {
     const { primaryDatacenter } = this.#options
-    const { unacceptedPrimary: stranger } = this.#dependencies.identity
-    if (stranger && !hasReplicatedFromPrimary(stranger))
+    const { unacceptedPrimary } = this.#dependencies.identity
+    if (unacceptedPrimary && !hasReplicatedFromPrimary(unacceptedPrimary))
       return `replication from primary "${primaryDatacenter}" has not started, because it would delete local data`
-    if (stranger) {
-      const by = wasReinitialized(stranger) ? 'a cluster with different data' : 'another cluster'
-      return `primary "${primaryDatacenter}" replaced by ${by}, seen ${stranger.OfferedAt}`
+    if (unacceptedPrimary) {
+      const by = wasPrimaryReinitialized(unacceptedPrimary) ? 'a cluster with different data' : 'another cluster'
+      return `primary "${primaryDatacenter}" replaced by ${by}, seen ${unacceptedPrimary.OfferedAt}`
     }
     const failing = Object.keys(this.#failing())
     if (failing.length === 0) return undefined
@@ -78,23 +78,23 @@ export class ReplicationProblems {
    * @param isReachable - whether the primary is reachable; if not, failures are expected and not listed
    */
   list(isReachable: boolean): readonly FederationProblem[] {
-    const { unacceptedPrimary: stranger } = this.#dependencies.identity
-    const failing = stranger || !isReachable ? {} : this.#failing()
+    const { unacceptedPrimary } = this.#dependencies.identity
+    const failing = unacceptedPrimary || !isReachable ? {} : this.#failing()
     const unreadable = Object.entries(this.#dependencies.replication()).flatMap(([type, status]) =>
       status.unreadable.map((record) => `${type} ${record}`),
     )
     return [
-      ...(stranger ? [this.#notFollowed(stranger)] : []),
+      ...(unacceptedPrimary ? [this.#notFollowed(unacceptedPrimary)] : []),
       ...(Object.keys(failing).length > 0 ? [diagnoseReplicationFailure(failing, this.#options)] : []),
       ...(unreadable.length > 0 ? [diagnoseUnreadableRecords(unreadable, this.#options)] : []),
     ]
   }
 
   /** Explains that replication is paused until an operator accepts the primary. */
-  #notFollowed(stranger: FollowedPrimary): FederationProblem {
-    if (hasReplicatedFromPrimary(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
-    return diagnoseLocalData(
-      stranger,
+  #notFollowed(unacceptedPrimary: FollowedPrimary): FederationProblem {
+    if (hasReplicatedFromPrimary(unacceptedPrimary)) return diagnoseReplacedPrimary(unacceptedPrimary, this.#options)
+    return diagnoseLocalDataConflict(
+      unacceptedPrimary,
       summarizeLocallyCreatedData(this.#dependencies.state.read(readLocallyCreatedData).value),
       this.#options,
     )

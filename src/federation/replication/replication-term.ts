@@ -7,7 +7,7 @@
  */
 import type { State } from '#state'
 
-export class ReplicationTerm {
+export class ReplicationFence {
   readonly #state: Pick<State, 'write'>
   #begun: Promise<number> | undefined
   #since = 0

@@ -5,11 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger } from '#base'
 import {
+  MIN_REPLICATION_INTERVAL_MS,
   REPLICATION_BACKOFF,
   type ReplicatedRecord,
-  type ReplicatedType,
+  type ReplicationSpec,
   Replicator,
-  ROUND_INTERVAL_MS,
 } from './replication.ts'
 
 interface Thing extends ReplicatedRecord {
@@ -42,7 +42,7 @@ class Fixture {
   /** Names of records that the local store rejects. */
   refused: readonly string[] = []
 
-  readonly type: ReplicatedType<Thing> = {
+  readonly type: ReplicationSpec<Thing> = {
     name: 'things',
     keyOf: nameOf,
     list: async (minIndex, { onUnreadable, signal }) => {
@@ -109,7 +109,7 @@ test('a replicator replicates, then blocks on the last index', async () => {
   await fixture.answer(() => ({ index: 7, items: ['a', 'b'] }))
   assert.deepEqual(fixture.take(), ['list above 0', 'compare from 0', 'apply -[] +[a,b]', 'worked'])
   assert.equal(fixture.replicator.status.index, 7)
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 9, items: ['b'] }))
   assert.deepEqual(fixture.take(), ['list above 7', 'compare from 7', 'apply -[a] +[]', 'worked'])
   fixture.replicator.stop()
@@ -119,7 +119,7 @@ test('a replicator compares everything after a failure', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a'] }))
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => {
     throw new Error('No path to datacenter')
   })
@@ -135,7 +135,7 @@ test('a lower index is accepted only after a consistent read confirms it', async
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a'] }))
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   fixture.take()
   await fixture.answer(() => ({ index: 3, items: ['a', 'revoked'] }))
   assert.deepEqual(fixture.take(), ['list above 50', 'list above 0'], 'the stale list is not compared')
@@ -148,7 +148,7 @@ test('an unchanged index from a server that is partitioned from its store counts
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a'] }))
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 50, items: ['a'], cutOff: true }))
   assert.match(fixture.replicator.status.lastError, /lost its connection to the store/)
   assert.equal(fixture.replicator.status.failingSinceWallMs, fixture.clock.wallMs())
@@ -164,7 +164,7 @@ test("a replicator changes nothing if the primary's identity check fails", async
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a', 'b'] }))
   fixture.confirm = () => Promise.reject(new Error('it is another cluster'))
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 2, items: [] }))
   assert.deepEqual(fixture.copy, ['a', 'b'])
   assert.equal(fixture.replicator.status.lastError, 'it is another cluster')
@@ -180,12 +180,12 @@ test('an unreadable record is reported and its local copy is kept, while other r
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 1, items: ['a', 'b', 'odd'] }))
   fixture.unreadable = ['odd']
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 2, items: ['b', 'c'] }))
   assert.deepEqual(fixture.copy, ['b', 'odd', 'c'])
   assert.deepEqual(fixture.replicator.status.unreadable, ['"odd": expected a string'])
   fixture.unreadable = []
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 3, items: ['c'] }))
   assert.deepEqual(fixture.copy, ['c'])
   assert.deepEqual(fixture.replicator.status.unreadable, [])
@@ -201,10 +201,10 @@ test('a locally rejected record is reported until it is written, or deleted in t
   assert.deepEqual(fixture.replicator.status.unreadable, named)
   // The old copy stays, so nothing differs that is newer than the last round.
   fixture.copy = ['a', 'large']
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 2, items: ['a', 'large', 'other'] }))
   assert.deepEqual(fixture.replicator.status.unreadable, named)
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.answer(() => ({ index: 3, items: ['a', 'other'] }))
   assert.deepEqual(fixture.replicator.status.unreadable, [])
   fixture.replicator.stop()
@@ -214,7 +214,7 @@ test('replicateNow() interrupts the blocking query, and tells every caller wheth
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 1, items: ['a'] }))
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   await fixture.settle()
   fixture.take()
   const both = Promise.all([fixture.replicator.replicateNow(), fixture.replicator.replicateNow()])
@@ -222,7 +222,7 @@ test('replicateNow() interrupts the blocking query, and tells every caller wheth
   await fixture.answer(() => ({ index: 2, items: ['a', 'b'] }))
   assert.deepEqual(await both, [true, true])
   assert.deepEqual(fixture.take(), ['list above 0', 'compare from 0', 'apply -[] +[b]', 'worked'])
-  fixture.clock.advance(ROUND_INTERVAL_MS)
+  fixture.clock.advance(MIN_REPLICATION_INTERVAL_MS)
   const failing = fixture.replicator.replicateNow()
   await fixture.answer(() => {
     throw new Error('ACL not found')

@@ -16,16 +16,16 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  errorMessageOf,
   InterruptibleSleep,
   type Logger,
   type Metrics,
-  messageOf,
   type Random,
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
 import { PersistentFailureTracker } from './persistent-failure.ts'
-import type { ReplicationTerm } from './replication-term.ts'
+import type { ReplicationFence } from './replication-term.ts'
 
 export interface ReplicationDiff<T> {
   readonly deletions: readonly T[]
@@ -52,7 +52,7 @@ export interface ReplicatedRecord {
 }
 
 /** The primary's records of one type, and their index. */
-export interface PrimaryList<T> {
+export interface RecordsFromPrimary<T> {
   readonly index: number
   readonly items: readonly T[]
   /** Whether the primary server that responded is connected to its store, so that the list is up to date. */
@@ -60,26 +60,26 @@ export interface PrimaryList<T> {
 }
 
 /** A primary server that has not heard from its store for longer than this may serve stale data. */
-export const MAX_STALE_MS = 5_000
+export const MAX_PRIMARY_STALENESS_MS = 5_000
 const NS_PER_MS = 1e6
 
 /**
  * Converts the primary's list response. Consul servers respond even when their data is very stale, and merely report
  * the data's age, so the age is checked here.
  */
-export function toPrimaryList<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
-  const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
+export function toRecordsFromPrimary<T>(reply: QueryMeta, items: readonly T[] | null): RecordsFromPrimary<T> {
+  const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_PRIMARY_STALENESS_MS * NS_PER_MS
   return { index: reply.Index, items: items ?? [], isCurrent }
 }
 
 /** Defines how one type of record is listed, diffed and written. */
-export interface ReplicatedType<T extends ReplicatedRecord> {
+export interface ReplicationSpec<T extends ReplicatedRecord> {
   readonly name: string
   /**
    * Lists the primary's records, blocking until the primary's index exceeds `minIndex`. If `minIndex` is 0, the
    * implementation must use a consistent read.
    */
-  list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<T>>
+  list(minIndex: number, round: ReplicationRound): Promise<RecordsFromPrimary<T>>
   local(): readonly T[]
   /**
    * Resolves when all writes that are already pending have finished, so that a list received now is not diffed against
@@ -97,7 +97,7 @@ export interface ReplicatedType<T extends ReplicatedRecord> {
 }
 
 /** Returns a record's string field; empty if it is missing. */
-export function stringField(record: unknown, field: string): string {
+export function readStringField(record: unknown, field: string): string {
   const value: unknown = typeof record === 'object' && record !== null ? Reflect.get(record, field) : undefined
   return typeof value === 'string' ? value : ''
 }
@@ -117,7 +117,7 @@ export interface ReplicationStatus {
 }
 
 /** Minimum time between rounds, so that a busy primary is queried at most five times a second per type. */
-export const ROUND_INTERVAL_MS = 200
+export const MIN_REPLICATION_INTERVAL_MS = 200
 /**
  * The retry backoff for replication. It is short, because replicas are stale until the next attempt. Replication
  * resumes within seconds after the primary recovers.
@@ -139,14 +139,14 @@ export interface ReplicatorDependencies {
    * @throws if it is a different cluster, or does not identify itself
    */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
-  readonly term: Pick<ReplicationTerm, 'begin' | 'end'>
+  readonly term: Pick<ReplicationFence, 'begin' | 'end'>
   /** Called after each round, with the error if the round failed. */
   readonly onRound: (error?: unknown) => void
 }
 
 /** Replicates one type of record in a loop. */
 export class Replicator<T extends ReplicatedRecord> {
-  readonly #type: ReplicatedType<T>
+  readonly #type: ReplicationSpec<T>
   readonly #dependencies: ReplicatorDependencies
   readonly #stop = new AbortController()
   #resync = new AbortController()
@@ -175,7 +175,7 @@ export class Replicator<T extends ReplicatedRecord> {
     unreadable: [],
   }
 
-  constructor(type: ReplicatedType<T>, dependencies: ReplicatorDependencies) {
+  constructor(type: ReplicationSpec<T>, dependencies: ReplicatorDependencies) {
     this.#type = type
     this.#dependencies = dependencies
     this.#pause = new InterruptibleSleep(dependencies.clock)
@@ -253,7 +253,7 @@ export class Replicator<T extends ReplicatedRecord> {
         metrics.gauge(`consul.leader.replication.${this.#type.name}.status`, 1)
         if (changed > 0) log.debug('replicated', { type: this.#type.name, changed, index })
         onRound()
-        await this.#pause.wait(ROUND_INTERVAL_MS, signal)
+        await this.#pause.wait(MIN_REPLICATION_INTERVAL_MS, signal)
         if (resyncSignal.aborted) lastIndex = 0
       } catch (error) {
         if (signal.aborted) return this.#notifyWaiting(waiting, false)
@@ -265,7 +265,7 @@ export class Replicator<T extends ReplicatedRecord> {
         this.#isConfirmed = false
         this.#failed(error)
         this.#notifyWaiting([...waiting, ...this.#waiting.splice(0)], false)
-        log[failure.failed()]('replication failed', { type: this.#type.name, error: messageOf(error) })
+        log[failure.failed()]('replication failed', { type: this.#type.name, error: errorMessageOf(error) })
         onRound(error)
         await this.#pause.wait(backoff.nextMs(), signal)
       }
@@ -276,7 +276,7 @@ export class Replicator<T extends ReplicatedRecord> {
     const { clock, metrics } = this.#dependencies
     const nowMs = clock.wallMs()
     const failingSinceWallMs = this.#status.failingSinceWallMs ?? nowMs
-    this.#status = { ...this.#status, lastErrorWallMs: nowMs, lastError: messageOf(error), failingSinceWallMs }
+    this.#status = { ...this.#status, lastErrorWallMs: nowMs, lastError: errorMessageOf(error), failingSinceWallMs }
     metrics.gauge(`consul.leader.replication.${this.#type.name}.status`, 0)
   }
 
@@ -293,7 +293,7 @@ export class Replicator<T extends ReplicatedRecord> {
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {
       ...round,
-      onUnreadable: (record, error) => unreadable.set(type.keyOf(record), messageOf(error)),
+      onUnreadable: (record, error) => unreadable.set(type.keyOf(record), errorMessageOf(error)),
     })
     if (index <= lastIndex && !isCurrent) throw federationError('PRIMARY_SERVER_BEHIND', {})
     // The index went backwards: either the responding primary server lags behind the others, or the primary's store was
@@ -312,7 +312,7 @@ export class Replicator<T extends ReplicatedRecord> {
       await round.confirmPrimary()
       for (const record of upserts) this.#rejected.delete(type.keyOf(record))
       const onUnreadable = (record: unknown, error: unknown) => {
-        this.#rejected.set(type.keyOf(record), messageOf(error))
+        this.#rejected.set(type.keyOf(record), errorMessageOf(error))
       }
       try {
         await type.apply({ deletions: kept, upserts }, { ...round, onUnreadable })
@@ -327,7 +327,7 @@ export class Replicator<T extends ReplicatedRecord> {
     return { index, changed }
   }
 
-  async #list(lastIndex: number, round: ReplicationRound): Promise<PrimaryList<T>> {
+  async #list(lastIndex: number, round: ReplicationRound): Promise<RecordsFromPrimary<T>> {
     this.#isIdle = lastIndex > 0
     try {
       return await this.#type.list(lastIndex, round)

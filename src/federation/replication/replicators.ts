@@ -2,8 +2,8 @@
  * The replicators that a secondary's leader runs: for federation states, config entries and, with ACLs enabled,
  * policies, roles and tokens. All use the replication token.
  */
-import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
-import { isFormerMember } from '#ca'
+import { type Clock, errorMessageOf, type Logger, type Metrics, type Random } from '#base'
+import { isFormerFederationMember } from '#ca'
 import {
   type ACLReplicationStatus,
   CONFIG_ENTRY_KINDS,
@@ -13,40 +13,40 @@ import {
   ReplicationStatusRequest,
 } from '#codec'
 import {
-  type AclPort,
+  type AclSettingsAndTokens,
   type CallOperation,
   configEntry,
-  type Endpoints,
   federationState,
-  storedReplicationSecret,
+  type RpcEndpoints,
+  readStoredReplicationSecret,
 } from '#endpoints'
 import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
-import { replicatedFederationStates } from '../gateways/federation-states.ts'
+import { federationStateReplicationSpec } from '../gateways/federation-states.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { watchState } from '../trust/reconcile.ts'
 import { AclReplicaWriter } from './acl-replica-writer.ts'
 import {
   aclReplicationStatus,
   anonymousTokenSource,
-  replicatedPolicies,
-  replicatedRoles,
-  replicatedTokens,
+  policyReplicationSpec,
+  roleReplicationSpec,
+  tokenReplicationSpec,
 } from './acl-replication.ts'
-import { replicatedConfigEntries } from './config-entries.ts'
+import { configEntryReplicationSpec } from './config-entries.ts'
 import { globalTokenSource } from './primary-acl.ts'
-import type { PrimaryIdentity } from './primary-identity.ts'
+import type { PrimaryIdentityGuard } from './primary-identity.ts'
 import {
-  MAX_STALE_MS,
+  MAX_PRIMARY_STALENESS_MS,
   type ReplicatedRecord,
-  type ReplicatedType,
+  type ReplicationSpec,
   type ReplicationStatus,
   Replicator,
-  toPrimaryList,
+  toRecordsFromPrimary,
 } from './replication.ts'
-import { ReplicationTerm } from './replication-term.ts'
-import { TokenAudit } from './token-audit.ts'
+import { ReplicationFence } from './replication-term.ts'
+import { ReplicatedTokenVerifier } from './token-audit.ts'
 
 const NS_PER_MS = 1e6
 /**
@@ -60,28 +60,28 @@ type RunningReplicator = Pick<
   'name' | 'status' | 'stop' | 'wake' | 'resync' | 'replicateNow'
 >
 
-export interface ReplicatorsDependencies {
+export interface ReplicationManagerDependencies {
   readonly state: State
   readonly locator: Pick<GatewayLocator, 'replicationSucceeded' | 'replicationFailed'>
   /** Throws if any server does not support federation states. */
   readonly requireFederationStates: () => void
-  readonly identity: PrimaryIdentity
+  readonly identity: PrimaryIdentityGuard
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
 }
 
-export class Replicators {
+export class ReplicationManager {
   readonly #options: { readonly primaryDatacenter: string }
-  readonly #dependencies: ReplicatorsDependencies
+  readonly #dependencies: ReplicationManagerDependencies
   readonly #replicators: RunningReplicator[] = []
   #leaderStatus: Readonly<Record<string, ReplicationStatus>> = {}
-  #audit: TokenAudit | undefined
+  #audit: ReplicatedTokenVerifier | undefined
   #unsubscribe = () => {}
   #term = 0
 
-  constructor(options: { readonly primaryDatacenter: string }, dependencies: ReplicatorsDependencies) {
+  constructor(options: { readonly primaryDatacenter: string }, dependencies: ReplicationManagerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
   }
@@ -96,7 +96,7 @@ export class Replicators {
   }
 
   /** Starts all replicators. @returns a function that stops only what this call has started */
-  start(endpoints: Endpoints): () => void {
+  start(endpoints: RpcEndpoints): () => void {
     // The server's previous leadership term may not have been stopped yet.
     this.stop()
     const term = ++this.#term
@@ -106,7 +106,7 @@ export class Replicators {
     }
   }
 
-  #startAll(endpoints: Endpoints): void {
+  #startAll(endpoints: RpcEndpoints): void {
     const { state, requireFederationStates, identity, clock, log } = this.#dependencies
     const waiting = (minIndex: number) => ({
       Datacenter: this.#primaryDatacenter,
@@ -114,30 +114,30 @@ export class Replicators {
         ? { RequireConsistent: true }
         : {
             AllowStale: true,
-            MaxStaleDuration: MAX_STALE_MS * NS_PER_MS,
+            MaxStaleDuration: MAX_PRIMARY_STALENESS_MS * NS_PER_MS,
             MinQueryIndex: minIndex,
             MaxQueryTime: LIST_WAIT_MS * NS_PER_MS,
           }),
     })
     const queryOptions = (minIndex: number) => ({ Token: replicationToken(endpoints.acl), ...waiting(minIndex) })
-    const term = new ReplicationTerm(state)
-    const replicate = <T extends ReplicatedRecord>(type: ReplicatedType<T>, audit?: TokenAudit) =>
+    const term = new ReplicationFence(state)
+    const replicate = <T extends ReplicatedRecord>(type: ReplicationSpec<T>, audit?: ReplicatedTokenVerifier) =>
       this.#replicate(type, term, endpoints, audit)
     replicate(
-      replicatedFederationStates(state, async (minIndex, round) => {
+      federationStateReplicationSpec(state, async (minIndex, round) => {
         requireFederationStates()
         const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
         // Skip datacenters that the local trust record lists as former members. A primary that was restored from an
         // older snapshot may no longer know that they were evicted (trust/replica.ts).
         const trust = state.read((tx) => tx.federationTrust()).value
-        return toPrimaryList(
+        return toRecordsFromPrimary(
           reply,
-          reply.States?.filter(({ Datacenter }) => !isFormerMember(trust, Datacenter)) ?? null,
+          reply.States?.filter(({ Datacenter }) => !isFormerFederationMember(trust, Datacenter)) ?? null,
         )
       }),
     )
     replicate(
-      replicatedConfigEntries(state, async (minIndex, round) => {
+      configEntryReplicationSpec(state, async (minIndex, round) => {
         const args = ConfigEntryListAllRequest.of({
           ...queryOptions(minIndex),
           Kinds: CONFIG_ENTRY_KINDS,
@@ -146,7 +146,7 @@ export class Replicators {
         const reply = await endpoints.call(configEntry.listAll, args, round)
         // Reject a list that was filtered by ACLs, because the omitted records would be mistaken for deleted records.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })
-        return toPrimaryList(reply, reply.Entries)
+        return toRecordsFromPrimary(reply, reply.Entries)
       }),
     )
     const forgetRestores = state.onRestored(() => {
@@ -167,24 +167,24 @@ export class Replicators {
       : anonymousTokenSource(endpoints, waiting)
     const copies = new AclReplicaWriter({ state, endpoints, asking: queryOptions, tokens })
     const dependencies = { state, endpoints, asking: queryOptions, copies }
-    const audit = new TokenAudit({
+    const audit = new ReplicatedTokenVerifier({
       ...{ state, endpoints, copies, term, clock },
       primaryDatacenter: this.#primaryDatacenter,
       confirmPrimary: (signal) => identity.confirm(endpoints, signal),
       log: log.named('replication'),
     })
     this.#audit = audit
-    replicate(replicatedPolicies(dependencies), audit)
-    replicate(replicatedRoles(dependencies), audit)
-    replicate(replicatedTokens(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies), audit)
+    replicate(policyReplicationSpec(dependencies), audit)
+    replicate(roleReplicationSpec(dependencies), audit)
+    replicate(tokenReplicationSpec(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies), audit)
   }
 
   /** Resyncs when the datacenter gets a new member credential or replication token. */
-  #onStoredSecret(endpoints: Endpoints): () => void {
+  #onStoredSecret(endpoints: RpcEndpoints): () => void {
     const { state } = this.#dependencies
     const { replicatesTokens } = endpoints.acl
-    let known = state.read(storedReplicationSecret).value
-    return watchState(state, storedReplicationSecret, (secret) => {
+    let known = state.read(readStoredReplicationSecret).value
+    return watchState(state, readStoredReplicationSecret, (secret) => {
       if (secret === known) return
       known = secret
       if (replicatesTokens === endpoints.acl.replicatesTokens) return this.resync()
@@ -274,7 +274,7 @@ export class Replicators {
   }
 
   /** Fetches the status from the leader, unless this server is the leader. Failures are ignored. */
-  async fetchLeaderStatus(endpoints: Endpoints): Promise<void> {
+  async fetchLeaderStatus(endpoints: RpcEndpoints): Promise<void> {
     if (this.#replicators.length > 0) return
     try {
       const { Types } = await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })
@@ -294,7 +294,7 @@ export class Replicators {
       )
     } catch (error) {
       this.#dependencies.log.debug('failed to get the replication status from the leader', {
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
   }
@@ -305,10 +305,10 @@ export class Replicators {
   }
 
   #replicate<T extends ReplicatedRecord>(
-    type: ReplicatedType<T>,
-    term: ReplicationTerm,
-    endpoints: Endpoints,
-    audit: TokenAudit | undefined,
+    type: ReplicationSpec<T>,
+    term: ReplicationFence,
+    endpoints: RpcEndpoints,
+    audit: ReplicatedTokenVerifier | undefined,
   ): void {
     const { clock, random, log, metrics, locator, identity } = this.#dependencies
     const replicator: Replicator<T> = new Replicator(type, {
@@ -336,7 +336,7 @@ export class Replicators {
  * Returns the replication token.
  * @throws REPLICATION_TOKEN_MISSING if none is set and the default policy is deny
  */
-function replicationToken(acl: AclPort): string {
+function replicationToken(acl: AclSettingsAndTokens): string {
   const token = acl.replicationToken()
   if (token === '' && acl.enabled && acl.defaultPolicy === 'deny') {
     throw federationError('REPLICATION_TOKEN_MISSING', {})

@@ -12,25 +12,25 @@
  * policies that only local tokens link to, are not updated until replication recovers.
  */
 import { ANONYMOUS_ACCESSOR, aclError } from '#acl'
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import { type ACLPolicy, type ACLRole, type ACLToken, ACLTokenGetRequest, codecError } from '#codec'
-import { acl, type Endpoints, endpointError } from '#endpoints'
+import { acl, endpointError, type RpcEndpoints } from '#endpoints'
 import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import {
   type AclReplicaWriter,
-  MAX_ATOMIC_OBJECTS,
+  isPolicyReplicaCurrent,
+  isRoleReplicaCurrent,
+  isTokenReplicaCurrent,
+  listStoredGlobalTokens,
+  MAX_ACL_OBJECTS_PER_COMMIT,
   putTokenReplica,
-  samePolicy,
-  sameRole,
-  sameToken,
-  storedGlobalTokens,
   withoutPrimaryIndexes,
 } from './acl-replica-writer.ts'
-import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
+import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
-import type { ReplicationTerm } from './replication-term.ts'
+import type { ReplicationFence } from './replication-term.ts'
 
 /** Number of tokens read concurrently, and number of tokens deleted per transaction. */
 const BATCH_SIZE = 16
@@ -61,12 +61,12 @@ interface ExpandedToken {
   readonly deletedPolicies: readonly string[]
 }
 
-export interface TokenAuditDependencies {
+export interface TokenVerifierDependencies {
   readonly primaryDatacenter: string
   readonly state: State
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly copies: Pick<AclReplicaWriter, 'withLock'>
-  readonly term: Pick<ReplicationTerm, 'begin' | 'end'>
+  readonly term: Pick<ReplicationFence, 'begin' | 'end'>
   /** Verifies the primary's identity. @throws if the primary is not the replicated cluster, or is unreachable */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
   readonly clock: Clock
@@ -74,14 +74,14 @@ export interface TokenAuditDependencies {
 }
 
 /** Checks the replicated tokens against the primary, one by one, for as long as ACL replication fails. */
-export class TokenAudit {
-  readonly #dependencies: TokenAuditDependencies
+export class ReplicatedTokenVerifier {
+  readonly #dependencies: TokenVerifierDependencies
   #running: AbortController | undefined
   #notBeforeMs = Number.NEGATIVE_INFINITY
   /** Number of reads in the current audit. */
   #reads = 0
 
-  constructor(dependencies: TokenAuditDependencies) {
+  constructor(dependencies: TokenVerifierDependencies) {
     this.#dependencies = dependencies
   }
 
@@ -110,12 +110,12 @@ export class TokenAudit {
         internal: true,
         since,
         confirmPrimary: () => confirmPrimary(signal),
-        onUnreadable: (_, error) => log.debug('token audit skipped an ACL object', { error: messageOf(error) }),
+        onUnreadable: (_, error) => log.debug('token audit skipped an ACL object', { error: errorMessageOf(error) }),
       }
       await copies.withLock(round, () => this.#audit(round))
     } catch (error) {
       if (federationError.is(error, 'REPLICATED_ELSEWHERE')) term.end(since)
-      log.debug('token audit failed', { error: messageOf(error) })
+      log.debug('token audit failed', { error: errorMessageOf(error) })
     } finally {
       const pauseMs = Math.max(MIN_PAUSE_MS, clock.nowMs() - startedMs, this.#reads * PAUSE_PER_READ_MS)
       this.#notBeforeMs = clock.nowMs() + pauseMs
@@ -128,7 +128,7 @@ export class TokenAudit {
     // Verify the primary's identity first, because the requests carry token SecretIDs.
     await round.confirmPrimary()
     // Skip tokens that are stored only as hashes: the audit needs a token's SecretID to look it up in the primary.
-    const held = storedGlobalTokens(state).filter(({ SecretID }) => SecretID !== '')
+    const held = listStoredGlobalTokens(state).filter(({ SecretID }) => SecretID !== '')
     if (!(await this.#wereReplicated(held, round))) return
     const replicationToken = endpoints.acl.replicationToken()
     const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
@@ -191,7 +191,7 @@ export class TokenAudit {
       const deletions = toReplicaChanges(revoked, (tx, { AccessorID }) => {
         if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
       })
-      await writeReplicas(state, deletions, BATCH_SIZE, round)
+      await applyReplicaChanges(state, deletions, BATCH_SIZE, round)
       for (const { AccessorID: accessor } of revoked) {
         log.info('ACL replication is failing, so the token audit deleted a token that the primary revoked', {
           accessor,
@@ -224,7 +224,7 @@ export class TokenAudit {
       const deletedPolicies = SourceRoots ? [...linked].filter((id) => !policies.some(({ ID }) => ID === id)) : []
       return { token: { ...token, SecretID: own.SecretID }, policies, roles, deletedPolicies }
     } catch (error) {
-      if (aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))) return 'revoked'
+      if (aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(errorMessageOf(error))) return 'revoked'
       if (!codecError.is(error)) throw error
       round.onUnreadable(own, error)
       return 'unreadable'
@@ -242,14 +242,15 @@ export class TokenAudit {
     const { deleted, policies, roles, tokens } = state.read((tx) => ({
       deleted: [...deletedIds].flatMap((id) => tx.aclPolicies.get(id) ?? []),
       policies: newest(valid.flatMap((each) => each.policies)).filter(
-        (policy) => !deletedIds.has(policy.ID) && differs(tx.aclPolicies.get(policy.ID), policy, samePolicy),
+        (policy) =>
+          !deletedIds.has(policy.ID) && differs(tx.aclPolicies.get(policy.ID), policy, isPolicyReplicaCurrent),
       ),
       roles: newest(valid.flatMap((each) => each.roles)).filter((role) =>
-        differs(tx.aclRoles.get(role.ID), role, sameRole),
+        differs(tx.aclRoles.get(role.ID), role, isRoleReplicaCurrent),
       ),
       tokens: valid
         .map(({ token }) => token)
-        .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, sameToken)),
+        .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, isTokenReplicaCurrent)),
     })).value
     const updates = [
       ...toReplicaChanges(policies, (tx, policy) => tx.putAclPolicy(withoutPrimaryIndexes(policy))),
@@ -261,7 +262,7 @@ export class TokenAudit {
     updates.push(...toReplicaChanges(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))
     if (updates.length === 0) return
     await round.confirmPrimary()
-    await writeReplicas(state, updates, MAX_ATOMIC_OBJECTS, round)
+    await applyReplicaChanges(state, updates, MAX_ACL_OBJECTS_PER_COMMIT, round)
     log.debug('token audit updated ACL objects', { count: updates.length })
   }
 }

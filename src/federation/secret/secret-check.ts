@@ -2,7 +2,7 @@
  * Checks that the parts of a federation secret are valid and consistent. The check runs before a server starts with the
  * secret, because afterwards the only symptom of a bad secret is a refused connection.
  */
-import { messageOf, parseHostPort } from '#base'
+import { errorMessageOf, parseHostPort } from '#base'
 import { certificatesFromPem, privateKeyFromPem, summarizeCertificate } from '#codec'
 import { parseGossipKey } from '#gossip'
 import type { FederationSecret } from './secret.ts'
@@ -43,7 +43,7 @@ function caCertFlaw(caCert: string, nowMs: number): string | undefined {
     }
     return undefined
   } catch (error) {
-    return messageOf(error)
+    return errorMessageOf(error)
   }
 }
 
@@ -53,7 +53,7 @@ function keyFlaw({ caCert, caKey }: FederationSecret): string | undefined {
     const [authority] = certificatesFromPem(caCert, 'caCert')
     return authority?.checkPrivateKey(key) ? undefined : 'it does not match "caCert"'
   } catch (error) {
-    return messageOf(error)
+    return errorMessageOf(error)
   }
 }
 
@@ -68,7 +68,7 @@ function gossipKeyFlaw(key: string | undefined): string | undefined {
     if (key !== undefined) parseGossipKey(key)
     return undefined
   } catch (error) {
-    return messageOf(error)
+    return errorMessageOf(error)
   }
 }
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf, HanseError, seededRandom } from '#base'
+import { errorCodeOf, HanseError, seededRandom } from '#base'
 import { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret.ts'
 
 const SECRET: FederationSecret = {
@@ -93,7 +93,7 @@ test('parseFederationSecret() fuzz: corrupt manifests only produce coded errors'
     try {
       parseFederationSecret(bytes.toString('utf8'), 'fuzz')
     } catch (error) {
-      assert.match(codeOf(error) ?? String(error), /^SECRET_/)
+      assert.match(errorCodeOf(error) ?? String(error), /^SECRET_/)
     }
   }
 })

@@ -7,7 +7,7 @@
  * secret must have mode 0600.
  */
 import { parse, stringify } from 'yaml'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { federationError } from '../errors.ts'
 
 /** The contents of the federation secret. */
@@ -23,7 +23,7 @@ export interface FederationSecret {
 }
 
 /** Maximum manifest size, the same as Kubernetes' limit for a Secret. */
-export const MAX_SECRET_BYTES = 1024 * 1024
+export const MAX_SECRET_MANIFEST_BYTES = 1024 * 1024
 
 /** Label used to find a datacenter's Secrets when listing or deleting them. The controller sets it too. */
 const MANAGED_BY = { 'managed-by': 'consul-k8s' }
@@ -68,8 +68,8 @@ const BASE64 = /^[A-Za-z0-9+/\s]*={0,2}\s*$/
  * @throws SECRET_NOT_A_MANIFEST, SECRET_KEY_MISSING, SECRET_KEY_INVALID; the message never contains a secret value
  */
 export function parseFederationSecret(text: string, source: string): FederationSecret {
-  if (Buffer.byteLength(text) > MAX_SECRET_BYTES) {
-    throw federationError('SECRET_NOT_A_MANIFEST', { source, reason: `larger than ${MAX_SECRET_BYTES} bytes` })
+  if (Buffer.byteLength(text) > MAX_SECRET_MANIFEST_BYTES) {
+    throw federationError('SECRET_NOT_A_MANIFEST', { source, reason: `larger than ${MAX_SECRET_MANIFEST_BYTES} bytes` })
   }
   const document = parseYaml(text, source)
   if (!isRecord(document) || document.kind !== 'Secret') {
@@ -111,7 +111,7 @@ function parseYaml(text: string, source: string): unknown {
     return parse(text, { maxAliasCount: 0, logLevel: 'error' })
   } catch (error) {
     // The YAML parser's error quotes the offending line, which may contain a secret key, so report only the position.
-    const place = /at line \d+, column \d+/.exec(messageOf(error))?.[0] ?? 'not YAML'
+    const place = /at line \d+, column \d+/.exec(errorMessageOf(error))?.[0] ?? 'not YAML'
     throw federationError('SECRET_NOT_A_MANIFEST', { source, reason: `syntax error ${place}` })
   }
 }

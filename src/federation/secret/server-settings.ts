@@ -12,7 +12,7 @@ export interface ServerTlsFiles {
 }
 
 /** The inputs for a server's federation configuration. */
-export interface FederationSettings {
+export interface FederationConfigInputs {
   readonly datacenter: string
   readonly primaryDatacenter: string
   /** The addresses of the primary's mesh gateways; empty in the primary itself. */
@@ -27,7 +27,7 @@ export interface FederationSettings {
 }
 
 /** Returns a configuration file fragment. It contains secrets, so the file must have mode 0600. */
-export function federationSettings(settings: FederationSettings): Readonly<Record<string, unknown>> {
+export function buildFederationConfig(settings: FederationConfigInputs): Readonly<Record<string, unknown>> {
   const { datacenter, primaryDatacenter, primaryGateways, gossipKey, acls, tls } = settings
   return {
     datacenter,
@@ -50,7 +50,7 @@ export function federationSettings(settings: FederationSettings): Readonly<Recor
   }
 }
 
-function aclSettings({ datacenter, primaryDatacenter, replicationToken }: FederationSettings) {
+function aclSettings({ datacenter, primaryDatacenter, replicationToken }: FederationConfigInputs) {
   return {
     enabled: true,
     default_policy: 'deny',

@@ -7,9 +7,9 @@ import { Metrics, silentLogger, systemClock } from '#base'
 import { ServiceIntentions, SourceIntention } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { scopedIntentionProblems } from './callers.ts'
+import { findDatacenterIntentionProblems } from './callers.ts'
 
-test('scopedIntentionProblems() lists the servers once an intention has a source datacenter', async () => {
+test('findDatacenterIntentionProblems() lists the servers once an intention has a source datacenter', async () => {
   const engine = await openMemoryStore()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })
@@ -19,10 +19,10 @@ test('scopedIntentionProblems() lists the servers once an intention has a source
     )
   const unaware = Array.from({ length: 9 }, (_, at) => ({ node: `s${at}`, datacenter: 'dc3' }))
   await write('db', '')
-  assert.deepEqual(scopedIntentionProblems(state, unaware), [])
+  assert.deepEqual(findDatacenterIntentionProblems(state, unaware), [])
   await write('api', 'dc2')
-  assert.deepEqual(scopedIntentionProblems(state, []), [])
-  const [problem] = scopedIntentionProblems(state, unaware)
+  assert.deepEqual(findDatacenterIntentionProblems(state, []), [])
+  const [problem] = findDatacenterIntentionProblems(state, unaware)
   assert.equal(problem?.Code, 'CALLERS_DENIED')
   assert.match(problem.Message, /those of "api", .*: "s0" in "dc3", .* and 1 more$/)
   await state.close()

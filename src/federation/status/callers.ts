@@ -18,7 +18,10 @@ function listed(servers: Servers): string {
 }
 
 /** Reports a problem if intentions use namespace wildcards, which the `unaware` servers do not support. */
-export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
+export function findNamespaceWildcardProblems(
+  state: Pick<State, 'read'>,
+  unaware: Servers,
+): readonly FederationProblem[] {
   if (unaware.length === 0) return []
   const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
   const called = entries.find(
@@ -36,7 +39,10 @@ export function namespaceWildcardProblems(state: Pick<State, 'read'>, unaware: S
 }
 
 /** Reports a problem if intentions restrict a source to one datacenter, which the `unaware` servers do not support. */
-export function scopedIntentionProblems(state: Pick<State, 'read'>, unaware: Servers): readonly FederationProblem[] {
+export function findDatacenterIntentionProblems(
+  state: Pick<State, 'read'>,
+  unaware: Servers,
+): readonly FederationProblem[] {
   if (unaware.length === 0) return []
   const entries = state.read((tx) => tx.configEntries.ofKind('service-intentions')).value
   const called = entries.find(({ Sources }) => Sources?.some((source) => source !== null && source.Datacenter !== ''))

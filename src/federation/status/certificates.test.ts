@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CertificateExpiry } from '#ca'
-import { certificateProblems, certificateStatus } from './certificates.ts'
+import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 
 const DAY_MS = 86_400_000
 const NOW_MS = Date.parse('2026-11-23T00:00:00Z')
@@ -25,8 +25,8 @@ function certificate(days: number, more: Partial<CertificateExpiry> = {}): Certi
   }
 }
 
-test('certificateStatus() reports RFC 3339 times and the remaining seconds, negative after expiry', () => {
-  assert.deepEqual(certificateStatus(certificate(-1)), {
+test('toCertificateStatus() reports RFC 3339 times and the remaining seconds, negative after expiry', () => {
+  assert.deepEqual(toCertificateStatus(certificate(-1)), {
     Kind: 'server',
     Name: 'server.dc2.consul',
     KeyID: 'aa:bb',
@@ -38,12 +38,12 @@ test('certificateStatus() reports RFC 3339 times and the remaining seconds, nega
   })
 })
 
-test('certificateProblems() is empty while no certificate expires soon', () => {
-  assert.deepEqual(certificateProblems([certificate(20), certificate(3000, { kind: 'root' })], CONTEXT), [])
+test('findCertificateExpiryProblems() is empty while no certificate expires soon', () => {
+  assert.deepEqual(findCertificateExpiryProblems([certificate(20), certificate(3000, { kind: 'root' })], CONTEXT), [])
 })
 
-test('certificateProblems() names the certificate, its expiry and the command that replaces it', () => {
-  assert.deepEqual(certificateProblems([certificate(2)], CONTEXT), [
+test('findCertificateExpiryProblems() names the certificate, its expiry and the command that replaces it', () => {
+  assert.deepEqual(findCertificateExpiryProblems([certificate(2)], CONTEXT), [
     {
       Code: 'CERTIFICATE_ENDS',
       Message: 'Server certificate (setting "cert_file"): "server.dc2.consul" expires 2026-11-25T00:00:00.000Z',
@@ -51,27 +51,33 @@ test('certificateProblems() names the certificate, its expiry and the command th
     },
   ])
   const https = certificate(2, { kind: 'https', name: 'api.dc2' })
-  const [api] = certificateProblems([https], CONTEXT)
+  const [api] = findCertificateExpiryProblems([https], CONTEXT)
   assert.match(api?.Message ?? '', /^HTTPS certificate \(setting "tls.https.cert_file"\): "api.dc2" expires /)
   assert.match(api?.Hint ?? '', /"hanse tls cert create -server -dc dc2 -additional-dnsname NAME", .* "hanse reload"$/)
   const root = certificate(-2, { kind: 'root', name: 'pri-1.consul.ca' })
-  const [problem] = certificateProblems([root], CONTEXT)
+  const [problem] = findCertificateExpiryProblems([root], CONTEXT)
   assert.match(problem?.Message ?? '', /^Mesh root certificate: "pri-1\.consul\.ca" expired 2026-11-21T/)
   assert.match(problem?.Hint ?? '', /in datacenter "dc1".*: hanse connect ca set-config /)
 })
 
-test('certificateProblems() ignores a replaced root and a cross-signed root', () => {
+test('findCertificateExpiryProblems() ignores a replaced root and a cross-signed root', () => {
   const replaced = certificate(1, { kind: 'root', active: false })
-  assert.deepEqual(certificateProblems([replaced, certificate(1, { kind: 'cross-signed root' })], CONTEXT), [])
+  assert.deepEqual(
+    findCertificateExpiryProblems([replaced, certificate(1, { kind: 'cross-signed root' })], CONTEXT),
+    [],
+  )
 })
 
-test('certificateProblems() groups many leaf certificates into one problem that is stable over time', () => {
+test('findCertificateExpiryProblems() groups many leaf certificates into one problem that is stable over time', () => {
   const leafs = ['a', 'b', 'c', 'd', 'e'].map((name) => certificate(1, { kind: 'leaf', name }))
-  const problems = certificateProblems([...leafs, certificate(2, { kind: 'intermediate', name: 'i' })], CONTEXT)
+  const problems = findCertificateExpiryProblems(
+    [...leafs, certificate(2, { kind: 'intermediate', name: 'i' })],
+    CONTEXT,
+  )
   assert.deepEqual(
     problems.map(({ Message }) => Message.replaceAll(/ expires [^,]+/g, '')),
     ['Service certificate: "a", "b", "c", and 2 more', 'Mesh intermediate certificate: "i"'],
   )
   const later = leafs.map((leaf) => ({ ...leaf, remainingMs: leaf.remainingMs - 5_000 }))
-  assert.deepEqual(certificateProblems(later, CONTEXT), problems.slice(0, 1))
+  assert.deepEqual(findCertificateExpiryProblems(later, CONTEXT), problems.slice(0, 1))
 })

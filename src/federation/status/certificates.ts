@@ -13,7 +13,7 @@ const MAX_NAMES = 3
 const stamp = (wallMs: number): string => new Date(wallMs).toISOString()
 
 /** Converts a certificate's expiry to the status format. */
-export function certificateStatus(expiry: CertificateExpiry): CertificateStatus {
+export function toCertificateStatus(expiry: CertificateExpiry): CertificateStatus {
   return {
     Kind: expiry.kind,
     Name: expiry.name,
@@ -84,7 +84,7 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
  *
  * @param expiries - sorted by expiry, earliest first
  */
-export function certificateProblems(
+export function findCertificateExpiryProblems(
   expiries: readonly CertificateExpiry[],
   context: DiagnosisContext,
 ): readonly FederationProblem[] {

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
 import { federationChangesBetween } from './changes.ts'
-import { FederationHistory, MAX_CHANGES } from './history.ts'
+import { FederationHistory, MAX_FEDERATION_HISTORY_ENTRIES } from './history.ts'
 import type { CertificateStatus, DatacenterStatus, FederationView } from './status.ts'
 
 /** The error of a datacenter that has never responded. */
@@ -91,13 +91,13 @@ test('the history is bounded, and evicts certificate renewals first', () => {
   const history = new FederationHistory(dependencies)
   history.record(view([datacenter('dc1', '', NEVER)]))
   history.record(view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'refused')], [certificate('leaf', 'web', '0')]))
-  for (let at = 1; at <= 2 * MAX_CHANGES; at++) {
+  for (let at = 1; at <= 2 * MAX_FEDERATION_HISTORY_ENTRIES; at++) {
     history.record(
       view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'refused')], [certificate('leaf', 'web', `${at}`)]),
     )
   }
   const { Changes } = history.own
-  assert.equal(Changes.length, MAX_CHANGES)
+  assert.equal(Changes.length, MAX_FEDERATION_HISTORY_ENTRIES)
   assert.equal(Changes[0]?.Code, 'CERTIFICATE_RENEWED')
   assert.equal(Changes.at(-1)?.Code, 'LINK_BROKEN')
 })

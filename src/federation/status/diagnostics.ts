@@ -4,30 +4,36 @@
  */
 import { type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
-import { type GossipPool, MISMATCH_INTERVAL_MS, type MismatchEvent } from '#gossip'
-import type { Gateway, GatewayLocator } from '../gateways/gateway-locator.ts'
-import type { DatacenterReachability, Reachability } from '../gateways/reachability.ts'
-import { ReplicationProblems, type ReplicationProblemsDependencies } from '../replication/replication-problems.ts'
-import { PENDING_PRIMARY } from '../trust/join/invitation.ts'
+import { type ConfigMismatchEvent, type GossipPool, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
+import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-locator.ts'
+import type { DatacenterReachability, ReachabilityTracker } from '../gateways/reachability.ts'
+import { ReplicationDiagnostics, type ReplicationDiagnosticsDependencies } from '../replication/replication-problems.ts'
+import { PLACEHOLDER_PRIMARY_NAME } from '../trust/join/invitation.ts'
 import type { WanRouter } from '../wan/router.ts'
-import { asServer, serversWithoutScopedIntentions } from '../wan/servers.ts'
-import { namespaceWildcardProblems, scopedIntentionProblems } from './callers.ts'
-import { certificateProblems, certificateStatus } from './certificates.ts'
+import { parseServerMember, serversWithoutScopedIntentions } from '../wan/servers.ts'
+import { findDatacenterIntentionProblems, findNamespaceWildcardProblems } from './callers.ts'
+import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import {
   type DiagnosisContext,
-  diagnoseAccessControl,
-  diagnoseDial,
+  diagnoseAclEnabledMismatch,
+  diagnoseConfigMismatch,
+  diagnoseDialFailure,
   diagnoseFailedServers,
-  diagnoseMismatch,
 } from './problem-texts.ts'
-import { sidecarProblems } from './sidecars.ts'
-import type { DatacenterState, DatacenterStatus, FederationProblem, FederationView, GatewayStatus } from './status.ts'
+import { findStaleSidecarProblems } from './sidecars.ts'
+import type {
+  DatacenterHealthState,
+  DatacenterStatus,
+  FederationProblem,
+  FederationView,
+  GatewayConnectionStatus,
+} from './status.ts'
 
 /**
  * A configuration mismatch detected by gossip counts as resolved if it has not been reported again for this long.
- * Gossip repeats each report once per MISMATCH_INTERVAL_MS.
+ * Gossip repeats each report once per MISMATCH_REPORT_INTERVAL_MS.
  */
-export const MISMATCH_TTL_MS = 2.5 * MISMATCH_INTERVAL_MS
+export const CONFIG_MISMATCH_TTL_MS = 2.5 * MISMATCH_REPORT_INTERVAL_MS
 /** Maximum number of distinct mismatches tracked. */
 const MAX_MISMATCHES = 64
 /** A problem is logged again after this long. */
@@ -47,18 +53,18 @@ const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GAT
  */
 const WAN_ONLY_GRACE_MS = 3_000
 
-export interface DiagnosticsOptions extends DiagnosisContext {
+export interface FederationDiagnosticsOptions extends DiagnosisContext {
   readonly nodeName: string
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
 }
 
-export interface DiagnosticsDependencies extends ReplicationProblemsDependencies {
+export interface FederationDiagnosticsDependencies extends ReplicationDiagnosticsDependencies {
   readonly wan: GossipPool | undefined
   readonly lan: GossipPool
   readonly router: WanRouter
   readonly locator: GatewayLocator
-  readonly reachability: Reachability
+  readonly reachability: ReachabilityTracker
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, such as late backups. */
@@ -72,23 +78,23 @@ export interface DiagnosticsDependencies extends ReplicationProblemsDependencies
 
 const stamp = (wallMs: number | undefined): string => (wallMs === undefined ? '' : new Date(wallMs).toISOString())
 
-export class Diagnostics {
-  readonly #options: DiagnosticsOptions
-  readonly #dependencies: DiagnosticsDependencies
-  readonly #mismatches = new Map<string, { readonly event: MismatchEvent; readonly seenMs: number }>()
+export class FederationDiagnostics {
+  readonly #options: FederationDiagnosticsOptions
+  readonly #dependencies: FederationDiagnosticsDependencies
+  readonly #mismatches = new Map<string, { readonly event: ConfigMismatchEvent; readonly seenMs: number }>()
   readonly #logged = new Map<string, number>()
   readonly #startedWallMs: number
-  readonly #replication: ReplicationProblems
+  readonly #replication: ReplicationDiagnostics
   #wanOnlySinceMs: number | undefined
   /** The datacenters that currently have a `hanse.federation.reachable` gauge. */
   #measured: readonly string[] = []
   readonly #cancel: (() => void)[] = []
 
-  constructor(options: DiagnosticsOptions, dependencies: DiagnosticsDependencies) {
+  constructor(options: FederationDiagnosticsOptions, dependencies: FederationDiagnosticsDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#startedWallMs = dependencies.clock.wallMs()
-    this.#replication = new ReplicationProblems(options, dependencies)
+    this.#replication = new ReplicationDiagnostics(options, dependencies)
   }
 
   start(): void {
@@ -117,7 +123,7 @@ export class Diagnostics {
     const names = new Set([datacenter, primaryDatacenter, ...router.datacenters()])
     // Hide the placeholder that stands for the primary until an invitation is redeemed. Join failures are reported
     // separately.
-    names.delete(PENDING_PRIMARY)
+    names.delete(PLACEHOLDER_PRIMARY_NAME)
     const certificates = this.#dependencies.certificates()
     return {
       Datacenter: datacenter,
@@ -126,19 +132,19 @@ export class Diagnostics {
       Node: nodeName,
       GossipEncrypted: wan?.encrypted ?? this.#dependencies.lan.encrypted,
       Datacenters: [...names].sort().map((name) => this.#datacenter(name)),
-      Certificates: certificates.map(certificateStatus),
+      Certificates: certificates.map(toCertificateStatus),
       Problems: [
         ...this.#generalProblems(),
-        ...sidecarProblems(this.#dependencies.state),
-        ...scopedIntentionProblems(
+        ...findStaleSidecarProblems(this.#dependencies.state),
+        ...findDatacenterIntentionProblems(
           this.#dependencies.state,
           serversWithoutScopedIntentions(wan?.members() ?? [], 'callerDatacenters'),
         ),
-        ...namespaceWildcardProblems(
+        ...findNamespaceWildcardProblems(
           this.#dependencies.state,
           serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
         ),
-        ...certificateProblems(certificates, this.#options),
+        ...findCertificateExpiryProblems(certificates, this.#options),
         ...(this.#dependencies.serverProblems?.() ?? []),
       ],
     }
@@ -178,7 +184,7 @@ export class Diagnostics {
     }
   }
 
-  #recordMismatch(event: MismatchEvent): void {
+  #recordMismatch(event: ConfigMismatchEvent): void {
     const key = `${event.kind} ${event.node ?? ''} ${event.address ?? ''}`
     this.#mismatches.delete(key)
     this.#mismatches.set(key, { event, seenMs: this.#dependencies.clock.nowMs() })
@@ -191,9 +197,9 @@ export class Diagnostics {
     const now = this.#dependencies.clock.nowMs()
     const problems = new Map<string, FederationProblem>()
     for (const [key, { event, seenMs }] of this.#mismatches) {
-      if (now - seenMs > MISMATCH_TTL_MS) this.#mismatches.delete(key)
+      if (now - seenMs > CONFIG_MISMATCH_TTL_MS) this.#mismatches.delete(key)
       else {
-        const problem = diagnoseMismatch(event, this.#options)
+        const problem = diagnoseConfigMismatch(event, this.#options)
         problems.set(problem.Code, problem)
       }
     }
@@ -207,7 +213,7 @@ export class Diagnostics {
     const { datacenter } = this.#options
     const ours = new Set(this.#dependencies.lan.members().map((member) => member.tags.id))
     const wanOnly = (this.#dependencies.wan?.members() ?? []).filter((member) => {
-      const server = member.status === 'alive' ? asServer(member) : undefined
+      const server = member.status === 'alive' ? parseServerMember(member) : undefined
       return server?.datacenter === datacenter && !ours.has(server.nodeId)
     })
     const nowMs = this.#dependencies.clock.nowMs()
@@ -239,7 +245,7 @@ export class Diagnostics {
     const known = local || router.servers(name).length > 0
     const copying = copies === null ? [] : this.#replication.list(rpcOk)
     const lagging = copies !== null && Object.values(copies).some((type) => type.LastSuccess === '')
-    const state: DatacenterState = !rpcOk
+    const state: DatacenterHealthState = !rpcOk
       ? 'unreachable'
       : gossip.Failed > 0 || gossip.Alive === 0 || lagging || copying.length > 0
         ? 'degraded'
@@ -270,9 +276,9 @@ export class Diagnostics {
 
   #failure(name: string, { lastErrorCode, lastError, lastGateway }: DatacenterReachability): FederationProblem {
     const { locator, reachability } = this.#dependencies
-    const isAt = ({ host, port }: Gateway) => formatHostPort(host, port) === lastGateway
+    const isAt = ({ host, port }: MeshGatewayAddress) => formatHostPort(host, port) === lastGateway
     const through = locator.local().some(isAt) && !locator.of(name).some(isAt) && !reachability.gateway(lastGateway)
-    return diagnoseDial(lastErrorCode, lastError, name, this.#options, through ? lastGateway : undefined)
+    return diagnoseDialFailure(lastErrorCode, lastError, name, this.#options, through ? lastGateway : undefined)
   }
 
   /** Reports a datacenter's failed servers. Uses the LAN pool for local servers and the WAN pool for remote servers. */
@@ -280,7 +286,7 @@ export class Diagnostics {
     const { lan, wan } = this.#dependencies
     const members = (name === this.#options.datacenter ? lan : wan)?.members() ?? []
     const dead = members.flatMap((member) => {
-      const server = member.status === 'failed' ? asServer(member) : undefined
+      const server = member.status === 'failed' ? parseServerMember(member) : undefined
       return server?.datacenter === name
         ? [`"${server.node}" at ${formatHostPort(server.address, server.rpcPort)}`]
         : []
@@ -295,10 +301,10 @@ export class Diagnostics {
   #accessControl(name: string): readonly FederationProblem[] {
     const { acls } = this.#options
     const differs = (this.#dependencies.wan?.members() ?? []).some((member) => {
-      const server = member.status === 'alive' ? asServer(member) : undefined
+      const server = member.status === 'alive' ? parseServerMember(member) : undefined
       return server?.datacenter === name && server.acls === !acls
     })
-    return differs ? [diagnoseAccessControl(name, acls, this.#options)] : []
+    return differs ? [diagnoseAclEnabledMismatch(name, acls, this.#options)] : []
   }
 
   /** Reports a primary that is not in the WAN pool and has never been dialed. No other check covers this case. */
@@ -314,7 +320,7 @@ export class Diagnostics {
   }
 
   /** Returns a gateway's status. A local gateway only has to respond; a remote one must also route to a server. */
-  #gateway(datacenter: string, gateway: Gateway): GatewayStatus {
+  #gateway(datacenter: string, gateway: MeshGatewayAddress): GatewayConnectionStatus {
     const { reachability } = this.#dependencies
     const address = formatHostPort(gateway.host, gateway.port)
     const route = gateway.source === 'local' ? undefined : reachability.route(datacenter, address)

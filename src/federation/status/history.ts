@@ -4,19 +4,19 @@
  * Every server records changes, so that a new leader has a history too. Gateways report only to the leader, so every
  * server responds with the leader's history, and all responses are identical.
  */
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import { FederationHistoryReply as HistoryReply } from '#client'
 import { ReplicationStatusRequest } from '#codec'
-import type { CallOperation, Endpoints } from '#endpoints'
-import { GatewayTraffic, type TrafficDependencies } from '../gateways/gateway-traffic.ts'
+import type { CallOperation, RpcEndpoints } from '#endpoints'
+import { GatewayTrafficCollector, type GatewayTrafficDependencies } from '../gateways/gateway-traffic.ts'
 import { federationChangesBetween } from './changes.ts'
-import type { FederationChange, FederationView, History } from './status.ts'
+import type { FederationChange, FederationChangeHistory, FederationView } from './status.ts'
 
 /** Maximum number of changes retained; certificate renewals are evicted first. */
-export const MAX_CHANGES = 200
+export const MAX_FEDERATION_HISTORY_ENTRIES = 200
 
 export class FederationHistory {
-  readonly traffic: GatewayTraffic
+  readonly traffic: GatewayTrafficCollector
   readonly #clock: Clock
   readonly #log: Logger
   readonly #since: string
@@ -24,8 +24,8 @@ export class FederationHistory {
   readonly #changes: FederationChange[] = []
   #last: FederationView | undefined
 
-  constructor(dependencies: TrafficDependencies & { readonly log: Logger }) {
-    this.traffic = new GatewayTraffic(dependencies)
+  constructor(dependencies: GatewayTrafficDependencies & { readonly log: Logger }) {
+    this.traffic = new GatewayTrafficCollector(dependencies)
     this.#clock = dependencies.clock
     this.#log = dependencies.log
     this.#since = new Date(dependencies.clock.wallMs()).toISOString()
@@ -36,14 +36,14 @@ export class FederationHistory {
     this.#changes.push(...federationChangesBetween(this.#last, view, this.#clock.wallMs()))
     this.#last = view
     this.traffic.measure()
-    while (this.#changes.length > MAX_CHANGES) {
+    while (this.#changes.length > MAX_FEDERATION_HISTORY_ENTRIES) {
       const routine = this.#changes.findIndex(({ Code }) => Code === 'CERTIFICATE_RENEWED')
       this.#changes.splice(Math.max(0, routine), 1)
     }
   }
 
   /** The history that this server has recorded. */
-  get own(): History {
+  get own(): FederationChangeHistory {
     return { Traffic: this.traffic.status, Changes: this.#changes.toReversed(), ChangesSince: this.#since }
   }
 
@@ -64,11 +64,11 @@ export class FederationHistory {
   }
 
   /** Fetches the leader's history. If that fails, returns the history that this server recorded. */
-  async fetchFromLeader(endpoints: Endpoints): Promise<HistoryReply> {
+  async fetchFromLeader(endpoints: RpcEndpoints): Promise<HistoryReply> {
     try {
       return await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })
     } catch (error) {
-      this.#log.debug('failed to get the federation history from the leader', { error: messageOf(error) })
+      this.#log.debug('failed to get the federation history from the leader', { error: errorMessageOf(error) })
       return this.own
     }
   }

@@ -4,26 +4,26 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FollowedPrimary } from '#codec'
-import type { MismatchEvent, MismatchKind } from '#gossip'
+import type { ConfigMismatchEvent, ConfigMismatchKind } from '#gossip'
 import {
   type DiagnosisContext,
-  diagnoseDial,
-  diagnoseMismatch,
+  diagnoseConfigMismatch,
+  diagnoseDialFailure,
   diagnoseReplacedPrimary,
   diagnoseReplicationFailure,
 } from './problem-texts.ts'
 
 const SECONDARY: DiagnosisContext = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
 
-const mismatch = (kind: MismatchKind, node?: string): MismatchEvent => ({
+const mismatch = (kind: ConfigMismatchKind, node?: string): ConfigMismatchEvent => ({
   type: 'mismatch',
   kind,
   ...(node === undefined ? {} : { node }),
   detail: 'what was seen',
 })
 
-test('diagnoseMismatch() for different gossip keys names the setting and both datacenters', () => {
-  const problem = diagnoseMismatch(mismatch('encryption-key', 's1.dc1'), SECONDARY)
+test('diagnoseConfigMismatch() for different gossip keys names the setting and both datacenters', () => {
+  const problem = diagnoseConfigMismatch(mismatch('encryption-key', 's1.dc1'), SECONDARY)
   assert.equal(problem.Code, 'GOSSIP_KEY_DIFFERS')
   assert.match(problem.Message, /"encrypt".*"dc2".*"dc1"/)
   assert.match(
@@ -32,25 +32,25 @@ test('diagnoseMismatch() for different gossip keys names the setting and both da
   )
 })
 
-test('diagnoseMismatch() reports which side has no gossip key', () => {
+test('diagnoseConfigMismatch() reports which side has no gossip key', () => {
   assert.match(
-    diagnoseMismatch(mismatch('encryption-missing-here'), SECONDARY).Message,
+    diagnoseConfigMismatch(mismatch('encryption-missing-here'), SECONDARY).Message,
     /"dc1" has a key, but datacenter "dc2" has none/,
   )
   assert.match(
-    diagnoseMismatch(mismatch('encryption-missing-there'), SECONDARY).Message,
+    diagnoseConfigMismatch(mismatch('encryption-missing-there'), SECONDARY).Message,
     /"dc2" has a key, but datacenter "dc1" has none/,
   )
 })
 
-test('diagnoseMismatch() for a duplicate datacenter name names the setting', () => {
-  const problem = diagnoseMismatch(mismatch('datacenter-name', 's1.dc2'), SECONDARY)
+test('diagnoseConfigMismatch() for a duplicate datacenter name names the setting', () => {
+  const problem = diagnoseConfigMismatch(mismatch('datacenter-name', 's1.dc2'), SECONDARY)
   assert.match(problem.Message, /setting "datacenter".*"dc2"/)
 })
 
-test('diagnoseDial() distinguishes a different CA, an expired or misnamed certificate, and a dead or wrong gateway', () => {
+test('diagnoseDialFailure() distinguishes a different CA, an expired or misnamed certificate, and a dead or wrong gateway', () => {
   const codes = ['DIAL_UNKNOWN_CA', 'DIAL_EXPIRED', 'DIAL_NAME_MISMATCH', 'DIAL_REFUSED', 'DIAL_CLOSED']
-  const problems = codes.map((code) => diagnoseDial(code, 'the text', 'dc1', SECONDARY))
+  const problems = codes.map((code) => diagnoseDialFailure(code, 'the text', 'dc1', SECONDARY))
   assert.deepEqual(
     problems.map((problem) => problem?.Code),
     ['CA_DIFFERS', 'CERTIFICATE_EXPIRED', 'CERTIFICATE_NAME', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG'],
@@ -59,17 +59,17 @@ test('diagnoseDial() distinguishes a different CA, an expired or misnamed certif
   assert.match(problems[3]?.Hint ?? '', /"primary_gateways" in datacenter "dc2"/)
 })
 
-test('diagnoseDial() for RPC timeouts names the datacenter and the gateways', () => {
-  const problem = diagnoseDial('RPC_TIMEOUT', 'no reply after 3 s', 'dc1', SECONDARY)
+test('diagnoseDialFailure() for RPC timeouts names the datacenter and the gateways', () => {
+  const problem = diagnoseDialFailure('RPC_TIMEOUT', 'no reply after 3 s', 'dc1', SECONDARY)
   assert.equal(problem.Code, 'DATACENTER_SILENT')
   assert.match(problem.Message, /^The servers of datacenter "dc1" do not respond .*no reply after 3 s$/)
   assert.match(problem.Hint, /"primary_gateways" in datacenter "dc2"/)
 })
 
-test('diagnoseDial() does not blame the local gateway for an unresponsive datacenter behind it', () => {
+test('diagnoseDialFailure() does not blame the local gateway for an unresponsive datacenter behind it', () => {
   const primary = { ...SECONDARY, datacenter: 'dc1' }
   for (const code of ['DIAL_CLOSED', 'DIAL_TIMEOUT']) {
-    const problem = diagnoseDial(code, 'the text', 'dc2', primary, '10.1.0.1:8443')
+    const problem = diagnoseDialFailure(code, 'the text', 'dc2', primary, '10.1.0.1:8443')
     assert.equal(problem.Code, 'DATACENTER_SILENT')
     assert.match(
       problem.Message,
@@ -77,20 +77,26 @@ test('diagnoseDial() does not blame the local gateway for an unresponsive datace
     )
     assert.match(problem.Hint, /gateway and a server are running in "dc2"/)
   }
-  assert.equal(diagnoseDial('DIAL_REFUSED', 'the text', 'dc2', primary).Code, 'GATEWAY_UNREACHABLE')
+  assert.equal(diagnoseDialFailure('DIAL_REFUSED', 'the text', 'dc2', primary).Code, 'GATEWAY_UNREACHABLE')
 })
 
-test('diagnoseDial() without a known gateway explains how to start one', () => {
-  const problem = diagnoseDial('REMOTE_DC_UNREACHABLE', 'no mesh gateway known', 'dc3', SECONDARY)
+test('diagnoseDialFailure() without a known gateway explains how to start one', () => {
+  const problem = diagnoseDialFailure('REMOTE_DC_UNREACHABLE', 'no mesh gateway known', 'dc3', SECONDARY)
   assert.equal(problem.Code, 'GATEWAY_MISSING')
-  assert.match(problem.Message, /No mesh gateway on the path to datacenter "dc3" is known in datacenter "dc2": no mesh gateway known$/)
+  assert.match(
+    problem.Message,
+    /No mesh gateway on the path to datacenter "dc3" is known in datacenter "dc2": no mesh gateway known$/,
+  )
   assert.match(problem.Hint, /-gateway=mesh -register -expose-servers/)
 })
 
 test('diagnoseReplicationFailure() lists each reason once, and suggests replacing a rejected replication token', () => {
   const refused = { 'acl-policies': 'ACL not found', 'acl-roles': 'ACL not found', 'config-entries': 'EOF' }
   const { Message, Hint } = diagnoseReplicationFailure(refused, SECONDARY)
-  assert.match(Message, /"dc1".*"dc2"\. Errors by data type: acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
+  assert.match(
+    Message,
+    /"dc1".*"dc2"\. Errors by data type: acl-policies, acl-roles: ACL not found; config-entries: EOF$/,
+  )
   assert.match(Hint, /hanse acl set-agent-token replication TOKEN/)
   assert.doesNotMatch(diagnoseReplicationFailure({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
 })
@@ -110,7 +116,10 @@ test('diagnoseReplicationFailure() warns about revocations where ACLs or intenti
 test('diagnoseReplacedPrimary() names the previously replicated cluster, if it had a different ID', () => {
   const copied = (ClusterID: string) =>
     diagnoseReplacedPrimary(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
-  assert.match(copied('a'), /was replaced by cluster "b" \(first seen at \S+\)\. Datacenter "dc2" used to replicate from cluster "a"/)
+  assert.match(
+    copied('a'),
+    /was replaced by cluster "b" \(first seen at \S+\)\. Datacenter "dc2" used to replicate from cluster "a"/,
+  )
   for (const id of ['b', '']) {
     assert.match(
       copied(id),

@@ -4,9 +4,9 @@
  * No I/O. The messages name the setting on both sides and never contain key material.
  */
 import type { FollowedPrimary } from '#codec'
-import type { MismatchEvent } from '#gossip'
+import type { ConfigMismatchEvent } from '#gossip'
 import { netError } from '#net'
-import { OPERATOR_TOKEN_NOTE, TOKEN_DELETION_NOTE } from '../errors.ts'
+import { FOLLOW_PRIMARY_TOKEN_HINT, LOCAL_TOKEN_DELETION_WARNING } from '../errors.ts'
 import type { FederationProblem } from './status.ts'
 
 /** The local settings that the messages refer to. */
@@ -22,7 +22,7 @@ function datacenterOf(node: string | undefined): string | undefined {
   return node === undefined || dot < 0 ? undefined : node.slice(dot + 1)
 }
 
-function describePeer(event: MismatchEvent, context: DiagnosisContext): string {
+function describePeer(event: ConfigMismatchEvent, context: DiagnosisContext): string {
   const other =
     datacenterOf(event.node) ??
     (context.datacenter === context.primaryDatacenter ? undefined : context.primaryDatacenter)
@@ -31,7 +31,7 @@ function describePeer(event: MismatchEvent, context: DiagnosisContext): string {
 }
 
 /** Explains a configuration mismatch that gossip detected. */
-export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext): FederationProblem {
+export function diagnoseConfigMismatch(event: ConfigMismatchEvent, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
   const other = describePeer(event, context)
   switch (event.kind) {
@@ -96,7 +96,11 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
  * Explains that only one of two datacenters has ACLs enabled.
  * @param here - true if the local datacenter has ACLs enabled, false if `datacenter` has
  */
-export function diagnoseAccessControl(datacenter: string, here: boolean, context: DiagnosisContext): FederationProblem {
+export function diagnoseAclEnabledMismatch(
+  datacenter: string,
+  here: boolean,
+  context: DiagnosisContext,
+): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
   const other = `datacenter "${datacenter}"`
   const [has, lacks] = here ? [own, other] : [other, own]
@@ -111,7 +115,10 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
  * Whether the current primary is the former one after it lost its data and started with a new store: the cluster ID is
  * the same, and only the stored data differs. A primary without a CA has no cluster ID.
  */
-export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
+export function wasPrimaryReinitialized({
+  ClusterID,
+  Offered,
+}: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
   return ClusterID === '' || ClusterID === Offered
 }
 
@@ -121,13 +128,13 @@ export function diagnoseReplacedPrimary(
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
   const { ClusterID, Offered, OfferedAt } = unacceptedPrimary
-  const [now, before] = wasReinitialized(unacceptedPrimary)
+  const [now, before] = wasPrimaryReinitialized(unacceptedPrimary)
     ? [' with a reinitialized data store', 'the previous data store']
     : ['', `cluster "${ClusterID}"`]
   return {
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" was replaced by cluster "${Offered}"${now} (first seen at ${OfferedAt}). Datacenter "${datacenter}" used to replicate from ${before}, so it retains its data and has stopped replicating`,
-    Hint: `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
+    Hint: `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}`,
   }
 }
 
@@ -135,7 +142,7 @@ export function diagnoseReplacedPrimary(
  * Explains that replication has not started because the datacenter has its own data.
  * @param amount - a description of that data
  */
-export function diagnoseLocalData(
+export function diagnoseLocalDataConflict(
   { Offered }: FollowedPrimary,
   amount: string,
   { datacenter, primaryDatacenter }: DiagnosisContext,
@@ -143,7 +150,7 @@ export function diagnoseLocalData(
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}. If you discard the data, ${TOKEN_DELETION_NOTE}`,
+    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}. If you discard the data, ${LOCAL_TOKEN_DELETION_WARNING}`,
   }
 }
 
@@ -201,7 +208,7 @@ export function diagnoseFailedServers(datacenter: string, dead: readonly string[
  * @param code - a #net error code
  * @param through - the local mesh gateway's "host:port" if it accepted the connection, so that the failure is beyond it
  */
-export function diagnoseDial(
+export function diagnoseDialFailure(
   code: string,
   error: string,
   datacenter: string,

@@ -8,9 +8,9 @@ import { HealthCheck, Node, NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { sidecarProblems } from './sidecars.ts'
+import { findStaleSidecarProblems } from './sidecars.ts'
 
-test('sidecarProblems() lists sidecars in the warning state, omits stopping ones, and truncates long lists', async () => {
+test('findStaleSidecarProblems() lists sidecars in the warning state, omits stopping ones, and truncates long lists', async () => {
   const engine = await openMemoryStore()
   const state = await State.open({
     engine,
@@ -29,11 +29,11 @@ test('sidecarProblems() lists sidecars in the warning state, omits stopping ones
       }
     })
   await put(2, 'critical')
-  assert.deepEqual(sidecarProblems(state), [])
+  assert.deepEqual(findStaleSidecarProblems(state), [])
   await put(1, 'warning')
-  assert.match(sidecarProblems(state)[0]?.Message ?? '', /: "warning-0" on node "n1"$/)
+  assert.match(findStaleSidecarProblems(state)[0]?.Message ?? '', /: "warning-0" on node "n1"$/)
   await put(8, 'warning')
-  assert.match(sidecarProblems(state)[0]?.Message ?? '', /"warning-4" on node "n1" and 3 more$/)
+  assert.match(findStaleSidecarProblems(state)[0]?.Message ?? '', /"warning-4" on node "n1" and 3 more$/)
   await state.close()
   await engine.close()
 })

@@ -10,7 +10,7 @@ import type { FederationProblem } from './status.ts'
 const MAX_NAMED = 5
 
 /** Returns at most one problem, covering all such sidecars except those that are stopping. */
-export function sidecarProblems(state: State): readonly FederationProblem[] {
+export function findStaleSidecarProblems(state: State): readonly FederationProblem[] {
   const checks = state
     .read((tx) => tx.checks.inState('warning'))
     .value.filter(({ CheckID }) => CheckID.startsWith(SIDECAR_RULES_CHECK_PREFIX))

@@ -9,13 +9,16 @@ import { federationError } from '../errors.ts'
 import type { FederationStatus } from './status.ts'
 
 /** The status operation, called by other datacenters and the HTTP API. */
-export type StatusOperation = CallOperation<DCSpecificRequest, StatusReply>
+export type FederationStatusOperation = CallOperation<DCSpecificRequest, StatusReply>
 
 /**
  * Creates the operation.
  * @param node - this server's node name, for which the caller needs `agent:read`
  */
-export function statusOperation(node: string, status: () => Promise<FederationStatus>): StatusOperation {
+export function createFederationStatusOperation(
+  node: string,
+  status: () => Promise<FederationStatus>,
+): FederationStatusOperation {
   return {
     name: 'Hanse.FederationStatus',
     access: 'call',

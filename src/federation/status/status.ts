@@ -6,7 +6,7 @@ import type { CertificateKind } from '#ca'
 import type { SecurityFeatureStatus } from '#codec'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
-export type DatacenterState = 'ok' | 'degraded' | 'unreachable'
+export type DatacenterHealthState = 'ok' | 'degraded' | 'unreachable'
 
 /** A problem, described for the operator. */
 export interface FederationProblem {
@@ -18,7 +18,7 @@ export interface FederationProblem {
 }
 
 /** A datacenter's mesh gateway, and the result of the last connection to it. */
-export interface GatewayStatus {
+export interface GatewayConnectionStatus {
   readonly Address: string
   readonly Healthy: boolean
   readonly Source: 'federation-state' | 'pushed' | 'configured' | 'local'
@@ -43,10 +43,10 @@ export interface DatacenterStatus {
   readonly Name: string
   readonly Primary: boolean
   readonly Local: boolean
-  readonly State: DatacenterState
+  readonly State: DatacenterHealthState
   /** RFC 3339 time at which the datacenter entered its current state; empty if unknown. */
   readonly Since: string
-  readonly Gateways: readonly GatewayStatus[]
+  readonly Gateways: readonly GatewayConnectionStatus[]
   readonly Gossip: { readonly Alive: number; readonly Failed: number; readonly Left: number }
   readonly RPC: {
     readonly OK: boolean
@@ -76,7 +76,7 @@ export interface CertificateStatus {
 }
 
 /** Traffic to and from another datacenter through the local mesh gateways. Rates are in bytes per second. */
-export interface TrafficStatus {
+export interface GatewayTrafficStatus {
   /** Currently open connections. */
   readonly Connections: number
   readonly SentPerSecond: number
@@ -93,9 +93,9 @@ export interface FederationChange {
 }
 
 /** The history recorded by the current leader. It does not carry over to the next leader. */
-export interface History {
+export interface FederationChangeHistory {
   /** Traffic by remote datacenter, as reported by the local mesh gateways. */
-  readonly Traffic: Readonly<Record<string, TrafficStatus>>
+  readonly Traffic: Readonly<Record<string, GatewayTrafficStatus>>
   /** The retained changes, newest first. */
   readonly Changes: readonly FederationChange[]
   /** When the server began recording changes. */
@@ -103,7 +103,7 @@ export interface History {
 }
 
 /** The queried server's view of the federation, plus its leader's history. */
-export interface FederationStatus extends FederationView, History {
+export interface FederationStatus extends FederationView, FederationChangeHistory {
   /** The state of each security protection of the federation. Empty unless it is federated through mesh gateways. */
   readonly Protections: readonly SecurityFeatureStatus[]
 }

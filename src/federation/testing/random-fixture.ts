@@ -5,7 +5,7 @@ import {
   type Authorizer,
   builtinPolicyById,
   expandToken,
-  parseRules,
+  parsePolicyRules,
   policiesForDatacenter,
   policyHash,
   roleHash,
@@ -83,7 +83,7 @@ export function rulesOf(tx: ReadTx, token: ACLToken, datacenter = 'dc2') {
     policy: (ID) => tx.aclPolicies.get(ID) ?? builtinPolicyById(ID),
     role: (ID) => tx.aclRoles.get(ID),
   })
-  return policiesForDatacenter(policies, datacenter).map(({ Rules }) => parseRules(Rules))
+  return policiesForDatacenter(policies, datacenter).map(({ Rules }) => parsePolicyRules(Rules))
 }
 
 /** Lists everything that an authorizer allows, among the resources and names that the generated rules can mention. */

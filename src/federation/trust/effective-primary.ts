@@ -27,7 +27,9 @@ function choiceIn(tx: Pick<ReadTx, 'trustSecrets'>): Choice | undefined {
 }
 
 /** Returns the primary datacenter recorded in the store, or undefined if the `primary_datacenter` setting applies. */
-export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>): PrimaryLocation | undefined {
+export function readStoredPrimaryLocation(
+  tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets'>,
+): PrimaryLocation | undefined {
   const trust = tx.federationTrust()
   const choice = choiceIn(tx)
   if (!trust?.Promotion || (choice && (trust.Epoch <= choice.Epoch || trust.Primary === choice.Datacenter))) {
@@ -37,7 +39,7 @@ export function storedPrimary(tx: Pick<ReadTx, 'federationTrust' | 'trustSecrets
 }
 
 /** Records which datacenter all local servers treat as the primary. The choice applies until the next promotion. */
-export function choosePrimary(tx: WriteTx, { Datacenter, Gateways }: PrimaryLocation): void {
+export function storePrimaryLocation(tx: WriteTx, { Datacenter, Gateways }: PrimaryLocation): void {
   const choice: Choice = { Datacenter, Gateways, Epoch: tx.federationTrust()?.Epoch ?? 0 }
   tx.putTrustSecret(CHOICE, JSON.stringify(choice))
 }

@@ -5,14 +5,14 @@
  * its replication token instead; with ACLs disabled, its certificate is enough.
  */
 import { credentialHash } from '#base'
-import { activeMember, isFormerMember } from '#ca'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import type { FederationMember, FederationTrust, Kind, Struct } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import { membershipError } from './errors.ts'
 import { isDatacenterName, withRegisteredMember } from './registration.ts'
 
-/** The arguments that `memberAuthFields` (codec/shapes/trust-members.ts) declares. */
-export interface MemberArgs {
+/** The arguments that `federationMemberAuthFields` (codec/shapes/trust-members.ts) declares. */
+export interface MemberAuthArgs {
   readonly Datacenter: string
   readonly Member: string
   readonly Token: string
@@ -20,20 +20,23 @@ export interface MemberArgs {
 
 /**
  * Checks the caller's credential, and registers a datacenter that has joined with the federation secret. The dispatcher
- * must already have checked that the caller's certificate belongs to `Member`, as it does for a memberOperation().
+ * must already have checked that the caller's certificate belongs to `Member`, as it does for a defineMemberOperation().
  *
  * @throws MEMBER_REFUSED, TRUST_NOT_READY, PERMISSION_DENIED, ACL_NOT_FOUND
  */
-export async function authorizeMember(context: CallContext, { Member, Token }: MemberArgs): Promise<FederationMember> {
+export async function authorizeMember(
+  context: CallContext,
+  { Member, Token }: MemberAuthArgs,
+): Promise<FederationMember> {
   const refused = (reason: string) => membershipError('MEMBER_REFUSED', { datacenter: Member.slice(0, 64), reason })
   if (!isDatacenterName(Member) || Member === context.datacenter) throw refused('is not the name of a secondary')
   const read = (): FederationTrust => {
     const trust = context.state.read((tx) => tx.federationTrust()).value
     if (trust?.Primary !== context.datacenter) throw membershipError('TRUST_NOT_READY', context)
-    if (isFormerMember(trust, Member)) throw refused('is no longer a member of the federation')
+    if (isFormerFederationMember(trust, Member)) throw refused('is no longer a member of the federation')
     return trust
   }
-  const known = activeMember(read(), Member)
+  const known = findActiveFederationMember(read(), Member)
   if (known && (known.JoinedBy === 'invitation' || known.CredentialHashes?.length)) {
     if (known.CredentialHashes?.includes(credentialHash(Token))) return known
     // A member that is being converted uses its replication token until it has stored its credential.
@@ -44,14 +47,14 @@ export async function authorizeMember(context: CallContext, { Member, Token }: M
   const register = (trust: FederationTrust) => withRegisteredMember(trust, Member, context, permissions.accessor)
   if (register(read()) !== read()) await context.state.write((tx) => tx.updateFederationTrust(register))
   // Read again, because the datacenter may have been evicted or converted in the meantime.
-  const member = activeMember(read(), Member)
+  const member = findActiveFederationMember(read(), Member)
   if (!member) throw refused('cannot be registered: the federation has too many members')
   if (member.JoinedBy === 'invitation') throw refused('did not present its member credential')
   return member
 }
 
 /** Declares an RPC that a member sends to the primary. `run` receives the authenticated member. */
-export function memberOperation<A extends MemberArgs, R>(operation: {
+export function defineMemberOperation<A extends MemberAuthArgs, R>(operation: {
   readonly name: string
   readonly args: Struct<A>
   readonly reply: Kind<R>

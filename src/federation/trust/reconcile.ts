@@ -5,9 +5,9 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  errorMessageOf,
   InterruptibleSleep,
   type Logger,
-  messageOf,
   type Random,
   sleep,
 } from '#base'
@@ -47,7 +47,7 @@ export function watchState<T>(state: State, query: (tx: ReadTx) => T, listener: 
  *
  * @param action - completes the log message "failed to …"
  */
-export function reconcile(
+export function startReconcileLoop(
   action: string,
   signal: AbortSignal,
   work: () => Promise<void>,
@@ -68,7 +68,7 @@ export function reconcile(
         failure.succeeded()
       } catch (error) {
         if (signal.aborted) return
-        log[failure.failed()](`failed to ${action}`, { error: messageOf(error) })
+        log[failure.failed()](`failed to ${action}`, { error: errorMessageOf(error) })
         delayMs = backoff.nextMs()
       }
       if (!isDue) await pause.wait(delayMs, signal)

@@ -3,20 +3,20 @@
  */
 import { createHash } from 'node:crypto'
 import { raceWithAbort } from '#base'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import {
   Empty,
   encode,
   FederationTrust,
-  MemberReport,
-  MemberReportRequest,
+  MemberTrustReport,
+  MemberTrustReportRequest,
   TrustRecordReply,
   TrustRecordRequest,
 } from '#codec'
-import type { CallContext, CallOperation, Endpoints } from '#endpoints'
+import type { CallContext, CallOperation, RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 import { membershipError } from './errors.ts'
-import { authorizeMember, memberOperation } from './member-authorization.ts'
+import { authorizeMember, defineMemberOperation } from './member-authorization.ts'
 
 /** Maximum wait time of the blocking query for the trust record. */
 export const TRUST_RECORD_WAIT_MS = 30_000
@@ -61,9 +61,9 @@ async function untilChanged({ state, clock }: CallContext, digest: string, signa
 /** Declares the blocking read of the trust record. */
 export function trustRecordOperation(
   state: State,
-  endpoints: () => Endpoints,
+  endpoints: () => RpcEndpoints,
 ): CallOperation<TrustRecordRequest, TrustRecordReply> {
-  return memberOperation({
+  return defineMemberOperation({
     name: 'Federation.TrustRecord',
     args: TrustRecordRequest,
     reply: TrustRecordReply,
@@ -82,10 +82,10 @@ export function trustRecordOperation(
 }
 
 /** Validates the sender, size and names of a member's trust report. @throws MEMBER_REPORT_INVALID */
-export function validateMemberReport(report: MemberReport, datacenter: string): void {
+export function validateMemberReport(report: MemberTrustReport, datacenter: string): void {
   const invalid = (reason: string) => membershipError('MEMBER_REPORT_INVALID', { datacenter, reason })
   if (report.Datacenter !== datacenter) throw invalid('a datacenter may report only for itself')
-  if (encode(MemberReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
+  if (encode(MemberTrustReport, report).length > MAX_REPORT_BYTES) throw invalid(`it exceeds ${MAX_REPORT_BYTES} bytes`)
   const servers = [...(report.Servers ?? []).map(({ Name }) => Name), ...(report.Unreported ?? [])]
   if (servers.length > MAX_REPORTED_SERVERS) throw invalid(`it lists more than ${MAX_REPORTED_SERVERS} servers`)
   const shown = (report.Servers ?? []).flatMap(({ ServerCAID, SigningSubject, Proxies }) => [
@@ -101,14 +101,14 @@ export function validateMemberReport(report: MemberReport, datacenter: string): 
 }
 
 /** Stores a member's report in the primary. It is not declared as a write, because nothing is replicated back. */
-export const memberReportOperation = memberOperation({
+export const memberReportOperation = defineMemberOperation({
   name: 'Federation.Report',
-  args: MemberReportRequest,
+  args: MemberTrustReportRequest,
   reply: Empty,
   async run({ state }, { Report }, { Datacenter, ID }) {
     validateMemberReport(Report, Datacenter)
     await state.write((tx) => {
-      if (activeMember(tx.federationTrust(), Datacenter)?.ID === ID) tx.putMemberReport(Report)
+      if (findActiveFederationMember(tx.federationTrust(), Datacenter)?.ID === ID) tx.putMemberReport(Report)
     })
     return Empty.of()
   },

@@ -2,14 +2,19 @@
  * Adds members to the trust record: the primary itself, and datacenters that join with the federation secret. Pure.
  */
 import { type Random, uuid } from '#base'
-import { activeMember, activeMembers, isFormerMember, withUpdatedMember } from '#ca'
+import {
+  activeFederationMembers,
+  findActiveFederationMember,
+  isFormerFederationMember,
+  withUpdatedFederationMember,
+} from '#ca'
 import { FederationMember, type FederationTrust } from '#codec'
 
 /** Bounds the size of the trust record, which every datacenter stores as one value. */
-export const MAX_ACTIVE_MEMBERS = 512
+export const MAX_MEMBER_DATACENTERS = 512
 const MAX_REPLICATION_ACCESSORS = 16
 
-export interface RegistrationSources {
+export interface RegistrationDependencies {
   readonly random: Random
   wallMs(): number
 }
@@ -22,7 +27,7 @@ function withNewMember(
   trust: FederationTrust,
   Datacenter: string,
   JoinedBy: 'founder' | 'secret',
-  sources: RegistrationSources,
+  sources: RegistrationDependencies,
 ): FederationTrust {
   const member = FederationMember.of({
     Datacenter,
@@ -39,12 +44,16 @@ function withNewMember(
  * Sets this datacenter as the primary in the trust record. The record can list a different primary if it was replicated
  * before an operator changed `primary_datacenter`. Returns the same object if nothing changes.
  */
-export function withPrimary(trust: FederationTrust, datacenter: string, sources: RegistrationSources): FederationTrust {
+export function withPrimaryDatacenter(
+  trust: FederationTrust,
+  datacenter: string,
+  sources: RegistrationDependencies,
+): FederationTrust {
   // The primary that `hanse federation promote` has chosen takes precedence over the configuration.
   if (trust.Primary !== datacenter && trust.Promotion !== null) return trust
   const Epoch = trust.Primary === '' ? trust.Epoch : trust.Epoch + 1
   const own = trust.Primary === datacenter ? trust : { ...trust, Primary: datacenter, Epoch }
-  return activeMember(own, datacenter) ? own : withNewMember(own, datacenter, 'founder', sources)
+  return findActiveFederationMember(own, datacenter) ? own : withNewMember(own, datacenter, 'founder', sources)
 }
 
 /**
@@ -56,17 +65,17 @@ export function withPrimary(trust: FederationTrust, datacenter: string, sources:
 export function withRegisteredMember(
   trust: FederationTrust,
   datacenter: string,
-  sources: RegistrationSources,
+  sources: RegistrationDependencies,
   accessor = '',
 ): FederationTrust {
-  const member = activeMember(trust, datacenter)
+  const member = findActiveFederationMember(trust, datacenter)
   if (!member) {
-    const isFull = activeMembers(trust).length >= MAX_ACTIVE_MEMBERS
-    if (isFull || isFormerMember(trust, datacenter) || !isDatacenterName(datacenter)) return trust
+    const isFull = activeFederationMembers(trust).length >= MAX_MEMBER_DATACENTERS
+    if (isFull || isFormerFederationMember(trust, datacenter) || !isDatacenterName(datacenter)) return trust
     return withRegisteredMember(withNewMember(trust, datacenter, 'secret', sources), datacenter, sources, accessor)
   }
   const known = member.ReplicationAccessors ?? []
   if (accessor === '' || known.includes(accessor)) return trust
   const ReplicationAccessors = [...known, accessor].slice(-MAX_REPLICATION_ACCESSORS)
-  return withUpdatedMember(trust, datacenter, (each) => ({ ...each, ReplicationAccessors }))
+  return withUpdatedFederationMember(trust, datacenter, (each) => ({ ...each, ReplicationAccessors }))
 }

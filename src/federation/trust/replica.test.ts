@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isFormerMember } from '#ca'
-import { FederationMember, FederationTrust, Promotion } from '#codec'
+import { isFormerFederationMember } from '#ca'
+import { FederationMember, FederationTrust, PromotionProof } from '#codec'
 import { mergeLocalEvictions, trustRecordRejectionReason } from './replica.ts'
 
 const dc3 = (more: Partial<FederationMember>) =>
@@ -16,10 +16,13 @@ test('a secondary accepts only a record of its primary, and none that is older',
   assert.equal(trustRecordRejectionReason(undefined, stored, 'dc1'), undefined)
   assert.equal(trustRecordRejectionReason(stored, record({ Version: 6 }), 'dc1'), undefined)
   assert.match(trustRecordRejectionReason(stored, record({ Version: 4 }), 'dc1') ?? '', /version 4/)
-  assert.match(trustRecordRejectionReason(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '', /specifies "dc3"/)
+  assert.match(
+    trustRecordRejectionReason(stored, record({ Primary: 'dc3', Version: 6 }), 'dc1') ?? '',
+    /specifies "dc3"/,
+  )
   // An operator has configured another primary, whose versions are unrelated.
   assert.equal(trustRecordRejectionReason(stored, record({ Primary: 'dc4', Version: 1 }), 'dc4'), undefined)
-  const promoted = record({ Primary: 'dc2', Epoch: 1, Promotion: Promotion.of({ From: 'dc1' }) })
+  const promoted = record({ Primary: 'dc2', Epoch: 1, Promotion: PromotionProof.of({ From: 'dc1' }) })
   assert.match(
     trustRecordRejectionReason(promoted, record({ Version: 99 }), 'dc1') ?? '',
     /predates the promotion of "dc2"/,
@@ -39,7 +42,7 @@ test('a secondary keeps an eviction until the primary has repeated it or invited
   ] as const
   for (const [name, Members, isRefused, lost] of cases) {
     const { trust, lostEvictions } = mergeLocalEvictions(stored, record({ Members }), 'dc2')
-    assert.deepEqual([isFormerMember(trust, 'dc3'), lostEvictions], [isRefused, lost], name)
+    assert.deepEqual([isFormerFederationMember(trust, 'dc3'), lostEvictions], [isRefused, lost], name)
     // The tombstone revokes the issuers of the evicted member in every case.
     assert.ok(
       trust.Members?.some(({ ID, Status }) => ID === 'old' && Status === 'evicted'),

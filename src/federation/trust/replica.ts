@@ -5,7 +5,7 @@
  * retains the eviction in its replica, and reports it to the primary. The primary does not apply reported evictions,
  * because that would let a hostile secondary evict any datacenter.
  */
-import { activeMember, isFormerMember } from '#ca'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 
@@ -51,10 +51,10 @@ export function mergeLocalEvictions(
   )
   if (forgotten.length === 0) return { trust: received, lostEvictions: [] }
   const isInvitedAgain = ({ Datacenter, ID, EndedAt }: FederationMember) => {
-    const member = activeMember(received, Datacenter)
+    const member = findActiveFederationMember(received, Datacenter)
     return member?.JoinedBy === 'invitation' && member.ID !== ID && Date.parse(member.JoinedAt) > Date.parse(EndedAt)
   }
-  const lost = forgotten.filter((each) => !isInvitedAgain(each) && !isFormerMember(received, each.Datacenter))
+  const lost = forgotten.filter((each) => !isInvitedAgain(each) && !isFormerFederationMember(received, each.Datacenter))
   const names = new Set(lost.map(({ Datacenter }) => Datacenter))
   const others = (received.Members ?? []).filter(
     ({ Datacenter, Status }) => Status !== 'active' || !names.has(Datacenter),
@@ -68,6 +68,6 @@ export function putTrustRecordReplica(tx: WriteTx, { trust, lostEvictions }: Tru
   else tx.putTrustSecret(LOST_EVICTIONS, lostEvictions.join())
 }
 
-export function lostEvictionsOf(tx: ReadTx): readonly string[] {
+export function readEvictionsMissingInPrimary(tx: ReadTx): readonly string[] {
   return tx.trustSecrets.get(LOST_EVICTIONS)?.split(',') ?? []
 }

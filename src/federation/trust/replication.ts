@@ -2,9 +2,9 @@
  * Replicates the trust record from the primary. Runs on the leader of a secondary.
  */
 import { TrustRecordRequest } from '#codec'
-import type { PrimaryIdentity } from '../replication/primary-identity.ts'
+import type { PrimaryIdentityGuard } from '../replication/primary-identity.ts'
 import { membershipError } from './errors.ts'
-import { reconcile } from './reconcile.ts'
+import { startReconcileLoop } from './reconcile.ts'
 import { TRUST_RECORD_WAIT_MS } from './record-operations.ts'
 import { mergeLocalEvictions, putTrustRecordReplica, trustRecordRejectionReason } from './replica.ts'
 import type { TrustCore } from './trust-core.ts'
@@ -13,9 +13,9 @@ import type { TrustCore } from './trust-core.ts'
 const ROUND_TRIP_MS = 10_000
 
 /** Replicates the trust record until `signal` aborts. @returns a function that retries immediately after a failure */
-export function replicateTrust(
+export function replicateTrustRecord(
   core: TrustCore,
-  identity: Pick<PrimaryIdentity, 'confirm'>,
+  identity: Pick<PrimaryIdentityGuard, 'confirm'>,
   signal: AbortSignal,
   onReplicated: () => void,
 ): () => void {
@@ -51,7 +51,12 @@ export function replicateTrust(
     }
     wake()
   }
-  const wake = reconcile('replicate the list of member datacenters from the primary', signal, round, core.dependencies)
+  const wake = startReconcileLoop(
+    'replicate the list of member datacenters from the primary',
+    signal,
+    round,
+    core.dependencies,
+  )
   const forgetRestores = state.onRestored(() => {
     digest = ''
     request.abort(new Error('a snapshot was restored'))

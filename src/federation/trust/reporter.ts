@@ -2,13 +2,13 @@
  * Reports which trust material this datacenter is using: the leader gathers a report from each server, and sends the
  * result to the primary whenever it changes.
  */
-import { credentialHash, formatHostPort, messageOf } from '#base'
-import { decode, Empty, encode, MemberReport, MemberReportRequest, ServerTrustReport } from '#codec'
+import { credentialHash, errorMessageOf, formatHostPort } from '#base'
+import { decode, Empty, encode, MemberTrustReport, MemberTrustReportRequest, ServerTrustReport } from '#codec'
 import type { AnyOperation, CallOperation } from '#endpoints'
-import { asServer, type ServerMember } from '../wan/servers.ts'
-import { reconcile, watchState } from './reconcile.ts'
+import { parseServerMember, type ServerMember } from '../wan/servers.ts'
+import { startReconcileLoop, watchState } from './reconcile.ts'
 import { memberReportOperation } from './record-operations.ts'
-import { lostEvictionsOf } from './replica.ts'
+import { readEvictionsMissingInPrimary } from './replica.ts'
 import type { TrustCore, TrustReportSource } from './trust-core.ts'
 
 const SERVER_TIMEOUT_MS = 2_000
@@ -93,7 +93,7 @@ export class TrustReporter {
       // The leader also gathers periodically, so a notification that fails is not repeated.
       await core.endpoints.call(this.#reportChanged, Empty.of(), { internal: true, signal }).catch(() => undefined)
     }
-    this.#notifyLeader = reconcile('notify the leader of a trust report', signal, notify, core.dependencies)
+    this.#notifyLeader = startReconcileLoop('notify the leader of a trust report', signal, notify, core.dependencies)
     const stop = watchState(
       core.dependencies.state,
       (tx) => [tx.federationTrust(), tx.trustSecrets.withPrefix('')],
@@ -105,7 +105,7 @@ export class TrustReporter {
   /** Collects the servers' reports and sends them to the primary. Runs on the leader. */
   lead(signal: AbortSignal): void {
     const send = () => this.#send(signal)
-    const gather = reconcile('send the trust report to the primary', signal, send, this.#core.dependencies)
+    const gather = startReconcileLoop('send the trust report to the primary', signal, send, this.#core.dependencies)
     this.#gather = gather
     this.#sent = undefined
     const stop = () => {
@@ -116,7 +116,7 @@ export class TrustReporter {
 
   #servers(): readonly ServerMember[] {
     const members = this.#core.dependencies.lan.members()
-    const servers = members.flatMap((each) => (each.status === 'left' ? [] : (asServer(each) ?? [])))
+    const servers = members.flatMap((each) => (each.status === 'left' ? [] : (parseServerMember(each) ?? [])))
     return servers.sort((one, other) => (one.node < other.node ? -1 : 1))
   }
 
@@ -130,7 +130,7 @@ export class TrustReporter {
       const call = { method: this.#serverReport.name, body: encode(Empty, Empty.of()), timeoutMs: SERVER_TIMEOUT_MS }
       return decode(ServerTrustReport, await calls.call({ address, node, ...call }))
     } catch (error) {
-      log.debug('failed to get the trust report of a server', { node, error: messageOf(error) })
+      log.debug('failed to get the trust report of a server', { node, error: errorMessageOf(error) })
       return undefined
     }
   }
@@ -142,20 +142,20 @@ export class TrustReporter {
     const servers = this.#servers()
     const reports = await Promise.all(servers.map((server) => this.#fetch(server)))
     const unreported = servers.filter((_, index) => reports[index] === undefined)
-    const Report = MemberReport.of({
+    const Report = MemberTrustReport.of({
       Datacenter: core.datacenter,
       Servers: reports.flatMap((report) => report ?? []),
       Unreported: unreported.map(({ node }) => node),
       StaleSecrets: this.staleSecrets(),
-      LostEvictions: core.isPrimary ? [] : state.read(lostEvictionsOf).value,
+      LostEvictions: core.isPrimary ? [] : state.read(readEvictionsMissingInPrimary).value,
     })
     signal.throwIfAborted()
-    const bytes = encode(MemberReport, Report)
+    const bytes = encode(MemberTrustReport, Report)
     if (core.isPrimary) {
       await state.write((tx) => tx.putMemberReport(Report))
     } else if (!this.#sent?.bytes.equals(bytes) || clock.nowMs() - this.#sent.atMs >= RESEND_MS) {
       this.#sent = undefined
-      await core.callPrimary(memberReportOperation, MemberReportRequest.of({ Report }), { signal })
+      await core.callPrimary(memberReportOperation, MemberTrustReportRequest.of({ Report }), { signal })
       this.#sent = { bytes, atMs: clock.nowMs() }
     }
     const silent = unreported.find(({ status, trust }) => status === 'alive' && trust)

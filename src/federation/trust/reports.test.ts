@@ -3,16 +3,23 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { credentialHash, messageOf } from '#base'
-import { ACLToken, encode, FederationMember, MemberReport, MemberReportRequest, ServerTrustReport } from '#codec'
+import { credentialHash, errorMessageOf } from '#base'
+import {
+  ACLToken,
+  encode,
+  FederationMember,
+  MemberTrustReport,
+  MemberTrustReportRequest,
+  ServerTrustReport,
+} from '#codec'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
+import { memberNotReadyReason, type ServerGossipInfo } from './blocking-datacenters.ts'
 import { memberReportOperation } from './record-operations.ts'
-import { memberNotReadyReason, type ReportingServer } from './waits.ts'
 
 const member = (Datacenter: string, more: Partial<FederationMember> = {}) =>
   FederationMember.of({ Datacenter, ID: Datacenter, Status: 'active', JoinedBy: 'secret', ...more })
 const reportOf = (Datacenter: string, ...servers: readonly string[]) =>
-  MemberReport.of({ Datacenter, Servers: servers.map((Name) => ServerTrustReport.of({ Name })) })
+  MemberTrustReport.of({ Datacenter, Servers: servers.map((Name) => ServerTrustReport.of({ Name })) })
 
 test('a member reports only for itself, with its certificate and its credential, within limits', async (context) => {
   const all = await federation(['dc1'], {
@@ -29,10 +36,10 @@ test('a member reports only for itself, with its certificate and its credential,
     tx.updateFederationTrust((trust) => ({ ...trust, Primary: 'dc1', Members }))
   })
   const send = (certificate: string, Member: string, Token: string, Report = reportOf(Member, 's')) => {
-    const body = encode(MemberReportRequest, MemberReportRequest.of({ Member, Token, Report }))
+    const body = encode(MemberTrustReportRequest, MemberTrustReportRequest.of({ Member, Token, Report }))
     const isServerOf = (name: string | undefined) => name === undefined || name === certificate
     const caller = { remote: 'test', callerDatacenter: certificate, isServerOf }
-    return endpoints.handle(memberReportOperation.name, body, caller).then(() => 'stored', messageOf)
+    return endpoints.handle(memberReportOperation.name, body, caller).then(() => 'stored', errorMessageOf)
   }
   const many = Array.from({ length: 65 }, (_, index) => `s${index}`)
   assert.match(await send('dc3', 'dc2', 'of dc2'), /only servers of datacenter "dc2"/)
@@ -53,14 +60,14 @@ test('a member reports only for itself, with its certificate and its credential,
 })
 
 test('a report does not count for a server that it leaves out', () => {
-  const server = (node: string, more = {}): ReportingServer => ({
+  const server = (node: string, more = {}): ServerGossipInfo => ({
     node,
     status: 'alive',
     isHanse: true,
     trust: true,
     ...more,
   })
-  const reason = (report: MemberReport | undefined, ...servers: readonly ReportingServer[]) =>
+  const reason = (report: MemberTrustReport | undefined, ...servers: readonly ServerGossipInfo[]) =>
     memberNotReadyReason(
       { trust: undefined, reportOf: () => report, serversOf: () => servers },
       member('dc2'),

@@ -3,26 +3,26 @@
  * members' reports, background tasks and RPCs. This file contains only types; trust-runtime.ts implements them.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
-import type { BlockingDatacenter, FederationTrust, MemberReport, ServerTrustReport } from '#codec'
-import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
+import type { BlockingDatacenter, FederationTrust, MemberTrustReport, ServerTrustReport } from '#codec'
+import type { AnyOperation, CallOperation, RpcEndpoints } from '#endpoints'
 import type { GossipPool } from '#gossip'
 import type { State } from '#state'
-import type { PrimaryIdentity } from '../replication/primary-identity.ts'
-import type { LocalServers } from '../wan/local-servers.ts'
+import type { PrimaryIdentityGuard } from '../replication/primary-identity.ts'
+import type { LocalServerRpcClient } from '../wan/local-servers.ts'
 import type { WanRouter } from '../wan/router.ts'
-import type { MemberArgs } from './member-authorization.ts'
+import type { FederationMembersView, MemberWaitOptions, ServerReportCheck } from './blocking-datacenters.ts'
+import type { MemberAuthArgs } from './member-authorization.ts'
 import type { trustRecordOperation } from './record-operations.ts'
 import type { RotationDriver } from './rotation/rotation-driver.ts'
-import type { MembersView, MemberWaitOptions, ServerReportCheck } from './waits.ts'
 
 export interface TrustCoreDependencies {
   readonly state: State
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
   readonly router: WanRouter
-  readonly calls: LocalServers
-  readonly identity: PrimaryIdentity
-  readonly endpoints: () => Endpoints
+  readonly calls: LocalServerRpcClient
+  readonly identity: PrimaryIdentityGuard
+  readonly endpoints: () => RpcEndpoints
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -48,7 +48,7 @@ export interface TrustCore {
   readonly rotations: RotationDriver
   readonly primary: string
   readonly isPrimary: boolean
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   /** Whether the primary's servers are known, and at least one of them serves the trust RPCs. */
   readonly primarySupportsTrust: boolean
   record(): FederationTrust | undefined
@@ -69,8 +69,8 @@ export interface TrustCore {
    */
   update(change: (trust: FederationTrust) => FederationTrust): Promise<FederationTrust>
   /** Returns a member's latest report. Only the primary has reports. */
-  reportOf(datacenter: string): MemberReport | undefined
-  readonly view: MembersView
+  reportOf(datacenter: string): MemberTrustReport | undefined
+  readonly view: FederationMembersView
   /**
    * Returns the members (including the primary) that have a server which fails `check` or has not reported. Works only
    * in the primary.
@@ -92,8 +92,8 @@ export interface TrustCore {
   reportChanged(): void
   /** Returns the member credential or replication token for calls to the primary; empty if there is neither. */
   credential(): string
-  /** Calls a memberOperation() in the primary, and fills in the fields that authenticate this datacenter. */
-  callPrimary<A extends MemberArgs, R>(
+  /** Calls a defineMemberOperation() in the primary, and fills in the fields that authenticate this datacenter. */
+  callPrimary<A extends MemberAuthArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
     options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number },

@@ -3,7 +3,7 @@
  *
  * The primary's leader maintains the trust record (registration.ts). Each secondary's leader replicates it
  * (replication.ts), and every leader reports what its servers are using (reporter.ts). In a multi-step change, each
- * step waits until the reports confirm that the previous step is applied (waits.ts).
+ * step waits until the reports confirm that the previous step is applied (blocking-datacenters.ts).
  */
 import { compareTrustVersions } from '#ca'
 import {
@@ -11,30 +11,30 @@ import {
   decode,
   encode,
   type FederationTrust,
-  type MemberReport,
+  type MemberTrustReport,
   type ServerTrustReport,
 } from '#codec'
-import type { AnyOperation, CallOperation, Endpoints } from '#endpoints'
+import type { AnyOperation, CallOperation, RpcEndpoints } from '#endpoints'
 import type { GossipEvent } from '#gossip'
 import { isServerMemberEvent } from '../wan/servers.ts'
-import { membershipError } from './errors.ts'
-import type { MemberArgs } from './member-authorization.ts'
-import { reconcile, watchState } from './reconcile.ts'
-import { memberReportOperation, trustRecordOperation } from './record-operations.ts'
-import { withPrimary, withRegisteredMember } from './registration.ts'
-import { replicateTrust } from './replication.ts'
-import { TrustReporter } from './reporter.ts'
-import type { RotationDriver } from './rotation/rotation-driver.ts'
-import { setUpRotations } from './rotation/rotations.ts'
-import type { TrustCore, TrustCoreDependencies, TrustReportSource, TrustTask, TrustTaskRole } from './trust-core.ts'
 import {
-  type MembersView,
+  type FederationMembersView,
   type MemberWaitOptions,
   membersFailingCheck,
   membersWithoutTrustSupport,
   type ServerReportCheck,
   trustUnsupportedReason,
-} from './waits.ts'
+} from './blocking-datacenters.ts'
+import { membershipError } from './errors.ts'
+import type { MemberAuthArgs } from './member-authorization.ts'
+import { startReconcileLoop, watchState } from './reconcile.ts'
+import { memberReportOperation, trustRecordOperation } from './record-operations.ts'
+import { withPrimaryDatacenter, withRegisteredMember } from './registration.ts'
+import { replicateTrustRecord } from './replication.ts'
+import { TrustReporter } from './reporter.ts'
+import type { RotationDriver } from './rotation/rotation-driver.ts'
+import { setUpRotations } from './rotation/rotations.ts'
+import type { TrustCore, TrustCoreDependencies, TrustReportSource, TrustTask, TrustTaskRole } from './trust-core.ts'
 
 const CALL_TIMEOUT_MS = 15_000
 
@@ -75,7 +75,7 @@ export class TrustRuntime implements TrustCore {
     this.addReconciler('primary', 'register the members of the federation', () => this.#register())
     this.addTask('secondary', (signal) => {
       const onReplicated = () => this.#reporter.replicated()
-      this.#retryReplication = replicateTrust(this, dependencies.identity, signal, onReplicated)
+      this.#retryReplication = replicateTrustRecord(this, dependencies.identity, signal, onReplicated)
     })
   }
 
@@ -87,7 +87,7 @@ export class TrustRuntime implements TrustCore {
     return this.primary === this.datacenter
   }
 
-  get endpoints(): Endpoints {
+  get endpoints(): RpcEndpoints {
     return this.dependencies.endpoints()
   }
 
@@ -124,11 +124,11 @@ export class TrustRuntime implements TrustCore {
     return this.requireRecord()
   }
 
-  reportOf(datacenter: string): MemberReport | undefined {
+  reportOf(datacenter: string): MemberTrustReport | undefined {
     return this.dependencies.state.read((tx) => tx.memberReports.get(datacenter)).value
   }
 
-  get view(): MembersView {
+  get view(): FederationMembersView {
     const { router } = this.dependencies
     return { trust: this.record(), reportOf: (name) => this.reportOf(name), serversOf: (name) => router.servers(name) }
   }
@@ -172,7 +172,7 @@ export class TrustRuntime implements TrustCore {
     return stored ?? this.endpoints.acl.replicationToken()
   }
 
-  async callPrimary<A extends MemberArgs, R>(
+  async callPrimary<A extends MemberAuthArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
     { signal, timeoutMs = CALL_TIMEOUT_MS }: { readonly signal?: AbortSignal; readonly timeoutMs?: number } = {},
@@ -200,7 +200,7 @@ export class TrustRuntime implements TrustCore {
   addReconciler(place: TrustTaskRole, action: string, work: (signal: AbortSignal) => Promise<void>): () => void {
     let trigger = () => {}
     this.addTask(place, (signal) => {
-      trigger = reconcile(action, signal, () => work(signal), this.dependencies)
+      trigger = startReconcileLoop(action, signal, () => work(signal), this.dependencies)
       signal.addEventListener('abort', this.onChange(trigger), { once: true })
     })
     return () => trigger()
@@ -270,7 +270,7 @@ export class TrustRuntime implements TrustCore {
     const { state, clock, random } = this.dependencies
     const sources = { random, wallMs: () => clock.wallMs() }
     const registered = (trust: FederationTrust, names: readonly { readonly Datacenter: string }[]) => {
-      const own = withPrimary(trust, this.datacenter, sources)
+      const own = withPrimaryDatacenter(trust, this.datacenter, sources)
       if (own.Primary !== this.datacenter) return trust
       return names.reduce((all, { Datacenter }) => withRegisteredMember(all, Datacenter, sources), own)
     }

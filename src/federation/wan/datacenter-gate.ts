@@ -7,7 +7,7 @@ import { type Clock, foldCase } from '#base'
 /** Delay before closing a leaving datacenter's connections, so that it receives the response to its leave request. */
 export const LEAVE_GRACE_MS = 4_000
 
-export class DatacenterGate {
+export class RemovedDatacenterBlocker {
   readonly #clock: Clock
   readonly #open = new Map<string, Set<Duplex>>()
   #refused: ReadonlySet<string> | undefined

@@ -4,17 +4,17 @@
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, type Metrics, parseHostPort } from '#base'
-import { dialTcp, dialTls, FIRST_BYTE, RpcConnectionPool, type TlsIdentity } from '#net'
+import { dialTcp, dialTls, PROTOCOL_BYTE, RpcConnectionPool, type TlsIdentity } from '#net'
 import { federationError } from '../errors.ts'
 
-export interface LocalServersOptions {
+export interface LocalServerRpcOptions {
   readonly datacenter: string
   readonly domain: string
   /** Returns the current value of `verify_server_hostname`. */
   readonly verifyName: () => boolean
 }
 
-export interface LocalServersDependencies {
+export interface LocalServerRpcDependencies {
   /**
    * Returns this server's TLS identity; undefined while no certificate is configured, in which case calls are
    * unencrypted.
@@ -24,7 +24,7 @@ export interface LocalServersDependencies {
   readonly metrics: Metrics
 }
 
-export interface LocalCall {
+export interface LocalServerRpcRequest {
   /** The target server's RPC address, as "ip:port". */
   readonly address: string
   readonly node: string
@@ -35,12 +35,12 @@ export interface LocalCall {
 }
 
 /** Calls other servers in this datacenter over pooled connections. */
-export class LocalServers {
-  readonly #options: LocalServersOptions
-  readonly #dependencies: LocalServersDependencies
+export class LocalServerRpcClient {
+  readonly #options: LocalServerRpcOptions
+  readonly #dependencies: LocalServerRpcDependencies
   readonly #pool: RpcConnectionPool
 
-  constructor(options: LocalServersOptions, dependencies: LocalServersDependencies) {
+  constructor(options: LocalServerRpcOptions, dependencies: LocalServerRpcDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     const { clock, metrics } = dependencies
@@ -55,7 +55,7 @@ export class LocalServers {
    * Sends an RPC to one local server.
    * @throws RPC_REMOTE with the server's message, LOCAL_SERVER_ADDRESS, DIAL_…, RPC_…
    */
-  call({ address, node, ...rest }: LocalCall): Promise<Buffer> {
+  call({ address, node, ...rest }: LocalServerRpcRequest): Promise<Buffer> {
     return this.#pool.call({ target: { datacenter: this.#options.datacenter, node, address }, ...rest })
   }
 
@@ -75,7 +75,7 @@ export class LocalServers {
       identity && identity.caPem.trim() !== ''
         ? await dialTls({ ...at, servername, verifyName, tlsByte: true, identity, signal })
         : await dialTcp({ ...at, signal })
-    socket.write(Buffer.from([FIRST_BYTE.multiplex]))
+    socket.write(Buffer.from([PROTOCOL_BYTE.multiplex]))
     return socket
   }
 }

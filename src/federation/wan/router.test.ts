@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { after, before, test } from 'node:test'
-import { codeOf, ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { errorCodeOf, ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import {
   CheckServiceNode,
   createCertificate,
@@ -13,18 +13,18 @@ import {
   encode,
   FederationState,
   NodeService,
-  type PemPair,
+  type PemCertAndKey,
   string,
 } from '#codec'
 import type { GossipPool, Member } from '#gossip'
 import { netError, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
-import { REBALANCE_MS, WanRouter } from './router.ts'
-import { serverTags } from './servers.ts'
+import { SERVER_REBALANCE_INTERVAL_MS, WanRouter } from './router.ts'
+import { buildServerGossipTags } from './servers.ts'
 import { createWanLink } from './wan-link.ts'
 
 const ca = createCertificateAuthority()
 
-function identityOf(authority: PemPair, datacenter: string, trusted: PemPair = authority): TlsIdentity {
+function identityOf(authority: PemCertAndKey, datacenter: string, trusted: PemCertAndKey = authority): TlsIdentity {
   const dnsNames = [`server.${datacenter}.consul`, `*.server.${datacenter}.consul`]
   const { certPem, keyPem } = createCertificate({ ca: authority, commonName: dnsNames[0] ?? '', dnsNames })
   return { caPem: trusted.certPem, certPem, keyPem }
@@ -78,7 +78,7 @@ function member(status: Member['status']): Member {
     address: '192.0.2.1',
     port: 8302,
     status,
-    tags: serverTags({
+    tags: buildServerGossipTags({
       datacenter: 'dc1',
       nodeId: 'n',
       rpcPort: 8300,
@@ -257,7 +257,7 @@ test('forward() sticks to the server that responded until the rebalance interval
   for (let turn = 0; turn < 8; turn++) await ask()
   assert.equal(way.dialled.length, 1, 'all calls share one connection')
   for (let turn = 0; turn < 12 && way.dialled.length === 1; turn++) {
-    clock.advance(REBALANCE_MS)
+    clock.advance(SERVER_REBALANCE_INTERVAL_MS)
     await ask()
   }
   assert.equal(way.dialled.length, 2, 'the other server was used')
@@ -299,7 +299,7 @@ test('forward() fails fast while the circuit breaker is open, but a probe is sti
   const clock = new ManualClock()
   const gateways = [closedPort]
   const way = wayToDc1({ gateways, clock })
-  await assert.rejects(way.call('Test.Ask'), (error) => codeOf(error) === 'REMOTE_DC_UNREACHABLE')
+  await assert.rejects(way.call('Test.Ask'), (error) => errorCodeOf(error) === 'REMOTE_DC_UNREACHABLE')
   // The gateway is available now, but ordinary calls are not sent until a probe has succeeded.
   way.link.locator.setPushed([
     CheckServiceNode.of({
@@ -310,7 +310,7 @@ test('forward() fails fast while the circuit breaker is open, but a probe is sti
       }),
     }),
   ])
-  await assert.rejects(way.call('Test.Ask'), (error) => codeOf(error) === 'REMOTE_DC_UNREACHABLE')
+  await assert.rejects(way.call('Test.Ask'), (error) => errorCodeOf(error) === 'REMOTE_DC_UNREACHABLE')
   await way.call('Status.Ping', 'dc1', true)
   assert.deepEqual(await way.call('Test.Ask'), encode(string, 'answer to Test.Ask'))
   way.close()

@@ -11,19 +11,19 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, formatHostPort, HanseError, type Metrics, type Random, shuffled } from '#base'
 import { type DatacenterMap, EmptyReadRequest, encode, NodeCoordinate } from '#codec'
-import type { ForwardRequest, Router, StreamRequest } from '#endpoints'
+import type { ForwardedRpcRequest, RemoteStreamRequest, RpcRouter } from '#endpoints'
 import { coordinateDistanceSeconds, type GossipPool, type Member } from '#gossip'
 import { isLocalLimitError, netError, type RpcConnectionPool } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
-import type { Reachability } from '../gateways/reachability.ts'
-import { asServer, type ServerMember } from './servers.ts'
+import type { ReachabilityTracker } from '../gateways/reachability.ts'
+import { parseServerMember, type ServerMember } from './servers.ts'
 
 /** Maximum number of servers that one call tries. */
 export const MAX_SERVERS_TRIED = 3
 
 /** How long calls stick to the server that last responded, before another server is picked to rebalance the load. */
-export const REBALANCE_MS = 120_000
+export const SERVER_REBALANCE_INTERVAL_MS = 120_000
 
 const LOST_PING_TIMEOUT_MS = 3_000
 const NO_MEMBERS: readonly Member[] = []
@@ -33,9 +33,9 @@ const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
  * A request to forward to another datacenter. If `probe` is set, the call bypasses the circuit breaker. `node` pins the
  * call to one server.
  */
-export type WanForwardRequest = ForwardRequest & { readonly probe?: boolean; readonly node?: string }
+export type WanForwardRequest = ForwardedRpcRequest & { readonly probe?: boolean; readonly node?: string }
 
-export interface RouterDependencies {
+export interface WanRouterDependencies {
   /**
    * The WAN gossip pool. `members()` returns the same array until a member changes, so the router uses that array as a
    * cache key.
@@ -44,24 +44,24 @@ export interface RouterDependencies {
   readonly pool: RpcConnectionPool
   readonly dialer: RemoteDialer
   readonly locator: GatewayLocator
-  readonly reachability: Reachability
+  readonly reachability: ReachabilityTracker
   readonly clock: Clock
   readonly random: Random
   readonly metrics: Metrics
 }
 
-export class WanRouter implements Router {
+export class WanRouter implements RpcRouter {
   readonly datacenter: string
   readonly #options: { readonly primaryDatacenter: string }
-  readonly #dependencies: RouterDependencies
-  /** The server that last responded in each datacenter, for at most REBALANCE_MS. */
+  readonly #dependencies: WanRouterDependencies
+  /** The server that last responded in each datacenter, for at most SERVER_REBALANCE_INTERVAL_MS. */
   readonly #preferred = new Map<string, { readonly node: string; readonly sinceMs: number }>()
   /** The gossip member list from which `#servers` and `#byDatacenter` were derived. */
   #members: readonly Member[] = NO_MEMBERS
   #servers: readonly ServerMember[] = []
   #byDatacenter: ReadonlyMap<string, readonly ServerMember[]> = new Map()
 
-  constructor(options: { datacenter: string; primaryDatacenter: string }, dependencies: RouterDependencies) {
+  constructor(options: { datacenter: string; primaryDatacenter: string }, dependencies: WanRouterDependencies) {
     this.datacenter = options.datacenter
     this.#options = options
     this.#dependencies = dependencies
@@ -81,7 +81,7 @@ export class WanRouter implements Router {
     if (members !== this.#members) {
       // Memoized, because every call needs this list and a large federation has thousands of servers.
       this.#members = members
-      this.#servers = members.flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
+      this.#servers = members.flatMap((member) => (member.status === 'left' ? [] : (parseServerMember(member) ?? [])))
       this.#byDatacenter = Map.groupBy(this.#servers, (server) => server.datacenter)
     }
     return datacenter === undefined ? this.#servers : (this.#byDatacenter.get(datacenter) ?? [])
@@ -168,7 +168,7 @@ export class WanRouter implements Router {
    * Opens a stream to the first server that accepts the stream. If the stream fails after it is open, the caller must
    * retry.
    */
-  async open({ datacenter, protocol, signal }: StreamRequest): Promise<Duplex> {
+  async open({ datacenter, protocol, signal }: RemoteStreamRequest): Promise<Duplex> {
     const { reachability, dialer, pool } = this.#dependencies
     let last: unknown
     for (const { node } of this.#serversOf({ datacenter }).slice(0, MAX_SERVERS_TRIED)) {
@@ -234,7 +234,7 @@ export class WanRouter implements Router {
   /** Sorts servers: those alive in gossip first, starting with the one that last responded. */
   #inOrder(datacenter: string): readonly ServerMember[] {
     const kept = this.#preferred.get(datacenter)
-    const fresh = kept && this.#dependencies.clock.nowMs() - kept.sinceMs < REBALANCE_MS
+    const fresh = kept && this.#dependencies.clock.nowMs() - kept.sinceMs < SERVER_REBALANCE_INTERVAL_MS
     if (kept && !fresh) this.#preferred.delete(datacenter)
     const preferred = fresh ? kept.node : undefined
     const rank = (server: ServerMember) => (server.status === 'alive' ? 0 : 2) - (server.node === preferred ? 1 : 0)

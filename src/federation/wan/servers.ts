@@ -54,7 +54,7 @@ export interface ServerTagOptions {
  * Builds a server's gossip tags. They are the same in the LAN and WAN pools, except that some appear only in the LAN
  * pool, such as the trusted CAs and `wan_join_port` (used to flood-join the WAN).
  */
-export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Record<string, string> {
+export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: number): Record<string, string> {
   const tags: Record<string, string> = {
     role: 'consul',
     dc: options.datacenter,
@@ -158,7 +158,7 @@ const INTEGER = /^-?\d+$/
  * Parses a member's server tags.
  * @returns undefined if the member is not a server
  */
-export function asServer(member: Member): ServerMember | undefined {
+export function parseServerMember(member: Member): ServerMember | undefined {
   const { tags } = member
   const build = /^\d+\.\d+\.\d+/.exec(tags.build ?? '')
   const rpcPort = Number(tags.port)
@@ -197,7 +197,7 @@ export function serversWithoutScopedIntentions(
   feature: 'callerDatacenters' | 'namespaceWildcards',
 ): readonly ServerMember[] {
   const servers = members.flatMap((member) =>
-    member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
+    member.status === 'left' || member.status === 'none' ? [] : (parseServerMember(member) ?? []),
   )
   const unaware = servers.filter((server) => !server[feature])
   return [...new Map(unaware.map((server) => [`${server.node}.${server.datacenter}`, server])).values()]
@@ -208,7 +208,7 @@ export function datacentersWithoutServers(
   members: readonly Member[],
   datacenters: readonly string[],
 ): readonly string[] {
-  const heard = new Set(members.map((member) => asServer(member)?.datacenter))
+  const heard = new Set(members.map((member) => parseServerMember(member)?.datacenter))
   return [...new Set(datacenters)].filter((name) => !heard.has(name))
 }
 
@@ -216,5 +216,5 @@ export function datacentersWithoutServers(
  * Whether a gossip event involves a server. Most events do not, since a datacenter may have thousands of client agents.
  */
 export function isServerMemberEvent(event: GossipEvent): event is MemberEvent {
-  return 'members' in event && event.members.some((member) => asServer(member) !== undefined)
+  return 'members' in event && event.members.some((member) => parseServerMember(member) !== undefined)
 }

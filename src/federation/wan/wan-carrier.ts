@@ -10,8 +10,8 @@
  */
 import type { Duplex } from 'node:stream'
 import type { Clock, Logger, Metrics } from '#base'
-import { messageOf } from '#base'
-import type { WanCarrier } from '#gossip'
+import { errorMessageOf } from '#base'
+import type { WanGossipTunnel } from '#gossip'
 import { encodePacketFrame } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
 
@@ -22,7 +22,7 @@ const STREAM_ALPN = 'consul/wan-gossip/stream'
 export const MAX_QUEUED_PACKETS = 256
 export const PACKET_CONNECTION_IDLE_TIMEOUT_MS = 120_000
 /** After a failed dial, packets to that node are dropped for this long instead of each triggering a dial. */
-export const RETRY_AFTER_MS = 500
+export const REDIAL_DELAY_MS = 500
 /** Backpressure limit: packets are dropped while a connection's write buffer is larger than this. */
 export const MAX_BUFFERED_BYTES = 1024 * 1024
 
@@ -35,20 +35,20 @@ interface PacketConnection {
   closedUntilMs: number
 }
 
-export interface CarrierDependencies {
+export interface WanGossipTunnelDependencies {
   readonly dialer: RemoteDialer
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
 }
 
-export class GatewayWanCarrier implements WanCarrier {
-  readonly #dependencies: CarrierDependencies
+export class MeshGatewayGossipTunnel implements WanGossipTunnel {
+  readonly #dependencies: WanGossipTunnelDependencies
   readonly #lanes = new Map<string, PacketConnection>()
   readonly #sweep: { cancel(): void }
   readonly #closing = new AbortController()
 
-  constructor(dependencies: CarrierDependencies) {
+  constructor(dependencies: WanGossipTunnelDependencies) {
     this.#dependencies = dependencies
     this.#sweep = dependencies.clock.every(PACKET_CONNECTION_IDLE_TIMEOUT_MS / 4, () => this.#closeIdle())
   }
@@ -122,9 +122,9 @@ export class GatewayWanCarrier implements WanCarrier {
       for (const packet of lane.queue.splice(0)) stream.write(encodePacketFrame(packet))
     } catch (error) {
       lane.queue.length = 0
-      lane.closedUntilMs = clock.nowMs() + RETRY_AFTER_MS
+      lane.closedUntilMs = clock.nowMs() + REDIAL_DELAY_MS
       this.#drop('unreachable')
-      log.debug('failed to connect for WAN gossip', { node, datacenter, error: messageOf(error) })
+      log.debug('failed to connect for WAN gossip', { node, datacenter, error: errorMessageOf(error) })
     } finally {
       lane.dialing = false
     }

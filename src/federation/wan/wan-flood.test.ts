@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
 import type { GossipEvent, Member } from '#gossip'
-import { serverTags } from './servers.ts'
-import { serversMissingFromWan, WanFlood } from './wan-flood.ts'
+import { buildServerGossipTags } from './servers.ts'
+import { serversMissingFromWan, WanFloodJoiner } from './wan-flood.ts'
 
 const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
 
 function server(name: string, more: Partial<Member> = {}, wanPort: number | undefined = 8302): Member {
-  const tags = serverTags(
+  const tags = buildServerGossipTags(
     {
       datacenter: 'dc1',
       nodeId: name,
@@ -52,7 +52,7 @@ for (const [what, lan, wan, missing] of cases) {
 test('if no server is missing, member lists are exchanged with each peer in turn', async (context) => {
   const clock = new ManualClock()
   const joined: string[] = []
-  const flood = new WanFlood('dc1', {
+  const flood = new WanFloodJoiner('dc1', {
     lan: { localName: 's1', members: () => [server('s1'), server('s2'), server('s3')], on: () => () => {} },
     wan: {
       members: () => ['s1', 's2', 's3'].map((name) => server(`${name}.dc1`)),
@@ -80,7 +80,7 @@ test('a server that enters the LAN pool is joined, with a retry after a failure'
   const listeners: ((event: GossipEvent) => void)[] = []
   const joined: string[] = []
   const results = [0, 1]
-  const flood = new WanFlood('dc1', {
+  const flood = new WanFloodJoiner('dc1', {
     lan: {
       localName: 's1',
       members: () => lan,

@@ -8,9 +8,9 @@
  *
  * Source: docs/protocol/gossip.md §15 (`wan_join_port`).
  */
-import { type Clock, formatHostPort, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, errorMessageOf, formatHostPort, type Logger, type Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
-import { asServer, isServerMemberEvent } from './servers.ts'
+import { isServerMemberEvent, parseServerMember } from './servers.ts'
 
 /** Debounce, so that servers that start together are handled in one pass. */
 const DEBOUNCE_MS = 200
@@ -32,7 +32,7 @@ export interface WanFloodDependencies {
 function siblings(datacenter: string, self: string, lan: readonly Member[]): { name: string; address: string }[] {
   return lan.flatMap((member) => {
     const port = Number(member.tags.wan_join_port)
-    if (member.status !== 'alive' || member.name === self || !asServer(member)) return []
+    if (member.status !== 'alive' || member.name === self || !parseServerMember(member)) return []
     if (!Number.isInteger(port) || port <= 0 || port > 65_535) return []
     const name = `${member.name}.${datacenter}`
     return [{ name, address: `${name}/${formatHostPort(member.address, port)}` }]
@@ -53,7 +53,7 @@ export function serversMissingFromWan(
 }
 
 /** Ensures that all of this datacenter's servers are in the WAN pool. */
-export class WanFlood {
+export class WanFloodJoiner {
   readonly #datacenter: string
   readonly #dependencies: WanFloodDependencies
   #timer: Timer | undefined
@@ -102,7 +102,7 @@ export class WanFlood {
         failed = true
         log.debug('failed to join a local server to the WAN pool', {
           server: address,
-          error: messageOf(error),
+          error: errorMessageOf(error),
         })
       }
     }
@@ -125,7 +125,7 @@ export class WanFlood {
     } catch (error) {
       log.debug('failed to sync the WAN member list with a local server', {
         server: sibling.address,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
   }

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger } from '#base'
-import { WanJoin } from './wan-join.ts'
+import { WanJoiner } from './wan-join.ts'
 
-/** Creates a WanJoin with a fake pool. */
+/** Creates a WanJoiner with a fake pool. */
 function joining() {
   const clock = new ManualClock()
   const state = { joined: false, answers: true, targets: [] as string[] }
@@ -18,7 +18,7 @@ function joining() {
       return { joined: state.answers ? 1 : 0, errors: state.answers ? [] : ['connection refused'] }
     },
   }
-  const join = new WanJoin('dc1', {
+  const join = new WanJoiner('dc1', {
     wan,
     clock,
     random: seededRandom(1),
@@ -34,7 +34,7 @@ function joining() {
   return { join, state, advance }
 }
 
-test('WanJoin tries any server of the primary, with backoff, until one is in the pool', async () => {
+test('WanJoiner tries any server of the primary, with backoff, until one is in the pool', async () => {
   const { join, state, advance } = joining()
   state.answers = false
   join.start()
@@ -51,7 +51,7 @@ test('WanJoin tries any server of the primary, with backoff, until one is in the
   join.stop()
 })
 
-test('WanJoin joins again on rejoin(), even if a server of the primary is in the pool', async () => {
+test('WanJoiner joins again on rejoin(), even if a server of the primary is in the pool', async () => {
   const { join, state, advance } = joining()
   join.start()
   await advance(2_000)

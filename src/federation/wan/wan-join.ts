@@ -8,7 +8,15 @@
  *
  * Source: docs/protocol/federation.md §2.
  */
-import { Backoff, type BackoffLimits, type Clock, InterruptibleSleep, type Logger, messageOf, type Random } from '#base'
+import {
+  Backoff,
+  type BackoffLimits,
+  type Clock,
+  errorMessageOf,
+  InterruptibleSleep,
+  type Logger,
+  type Random,
+} from '#base'
 import type { GossipPool } from '#gossip'
 import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 
@@ -35,7 +43,7 @@ export interface WanJoinDependencies {
  * Joins one datacenter in the WAN pool, and rejoins it when needed. The datacenter is either the primary or chosen by
  * wan-rejoin.ts.
  */
-export class WanJoin {
+export class WanJoiner {
   readonly #datacenter: string
   readonly #dependencies: WanJoinDependencies
   readonly #stop = new AbortController()
@@ -90,7 +98,7 @@ export class WanJoin {
           log.info('joined the WAN pool', { datacenter: this.#datacenter })
         } else this.lastError = result.errors.join('; ')
       } catch (error) {
-        this.lastError = messageOf(error)
+        this.lastError = errorMessageOf(error)
       }
       if (joined() && !this.#forceJoin) continue
       log[failure.failed()]('failed to join the WAN pool; retrying', {

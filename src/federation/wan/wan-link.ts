@@ -8,9 +8,9 @@ import type { Clock, Logger, Metrics, Random } from '#base'
 import { withPrimaryDatacenterGetter } from '#endpoints'
 import { type DialerDependencies, RemoteDialer } from '../gateways/dialer.ts'
 import { GatewayLocator } from '../gateways/gateway-locator.ts'
-import { Reachability } from '../gateways/reachability.ts'
-import { DatacenterGate } from './datacenter-gate.ts'
-import { GatewayWanCarrier } from './wan-carrier.ts'
+import { ReachabilityTracker } from '../gateways/reachability.ts'
+import { RemovedDatacenterBlocker } from './datacenter-gate.ts'
+import { MeshGatewayGossipTunnel } from './wan-carrier.ts'
 
 export interface WanLinkOptions {
   readonly datacenter: string
@@ -30,18 +30,18 @@ export interface WanLinkDependencies extends Pick<DialerDependencies, 'identity'
 /** The federation components that exist before gossip starts. */
 export interface WanLink {
   readonly locator: GatewayLocator
-  readonly reachability: Reachability
-  readonly gate: DatacenterGate
+  readonly reachability: ReachabilityTracker
+  readonly gate: RemovedDatacenterBlocker
   readonly dialer: RemoteDialer
-  readonly carrier: GatewayWanCarrier
+  readonly carrier: MeshGatewayGossipTunnel
 }
 
 /** Creates the components, which are idle until used. */
 export function createWanLink(options: WanLinkOptions, dependencies: WanLinkDependencies): WanLink {
   const { datacenter, primaryGateways } = options
   const locator = new GatewayLocator(withPrimaryDatacenterGetter(options, { datacenter, configured: primaryGateways }))
-  const reachability = new Reachability(dependencies.clock)
-  const gate = new DatacenterGate(dependencies.clock)
+  const reachability = new ReachabilityTracker(dependencies.clock)
+  const gate = new RemovedDatacenterBlocker(dependencies.clock)
   const dialer = new RemoteDialer(options, { ...dependencies, locator, reachability, gate })
-  return { locator, reachability, gate, dialer, carrier: new GatewayWanCarrier({ ...dependencies, dialer }) }
+  return { locator, reachability, gate, dialer, carrier: new MeshGatewayGossipTunnel({ ...dependencies, dialer }) }
 }

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger } from '#base'
 import type { Member } from '#gossip'
-import { WanRejoin } from './wan-rejoin.ts'
+import { WanRejoiner } from './wan-rejoin.ts'
 
-test('WanRejoin retries each known datacenter until one of its servers is in the pool, and stops for removed ones', async () => {
+test('WanRejoiner retries each known datacenter until one of its servers is in the pool, and stops for removed ones', async () => {
   const clock = new ManualClock()
   let members: readonly Pick<Member, 'tags'>[] = []
   const asked: string[] = []
@@ -18,7 +18,7 @@ test('WanRejoin retries each known datacenter until one of its servers is in the
       return { joined: 0, errors: ['no gateway'] }
     },
   }
-  const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
+  const rejoin = new WanRejoiner({ wan, clock, random: seededRandom(1), log: silentLogger })
   const advance = async (ms: number) => {
     asked.length = 0
     for (let at = 0; at < ms; at += 50) {
@@ -37,7 +37,7 @@ test('WanRejoin retries each known datacenter until one of its servers is in the
   rejoin.stop()
 })
 
-test('WanRejoin scans a thousand members only when the pool has changed', async () => {
+test('WanRejoiner scans a thousand members only when the pool has changed', async () => {
   const clock = new ManualClock()
   const names = Array.from({ length: 1_000 }, (_, index) => `dc${index}`)
   let reads = 0
@@ -49,7 +49,7 @@ test('WanRejoin scans a thousand members only when the pool has changed', async 
   })
   const members = names.map(tags)
   const wan = { members: () => members, join: async () => assert.fail('none is missing') }
-  const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
+  const rejoin = new WanRejoiner({ wan, clock, random: seededRandom(1), log: silentLogger })
   for (let change = 0; change < 3; change++) rejoin.setDatacenters(names)
   clock.advance(60_000)
   await new Promise((resolve) => setImmediate(resolve))
@@ -57,7 +57,7 @@ test('WanRejoin scans a thousand members only when the pool has changed', async 
   rejoin.stop()
 })
 
-test('WanRejoin waits for gossip to find a new datacenter, and limits concurrent joins when it is alone', async () => {
+test('WanRejoiner waits for gossip to find a new datacenter, and limits concurrent joins when it is alone', async () => {
   const clock = new ManualClock()
   const asked = new Set<string>()
   const tags = (dc: string) => ({ tags: { dc } })
@@ -67,7 +67,7 @@ test('WanRejoin waits for gossip to find a new datacenter, and limits concurrent
     return { joined: 0, errors: ['no gateway'] }
   }
   const dependencies = { wan: { members: () => members, join }, clock, random: seededRandom(1), log: silentLogger }
-  const rejoin = new WanRejoin(dependencies)
+  const rejoin = new WanRejoiner(dependencies)
   rejoin.setDatacenters(['dc2', 'dc3'])
   clock.advance(4_000)
   assert.equal(asked.size, 0)
@@ -79,7 +79,7 @@ test('WanRejoin waits for gossip to find a new datacenter, and limits concurrent
   rejoin.stop()
 })
 
-test('WanRejoin tries one datacenter if it is not alone, and more only while none responds', () => {
+test('WanRejoiner tries one datacenter if it is not alone, and more only while none responds', () => {
   const clock = new ManualClock()
   const asked = new Set<string>()
   const members = [{ tags: { dc: 'dc1' } }, { tags: { dc: 'dc2' } }]
@@ -88,7 +88,7 @@ test('WanRejoin tries one datacenter if it is not alone, and more only while non
     return { joined: 0, errors: ['no gateway'] }
   }
   const wan = { members: () => members, join }
-  const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
+  const rejoin = new WanRejoiner({ wan, clock, random: seededRandom(1), log: silentLogger })
   rejoin.setDatacenters(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
   clock.advance(4_000)
   const counts = Array.from({ length: 6 }, () => {

@@ -8,7 +8,7 @@
  */
 import type { Clock, Logger, Random, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
-import { WanJoin } from './wan-join.ts'
+import { WanJoiner } from './wan-join.ts'
 
 /** How often to check for missing datacenters. */
 const CHECK_INTERVAL_MS = 1_000
@@ -29,13 +29,13 @@ export interface WanRejoinDependencies {
 }
 
 /** Joins known datacenters that are missing from the pool. */
-export class WanRejoin {
+export class WanRejoiner {
   readonly #dependencies: WanRejoinDependencies
   /**
    * The running join loops, by datacenter. A loop exists only while its datacenter is missing from the pool, since a
    * large federation has a thousand datacenters.
    */
-  readonly #joins = new Map<string, WanJoin>()
+  readonly #joins = new Map<string, WanJoiner>()
   /**
    * Maps each missing datacenter that has no join loop yet to the monotonic time at which it was first found missing.
    */
@@ -91,7 +91,7 @@ export class WanRejoin {
   }
 
   #join(name: string): void {
-    const join = new WanJoin(name, { ...this.#dependencies, joined: () => this.#isPresent(name) })
+    const join = new WanJoiner(name, { ...this.#dependencies, joined: () => this.#isPresent(name) })
     this.#joins.set(name, join)
     join.start()
   }

@@ -12,7 +12,7 @@ const WILDCARDS = new Set(['0.0.0.0', '::', ''])
  *
  * @throws HanseError GOSSIP_ADVERTISE
  */
-export function advertiseAddress(
+export function resolveAdvertiseAddress(
   pool: string,
   { bindAddress, advertiseAddress: configured }: { bindAddress: string; advertiseAddress?: string },
 ): string {

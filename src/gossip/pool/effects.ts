@@ -3,12 +3,12 @@
  * simulations can drive the core.
  */
 import type { LogFields, LogLevel } from '#base'
-import type { Member, MemberEvent, MismatchEvent, QueryEvent, UserEvent } from '../api.ts'
+import type { ConfigMismatchEvent, Member, MemberEvent, QueryEvent, UserEvent } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
 import type { EncryptionMismatchKind, StreamMessage } from '../wire/stream.ts'
 
 /** A message's destination. Mesh gateways route by the node name, which is "" if unknown. */
-export interface Destination {
+export interface GossipDestination {
   readonly name: string
   /** IP address; "" when only the node name is known. */
   readonly address: string
@@ -16,7 +16,7 @@ export interface Destination {
 }
 
 /** An input to the core: a clock tick or network activity. */
-export type Input =
+export type PoolCoreInput =
   | { readonly kind: 'tick' }
   /** `sender` is the datacenter in the sender's certificate, for a message that came through a mesh gateway. */
   | {
@@ -57,17 +57,17 @@ export type Input =
     }
 
 /** An event emitted by the core. A query event includes the ID that is needed to respond to the query. */
-export type CoreEvent =
+export type PoolCoreEvent =
   | MemberEvent
   | UserEvent
   /** A query event. To respond, pass its `id` to PoolCore.respond(). */
   | (QueryEvent & { readonly id: number })
-  | MismatchEvent
+  | ConfigMismatchEvent
   | { readonly type: 'keyring' }
 
 /** An action that the driver must perform after a step of the core. */
-export type Effect =
-  | { readonly kind: 'send'; readonly to: Destination; readonly bytes: Buffer }
+export type PoolCoreEffect =
+  | { readonly kind: 'send'; readonly to: GossipDestination; readonly bytes: Buffer }
   /**
    * Open a stream, write `bytes` and read one message. Then report the result to the core as an `answered` or `failed`
    * input.
@@ -75,7 +75,7 @@ export type Effect =
   | {
       readonly kind: 'exchange'
       readonly exchange: number
-      readonly to: Destination
+      readonly to: GossipDestination
       readonly bytes: Buffer
       readonly timeoutMs: number
     }
@@ -86,7 +86,7 @@ export type Effect =
   | { readonly kind: 'answer'; readonly stream: number; readonly bytes: Buffer | undefined }
   | { readonly kind: 'members'; readonly changed: readonly Member[]; readonly removed: readonly string[] }
   | { readonly kind: 'coordinate'; readonly node: string; readonly coordinate: Coordinate }
-  | { readonly kind: 'event'; readonly event: CoreEvent }
+  | { readonly kind: 'event'; readonly event: PoolCoreEvent }
   /** Append a line to the known members file. */
   | { readonly kind: 'record'; readonly line: string }
   | { readonly kind: 'saveKeyring'; readonly keysBase64: readonly string[] }

@@ -8,12 +8,12 @@
  */
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { codeOf } from '#base'
-import type { PoolName } from '../api.ts'
+import { errorCodeOf } from '#base'
+import type { GossipPoolName } from '../api.ts'
 import { formatKeyringFile, Keyring, parseGossipKey, parseKeyringFile } from '../wire/keyring.ts'
 
 /** The path of a pool's keyring file in a data directory. */
-export function keyringFilePath(dataDir: string, pool: PoolName): string {
+export function keyringFilePath(dataDir: string, pool: GossipPoolName): string {
   return join(dataDir, 'serf', `${pool === 'lan' ? 'local' : 'remote'}.keyring`)
 }
 
@@ -60,7 +60,7 @@ async function readIfExists(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8')
   } catch (thrown) {
-    if (codeOf(thrown) === 'ENOENT') return undefined
+    if (errorCodeOf(thrown) === 'ENOENT') return undefined
     throw thrown
   }
 }

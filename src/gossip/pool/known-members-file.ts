@@ -8,7 +8,7 @@
  */
 import { appendFile, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { type Clock, codeOf, type Timer } from '#base'
+import { type Clock, errorCodeOf, type Timer } from '#base'
 import { KnownMembers } from './known-members.ts'
 
 const FLUSH_AFTER_MS = 500
@@ -49,7 +49,7 @@ export class KnownMembersFile {
       bytes = (await stat(path)).size
       if (bytes <= MAX_FILE_BYTES) state.replay(await readFile(path, 'utf8'))
     } catch (thrown) {
-      if (codeOf(thrown) !== 'ENOENT') throw thrown
+      if (errorCodeOf(thrown) !== 'ENOENT') throw thrown
     }
     return new KnownMembersFile(path, state, bytes, dependencies)
   }

@@ -7,7 +7,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
-import { aliveLine, clockLine, KnownMembers, notAliveLine } from './known-members.ts'
+import {
+  formatAliveSnapshotLine,
+  formatClockSnapshotLine,
+  formatNotAliveSnapshotLine,
+  KnownMembers,
+} from './known-members.ts'
 import { KnownMembersFile } from './known-members-file.ts'
 
 const replayed = (text: string, rejoinAfterLeave = false) => {
@@ -68,14 +73,14 @@ test('KnownMembersFile appends, compacts when it has grown, and sanitizes names 
     const open = () =>
       KnownMembersFile.open(path, { rejoinAfterLeave: false }, { clock, onError: (e) => errors.push(e) })
     const file = await open()
-    file.record(aliveLine('a\nleave', '10.0.0.1', 8301))
-    file.record(aliveLine('b', '10.0.0.2', 8301))
+    file.record(formatAliveSnapshotLine('a\nleave', '10.0.0.1', 8301))
+    file.record(formatAliveSnapshotLine('b', '10.0.0.2', 8301))
     clock.advance(500)
     await file.flush()
     assert.equal(await readFile(path, 'utf8'), 'alive: a leave 10.0.0.1:8301\nalive: b 10.0.0.2:8301\n')
     assert.equal((await stat(path)).mode & 0o777, 0o600)
-    for (let time = 0; time < 20_000; time++) file.record(clockLine('clock', time))
-    file.record(notAliveLine('b'))
+    for (let time = 0; time < 20_000; time++) file.record(formatClockSnapshotLine('clock', time))
+    file.record(formatNotAliveSnapshotLine('b'))
     await file.close()
     assert.ok((await stat(path)).size < 200)
     const again = await open()

@@ -12,13 +12,14 @@ import { formatHostPort } from '#base'
 export const MAX_KNOWN_MEMBERS = 50_000
 
 /** Formats the snapshot line for a live member, with the address through which this node can rejoin the pool. */
-export const aliveLine = (name: string, address: string, port: number): string =>
+export const formatAliveSnapshotLine = (name: string, address: string, port: number): string =>
   `alive: ${name} ${formatHostPort(address, port)}`
 /** Formats the snapshot line for a member that left or failed. */
-export const notAliveLine = (name: string): string => `not-alive: ${name}`
+export const formatNotAliveSnapshotLine = (name: string): string => `not-alive: ${name}`
 /** Formats the snapshot line that records the latest time of one of Serf's three Lamport clocks. */
-export const clockLine = (kind: 'clock' | 'event-clock' | 'query-clock', time: number): string => `${kind}: ${time}`
-export const LEAVE_MARKER = 'leave'
+export const formatClockSnapshotLine = (kind: 'clock' | 'event-clock' | 'query-clock', time: number): string =>
+  `${kind}: ${time}`
+export const LEAVE_SNAPSHOT_LINE = 'leave'
 
 /** The state that results from replaying the file. */
 export class KnownMembers {
@@ -37,7 +38,7 @@ export class KnownMembers {
    * Applies one line of the snapshot. Invalid lines are skipped, since a crash may have truncated the file's last line.
    */
   apply(line: string): void {
-    if (line === LEAVE_MARKER) {
+    if (line === LEAVE_SNAPSHOT_LINE) {
       if (!this.#rejoinAfterLeave) this.#clear()
       return
     }
@@ -79,8 +80,8 @@ export class KnownMembers {
   /** Returns the compacted snapshot: the fewest lines that reproduce the current state when replayed. */
   compact(): string {
     const lines = [...this.alive].map(([name, address]) => `alive: ${name} ${address}`)
-    lines.push(clockLine('clock', this.clock), clockLine('event-clock', this.eventClock))
-    lines.push(clockLine('query-clock', this.queryClock))
+    lines.push(formatClockSnapshotLine('clock', this.clock), formatClockSnapshotLine('event-clock', this.eventClock))
+    lines.push(formatClockSnapshotLine('query-clock', this.queryClock))
     return `${lines.join('\n')}\n`
   }
 }

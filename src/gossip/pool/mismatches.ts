@@ -2,36 +2,36 @@
  * Reports configuration mismatches between nodes, each at most once a minute, so that the operator knows which setting
  * to change.
  */
-import type { MismatchEvent } from '../api.ts'
-import type { CoreRuntime } from './runtime.ts'
+import type { ConfigMismatchEvent } from '../api.ts'
+import type { PoolCoreRuntime } from './runtime.ts'
 
 /** Minimum interval between reports of the same mismatch. */
-export const MISMATCH_INTERVAL_MS = 60_000
+export const MISMATCH_REPORT_INTERVAL_MS = 60_000
 /** Maximum number of mismatches tracked. The oldest is evicted, and may then be reported again. */
-export const MAX_MISMATCHES = 1000
+export const MAX_TRACKED_CONFIG_MISMATCHES = 1000
 /**
  * A name conflict is reported once another node has claimed this node's name this many times, even though this node
  * refuted each claim. Fewer claims may be only stale gossip.
  */
 const NAME_CONFLICT_THRESHOLD = 3
 
-export class MismatchReporter {
-  readonly #runtime: CoreRuntime
+export class ConfigMismatchReporter {
+  readonly #runtime: PoolCoreRuntime
   readonly #reported = new Map<string, number>()
   #claims: number[] = []
 
-  constructor(runtime: CoreRuntime) {
+  constructor(runtime: PoolCoreRuntime) {
     this.#runtime = runtime
   }
 
-  report(finding: Omit<MismatchEvent, 'type'>): void {
+  report(finding: Omit<ConfigMismatchEvent, 'type'>): void {
     const now = this.#runtime.nowMs
     const key = `${finding.kind}/${finding.node ?? ''}/${finding.address ?? ''}`
     const before = this.#reported.get(key)
-    if (before !== undefined && now - before < MISMATCH_INTERVAL_MS) return
+    if (before !== undefined && now - before < MISMATCH_REPORT_INTERVAL_MS) return
     this.#reported.delete(key)
     this.#reported.set(key, now)
-    if (this.#reported.size > MAX_MISMATCHES) {
+    if (this.#reported.size > MAX_TRACKED_CONFIG_MISMATCHES) {
       for (const oldest of this.#reported.keys()) {
         this.#reported.delete(oldest)
         break
@@ -49,7 +49,7 @@ export class MismatchReporter {
    */
   recordNameClaim(): boolean {
     const now = this.#runtime.nowMs
-    this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_INTERVAL_MS), now].slice(
+    this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_REPORT_INTERVAL_MS), now].slice(
       -NAME_CONFLICT_THRESHOLD,
     )
     return this.#claims.length >= NAME_CONFLICT_THRESHOLD

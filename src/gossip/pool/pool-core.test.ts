@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ipToBytes, seededRandom } from '#base'
 import { decode } from '#codec'
-import { MAX_LEAVING_MS } from '../serf/member-table.ts'
-import { MAX_OPEN_QUERIES } from '../serf/queries.ts'
+import { LEAVING_STATUS_TIMEOUT_MS } from '../serf/member-table.ts'
+import { MAX_PENDING_QUERIES } from '../serf/queries.ts'
 import {
-  encodeSerf,
+  encodeSerfMessage,
   encodeTags,
-  MAX_META_BYTES,
-  SERF_MESSAGE,
+  MAX_ENCODED_TAGS_BYTES,
+  SERF_MESSAGE_TYPE,
   SerfJoin,
   SerfLeave,
   SerfPushPull,
@@ -24,14 +24,14 @@ import {
   encodeMessage,
   IndirectPing,
   LOCAL_PROTOCOL_VERSIONS,
-  MESSAGE,
   NackResp,
   Ping,
   type PushNodeState,
   Suspect,
+  SWIM_MESSAGE_TYPE,
 } from '../swim/messages.ts'
-import { eachMessage, openPacket } from '../wire/packet.ts'
-import type { Effect } from './effects.ts'
+import { forEachPacketMessage, unwrapPacket } from '../wire/packet.ts'
+import type { PoolCoreEffect } from './effects.ts'
 import { KnownMembers } from './known-members.ts'
 import { PoolCore, type PoolCoreOptions } from './pool-core.ts'
 import { gossipTiming } from './timing.ts'
@@ -61,37 +61,40 @@ function agent(restored?: KnownMembers, more: Partial<PoolCoreOptions> = {}): Po
 }
 
 /** The messages that were sent, in order, including piggybacked broadcasts. */
-function sent(effects: readonly Effect[]): { type: number; to: string; body: Buffer }[] {
+function sent(effects: readonly PoolCoreEffect[]): { type: number; to: string; body: Buffer }[] {
   return effects.flatMap((effect) => {
     if (effect.kind !== 'send') return []
     const messages: { type: number; to: string; body: Buffer }[] = []
-    eachMessage(openPacket(effect.bytes, layers), (type, body) => messages.push({ type, to: effect.to.address, body }))
+    forEachPacketMessage(unwrapPacket(effect.bytes, layers), (type, body) =>
+      messages.push({ type, to: effect.to.address, body }),
+    )
     return messages
   })
 }
 
-const ofType = (effects: readonly Effect[], type: number) => sent(effects).filter((message) => message.type === type)
+const ofType = (effects: readonly PoolCoreEffect[], type: number) =>
+  sent(effects).filter((message) => message.type === type)
 
 function aliveMessage(name: string, address: string, incarnation = 1, meta = encodeTags(tagsOf(name))): Buffer {
   const Addr = ipToBytes(address) ?? null
   const message = { Incarnation: incarnation, Node: name, Addr, Port: 8301, Meta: meta, Vsn: LOCAL_PROTOCOL_VERSIONS }
-  return encodeMessage(MESSAGE.alive, Alive, message)
+  return encodeMessage(SWIM_MESSAGE_TYPE.alive, Alive, message)
 }
 
-function receive(core: PoolCore, bytes: Buffer, now: number): readonly Effect[] {
+function receive(core: PoolCore, bytes: Buffer, now: number): readonly PoolCoreEffect[] {
   return core.step({ kind: 'datagram', bytes, address: '10.0.0.9', port: 8301 }, now)
 }
 
 /** Advances time as the driver does, and returns all effects until `untilMs`. */
-function run(core: PoolCore, untilMs: number): Effect[] {
-  const effects: Effect[] = []
+function run(core: PoolCore, untilMs: number): PoolCoreEffect[] {
+  const effects: PoolCoreEffect[] = []
   while (core.nextDueMs() <= untilMs) effects.push(...core.step({ kind: 'tick' }, core.nextDueMs()))
   return effects
 }
 
-const events = (effects: readonly Effect[]) =>
+const events = (effects: readonly PoolCoreEffect[]) =>
   effects.flatMap((effect) => (effect.kind === 'event' ? [effect.event] : []))
-const eventTypes = (effects: readonly Effect[]) => events(effects).map((event) => event.type)
+const eventTypes = (effects: readonly PoolCoreEffect[]) => events(effects).map((event) => event.type)
 const status = (core: PoolCore, name: string) => core.members().find((member) => member.name === name)?.status
 
 test('an unresponsive node gets a ping, then indirect and TCP pings, then is suspected, then declared dead', () => {
@@ -105,13 +108,17 @@ test('an unresponsive node gets a ping, then indirect and TCP pings, then is sus
     const effects = core.step({ kind: 'tick' }, now)
     for (const { type, to, body } of sent(effects)) {
       // The helper acknowledges every ping, so only the other node is suspected.
-      if (type === MESSAGE.ping && to === '10.0.0.3') {
+      if (type === SWIM_MESSAGE_TYPE.ping && to === '10.0.0.3') {
         const ack = { SeqNo: decode(Ping, body).SeqNo, Payload: null }
-        receive(core, encodeMessage(MESSAGE.ackResp, AckResp, ack), now)
-      } else if (type === MESSAGE.ping) log.push([now, 'ping'])
-      else if (type === MESSAGE.indirectPing) {
+        receive(core, encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, ack), now)
+      } else if (type === SWIM_MESSAGE_TYPE.ping) log.push([now, 'ping'])
+      else if (type === SWIM_MESSAGE_TYPE.indirectPing) {
         log.push([now, 'indirect'])
-        receive(core, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: decode(IndirectPing, body).SeqNo }), now + 1)
+        receive(
+          core,
+          encodeMessage(SWIM_MESSAGE_TYPE.nackResp, NackResp, { SeqNo: decode(IndirectPing, body).SeqNo }),
+          now + 1,
+        )
       }
     }
     for (const effect of effects) if (effect.kind === 'exchange') log.push([now, `stream ${effect.to.address}`])
@@ -131,7 +138,7 @@ test('an indirect ping is forwarded, and its ack is relayed or a nack is sent on
   const core = agent()
   const source = { SourceAddr: ipToBytes('10.0.0.7') ?? null, SourcePort: 8301, SourceNode: 'requester' }
   const ask = (SeqNo: number) =>
-    encodeMessage(MESSAGE.indirectPing, IndirectPing, {
+    encodeMessage(SWIM_MESSAGE_TYPE.indirectPing, IndirectPing, {
       SeqNo,
       Target: ipToBytes('10.0.0.2') ?? null,
       Port: 8301,
@@ -139,16 +146,16 @@ test('an indirect ping is forwarded, and its ack is relayed or a nack is sent on
       Nack: true,
       ...source,
     })
-  const [ping] = ofType(receive(core, ask(77), 0), MESSAGE.ping)
+  const [ping] = ofType(receive(core, ask(77), 0), SWIM_MESSAGE_TYPE.ping)
   assert.equal(ping?.to, '10.0.0.2')
   const SeqNo = decode(Ping, ping?.body ?? Buffer.alloc(0)).SeqNo
   const [ack] = ofType(
-    receive(core, encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo, Payload: null }), 5),
-    MESSAGE.ackResp,
+    receive(core, encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, { SeqNo, Payload: null }), 5),
+    SWIM_MESSAGE_TYPE.ackResp,
   )
   assert.deepEqual([ack?.to, decode(AckResp, ack?.body ?? Buffer.alloc(0)).SeqNo], ['10.0.0.7', 77])
   receive(core, ask(78), 10)
-  const [nack] = ofType(run(core, 10 + timing.probeTimeoutMs), MESSAGE.nackResp)
+  const [nack] = ofType(run(core, 10 + timing.probeTimeoutMs), SWIM_MESSAGE_TYPE.nackResp)
   assert.equal(decode(NackResp, nack?.body ?? Buffer.alloc(0)).SeqNo, 78)
 })
 
@@ -156,13 +163,13 @@ test('a suspicion of the local node is refuted with a higher incarnation, and wo
   const core = agent()
   receive(core, aliveMessage('you', '10.0.0.2'), 0)
   const accuse = { Incarnation: 5, Node: 'me', From: 'you' }
-  receive(core, encodeMessage(MESSAGE.suspect, Suspect, accuse), 10)
-  const refutation = ofType(run(core, 1_000), MESSAGE.alive)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, accuse), 10)
+  const refutation = ofType(run(core, 1_000), SWIM_MESSAGE_TYPE.alive)
     .map(({ body }) => decode(Alive, body))
     .find((message) => message.Node === 'me')
   assert.equal(refutation?.Incarnation, 6)
   assert.equal(core.stats()['health_score'], '1')
-  receive(core, encodeMessage(MESSAGE.dead, Dead, { ...accuse, Incarnation: 6 }), 1_000)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { ...accuse, Incarnation: 6 }), 1_000)
   assert.equal(status(core, 'me'), 'alive')
 })
 
@@ -190,11 +197,11 @@ test('a stale list of left members does not remove live members, but marks faile
   const core = agent()
   const names = ['back', 'gone', 'later']
   for (const name of ['back', 'gone']) receive(core, aliveMessage(name, '10.0.1.1', 2), 0)
-  receive(core, encodeMessage(MESSAGE.dead, Dead, { Incarnation: 2, Node: 'gone', From: 'back' }), 0)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { Incarnation: 2, Node: 'gone', From: 'back' }), 0)
   assert.equal(status(core, 'gone'), 'failed')
   const StatusLTimes = Object.fromEntries([...names, 'me'].map((name) => [name, 90]))
   const said = { LTime: 90, StatusLTimes, LeftMembers: [...names, 'me'], EventLTime: 0, Events: [], QueryLTime: 0 }
-  const list = encodeSerf(SERF_MESSAGE.pushPull, SerfPushPull, said)
+  const list = encodeSerfMessage(SERF_MESSAGE_TYPE.pushPull, SerfPushPull, said)
   const effects = core.step(pushPull([entry('back', '10.0.1.1', 3, 1)], false, list), 10)
   receive(core, aliveMessage('later', '10.0.1.3'), 20)
   assert.deepEqual(
@@ -202,7 +209,7 @@ test('a stale list of left members does not remove live members, but marks faile
     ['alive', 'left', 'alive', 'alive'],
   )
   const joins = [...sent(effects), ...sent(run(core, 1_000))].filter(
-    ({ type, body }) => type === MESSAGE.user && body[0] === SERF_MESSAGE.join,
+    ({ type, body }) => type === SWIM_MESSAGE_TYPE.user && body[0] === SERF_MESSAGE_TYPE.join,
   )
   assert.ok(joins.some(({ body }) => decode(SerfJoin, body.subarray(1)).Node === 'me'))
 })
@@ -230,7 +237,7 @@ test('a name at another address is a conflict while its node lives, and may move
     ],
   )
   assert.equal(core.members().find(({ name }) => name === 'a')?.address, '10.0.1.1')
-  receive(core, encodeMessage(MESSAGE.dead, Dead, { Incarnation: 9, Node: 'a', From: 'a' }), 20)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { Incarnation: 9, Node: 'a', From: 'a' }), 20)
   receive(core, aliveMessage('a', '10.0.1.2', 1), 30)
   assert.equal(core.members().find(({ name }) => name === 'a')?.address, '10.0.1.2')
 })
@@ -251,12 +258,12 @@ test('after a restart at another address, gossip about the old one is refuted; a
   for (const claim of [1, 2, 3]) {
     const effects = receive(core, aliveMessage('me', '10.0.0.99', claim * 10), claim * 100)
     for (const event of events(effects)) if (event.type === 'mismatch') kinds.push(event.kind)
-    const own = ofType(run(core, claim * 100 + 90), MESSAGE.alive).map(({ body }) => decode(Alive, body))
+    const own = ofType(run(core, claim * 100 + 90), SWIM_MESSAGE_TYPE.alive).map(({ body }) => decode(Alive, body))
     if (own.length > 0) assert.ok(own.every((alive) => alive.Addr?.at(-1) === 1))
     assert.deepEqual(kinds, claim < 3 ? [] : ['node-id'])
   }
   receive(core, aliveMessage('you', '10.0.0.2'), 400)
-  const told = ofType(run(core, 2_000), MESSAGE.alive).map(({ body }) => decode(Alive, body))
+  const told = ofType(run(core, 2_000), SWIM_MESSAGE_TYPE.alive).map(({ body }) => decode(Alive, body))
   assert.equal(told.find((alive) => alive.Node === 'me')?.Incarnation, 21)
 })
 
@@ -272,33 +279,37 @@ test('repeated claims of the local name with another node ID are reported, but a
   assert.deepEqual(kinds, ['node-id'])
 })
 
-const serf = (message: Buffer) => Buffer.concat([Buffer.from([MESSAGE.user]), message])
+const serf = (message: Buffer) => Buffer.concat([Buffer.from([SWIM_MESSAGE_TYPE.user]), message])
 
 test('a leaving member that still acks probes after the leave timeout is alive again, without a join intent', () => {
   const core = agent()
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
-  receive(core, serf(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })), 0)
+  receive(core, serf(encodeSerfMessage(SERF_MESSAGE_TYPE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })), 0)
   const answerUntil = (untilMs: number) => {
     while (core.nextDueMs() < untilMs) {
       const now = core.nextDueMs()
-      for (const { body } of ofType(core.step({ kind: 'tick' }, now), MESSAGE.ping)) {
-        receive(core, encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: decode(Ping, body).SeqNo, Payload: null }), now)
+      for (const { body } of ofType(core.step({ kind: 'tick' }, now), SWIM_MESSAGE_TYPE.ping)) {
+        receive(
+          core,
+          encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, { SeqNo: decode(Ping, body).SeqNo, Payload: null }),
+          now,
+        )
       }
     }
   }
-  answerUntil(MAX_LEAVING_MS)
+  answerUntil(LEAVING_STATUS_TIMEOUT_MS)
   assert.equal(status(core, 'a'), 'leaving')
-  answerUntil(MAX_LEAVING_MS + 2 * timing.probeIntervalMs)
+  answerUntil(LEAVING_STATUS_TIMEOUT_MS + 2 * timing.probeIntervalMs)
   assert.equal(status(core, 'a'), 'alive')
 })
 
 test('a leave intent that arrives before its node is remembered: the node is leaving from the start', () => {
   const core = agent()
-  const intent = encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })
+  const intent = encodeSerfMessage(SERF_MESSAGE_TYPE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })
   receive(core, serf(intent), 0)
   receive(core, aliveMessage('a', '10.0.1.1'), 10)
   assert.equal(status(core, 'a'), 'leaving')
-  const join = encodeSerf(SERF_MESSAGE.join, SerfJoin, { LTime: 6, Node: 'a' })
+  const join = encodeSerfMessage(SERF_MESSAGE_TYPE.join, SerfJoin, { LTime: 6, Node: 'a' })
   receive(core, serf(join), 20)
   assert.equal(status(core, 'a'), 'alive')
   receive(core, serf(intent), 30)
@@ -310,14 +321,16 @@ test('leave() sends the leave intent and then the dead message directly to every
   const names = ['a', 'b', 'c', 'd', 'e', 'gone']
   for (const [index, name] of names.entries()) receive(core, aliveMessage(name, `10.0.1.${index}`), 0)
   const dead = { Incarnation: 1, Node: 'gone', From: 'gone' }
-  receive(core, encodeMessage(MESSAGE.dead, Dead, dead), 1)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, dead), 1)
   const live = ['10.0.1.0', '10.0.1.1', '10.0.1.2', '10.0.1.3', '10.0.1.4']
   run(core, 5_000)
   const effects = core.act(5_000, (acting) => acting.leave(() => {}))
-  const intents = sent(effects).filter(({ type, body }) => type === MESSAGE.user && body[0] === SERF_MESSAGE.leave)
+  const intents = sent(effects).filter(
+    ({ type, body }) => type === SWIM_MESSAGE_TYPE.user && body[0] === SERF_MESSAGE_TYPE.leave,
+  )
   assert.deepEqual(intents.map(({ to }) => to).sort(), live)
   const goodbyes = sent(run(core, 20_000)).filter(
-    ({ type, body }) => type === MESSAGE.dead && decode(Dead, body).Node === 'me',
+    ({ type, body }) => type === SWIM_MESSAGE_TYPE.dead && decode(Dead, body).Node === 'me',
   )
   assert.deepEqual([...new Set(goodbyes.map(({ to }) => to))].sort(), live)
 })
@@ -325,10 +338,10 @@ test('leave() sends the leave intent and then the dead message directly to every
 test('forceLeave() notifies every live member directly, because a member that misses it keeps the node forever', () => {
   const core = agent()
   for (const [index, name] of ['a', 'b', 'c', 'gone'].entries()) receive(core, aliveMessage(name, `10.0.1.${index}`), 0)
-  receive(core, encodeMessage(MESSAGE.dead, Dead, { Incarnation: 1, Node: 'gone', From: 'a' }), 1)
+  receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { Incarnation: 1, Node: 'gone', From: 'a' }), 1)
   run(core, 5_000)
   const intents = sent(core.act(5_000, (acting) => acting.forceLeave('gone', true, () => {}))).filter(
-    ({ type, body }) => type === MESSAGE.user && body[0] === SERF_MESSAGE.leave,
+    ({ type, body }) => type === SWIM_MESSAGE_TYPE.user && body[0] === SERF_MESSAGE_TYPE.leave,
   )
   assert.deepEqual(intents.map(({ to }) => to).sort(), ['10.0.1.0', '10.0.1.1', '10.0.1.2'])
   assert.equal(status(core, 'gone'), undefined)
@@ -337,9 +350,11 @@ test('forceLeave() notifies every live member directly, because a member that mi
 test('a leave intent about the local node is refuted with a join intent', () => {
   const core = agent()
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
-  receive(core, serf(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 9, Node: 'me', Prune: true })), 10)
+  receive(core, serf(encodeSerfMessage(SERF_MESSAGE_TYPE.leave, SerfLeave, { LTime: 9, Node: 'me', Prune: true })), 10)
   assert.equal(status(core, 'me'), 'alive')
-  const joins = ofType(run(core, 1_000), MESSAGE.user).filter(({ body }) => body[0] === SERF_MESSAGE.join)
+  const joins = ofType(run(core, 1_000), SWIM_MESSAGE_TYPE.user).filter(
+    ({ body }) => body[0] === SERF_MESSAGE_TYPE.join,
+  )
   assert.ok(decode(SerfJoin, joins[0]?.body.subarray(1) ?? Buffer.alloc(0)).LTime > 9)
 })
 
@@ -351,7 +366,7 @@ test('joining known members again does a push/pull but broadcasts no join intent
     assert.ok(asked?.kind === 'exchange')
     const { message } = pushPull([entry('you', '10.0.0.2', 0)], false)
     core.step({ kind: 'answered', exchange: asked.exchange, message }, now)
-    return ofType(run(core, now + 900), MESSAGE.user).length
+    return ofType(run(core, now + 900), SWIM_MESSAGE_TYPE.user).length
   }
   assert.ok(join(0) > 0)
   assert.equal(join(1_000), 0)
@@ -359,7 +374,14 @@ test('joining known members again does a push/pull but broadcasts no join intent
 
 test('user events are deduplicated, and dropped if 512 Lamport times old or from before a restart', () => {
   const event = (LTime: number, Name = 'e') =>
-    serf(encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, { LTime, Name, Payload: Buffer.from('x'), CC: false }))
+    serf(
+      encodeSerfMessage(SERF_MESSAGE_TYPE.userEvent, SerfUserEvent, {
+        LTime,
+        Name,
+        Payload: Buffer.from('x'),
+        CC: false,
+      }),
+    )
   const core = agent()
   const got = (bytes: Buffer) => eventTypes(receive(core, bytes, 1)).length
   assert.deepEqual([got(event(3)), got(event(3)), got(event(3, 'f'))], [1, 0, 1])
@@ -377,7 +399,7 @@ test('a failed member is reaped after the reconnect timeout, which its own tag c
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
   receive(core, aliveMessage('b', '10.0.1.2', 1, short), 0)
   for (const Node of ['a', 'b'])
-    receive(core, encodeMessage(MESSAGE.dead, Dead, { Incarnation: 1, Node, From: 'c' }), 10)
+    receive(core, encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { Incarnation: 1, Node, From: 'c' }), 10)
   const effects = run(core, 120_000)
   assert.deepEqual(
     events(effects).flatMap((event) => (event.type === 'member-reap' ? event.members.map(({ name }) => name) : [])),
@@ -389,7 +411,7 @@ test('a failed member is reaped after the reconnect timeout, which its own tag c
 
 test('oversized tags are rejected and nothing changes', () => {
   const core = agent()
-  assert.throws(() => core.act(1, (pool) => pool.setTags({ big: 'x'.repeat(MAX_META_BYTES) })), {
+  assert.throws(() => core.act(1, (pool) => pool.setTags({ big: 'x'.repeat(MAX_ENCODED_TAGS_BYTES) })), {
     code: 'GOSSIP_TAGS_TOO_LONG',
   })
   assert.deepEqual(core.members()[0]?.tags, tagsOf('me'))
@@ -421,6 +443,6 @@ test('a rejected query names the limit that it exceeds', () => {
   const query = (bytes: number) => core.query('q', Buffer.alloc(bytes), {}, () => undefined)
   const code = 'GOSSIP_QUERY_TOO_LARGE'
   assert.throws(() => query(2_000), { code, message: 'query exceeds limit of 1024 bytes' })
-  for (let n = 0; n < MAX_OPEN_QUERIES; n++) query(1)
+  for (let n = 0; n < MAX_PENDING_QUERIES; n++) query(1)
   assert.throws(() => query(1), { code, message: /1024 pending queries/ })
 })

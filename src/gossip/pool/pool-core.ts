@@ -6,22 +6,22 @@
  *
  * Source: docs/protocol/gossip.md §8, §11.
  */
-import { formatHostPort, HanseError, messageOf, type Random } from '#base'
-import type { JoinResult, KeyringResult, Member, QueryOptions } from '../api.ts'
+import { errorMessageOf, formatHostPort, HanseError, type Random } from '#base'
+import type { JoinResult, KeyringResult, Member, SerfQueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
 import { encodeKeyRequest, type KeyOperation, summarizeKeyResponses } from '../serf/key-queries.ts'
 import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
-import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
+import { encodeTags, MAX_ENCODED_TAGS_BYTES } from '../serf/serf-messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import type { WanRestrictions } from '../wan/restrictions.ts'
 import { diagnoseEncryptionMismatch, ENCRYPTION_MISMATCH_MESSAGES } from '../wire/encryption-problem.ts'
-import { openPacket } from '../wire/packet.ts'
+import { unwrapPacket } from '../wire/packet.ts'
 import type { EncryptionMismatchKind } from '../wire/stream.ts'
-import type { Destination, Effect, Input } from './effects.ts'
-import { clockLine, type KnownMembers, LEAVE_MARKER } from './known-members.ts'
-import { CoreRuntime } from './runtime.ts'
+import type { GossipDestination, PoolCoreEffect, PoolCoreInput } from './effects.ts'
+import { formatClockSnapshotLine, type KnownMembers, LEAVE_SNAPSHOT_LINE } from './known-members.ts'
+import { PoolCoreRuntime } from './runtime.ts'
 
 /** Debounce for writing the Lamport clocks to the known members file. */
 const CLOCK_RECORD_DELAY_MS = 500
@@ -35,7 +35,7 @@ export interface PoolCoreOptions extends SerfOptions {
 
 /** The protocol logic of one pool: SWIM, Serf, and local requests such as join, leave and queries. */
 export class PoolCore {
-  readonly #runtime: CoreRuntime
+  readonly #runtime: PoolCoreRuntime
   readonly #serf: Serf
   readonly #options: PoolCoreOptions
   readonly #leaveWaiters: (() => void)[] = []
@@ -47,7 +47,7 @@ export class PoolCore {
   /** Creates the core and announces this node with its tags. @throws HanseError GOSSIP_TAGS_TOO_LONG */
   constructor(options: PoolCoreOptions, dependencies: { random: Random; nowMs: number; restored?: KnownMembers }) {
     this.#options = options
-    this.#runtime = new CoreRuntime(dependencies.random, dependencies.nowMs)
+    this.#runtime = new PoolCoreRuntime(dependencies.random, dependencies.nowMs)
     this.#serf = new Serf(options, { runtime: this.#runtime })
     if (dependencies.restored) this.#restore(dependencies.restored)
     this.#start(metaOf(options.tags))
@@ -78,7 +78,7 @@ export class PoolCore {
   }
 
   /** Handles one input. Invalid network data never throws; it is counted and dropped. */
-  step(input: Input, nowMs: number): readonly Effect[] {
+  step(input: PoolCoreInput, nowMs: number): readonly PoolCoreEffect[] {
     const { restrictions } = this.#serf.swim.context
     const sender = 'sender' in input ? input.sender : undefined
     return this.act(nowMs, () => restrictions.handle(sender, () => this.#handle(input)))
@@ -89,7 +89,7 @@ export class PoolCore {
   }
 
   /** Runs a request at a given time and returns the effects. Exceptions from the request propagate. */
-  act(nowMs: number, request: (core: this) => void): readonly Effect[] {
+  act(nowMs: number, request: (core: this) => void): readonly PoolCoreEffect[] {
     this.#runtime.nowMs = nowMs
     this.#runtime.deadlines.runDue(nowMs)
     request(this)
@@ -100,7 +100,7 @@ export class PoolCore {
     return changes ? [{ kind: 'members', ...changes }, ...effects] : effects
   }
 
-  #handle(input: Input): void {
+  #handle(input: PoolCoreInput): void {
     const { swim } = this.#serf
     switch (input.kind) {
       case 'tick':
@@ -129,11 +129,11 @@ export class PoolCore {
     }
   }
 
-  #receive(bytes: Buffer, from: Destination): void {
+  #receive(bytes: Buffer, from: GossipDestination): void {
     const { layers } = this.#options
     this.#dropOnInvalid(from.address, () => {
       try {
-        this.#serf.swim.receive(openPacket(bytes, layers), from)
+        this.#serf.swim.receive(unwrapPacket(bytes, layers), from)
       } catch (thrown) {
         const address = from.address === '' ? undefined : formatHostPort(from.address, from.port)
         this.#reportProblem(diagnoseEncryptionMismatch(bytes, layers, thrown), address)
@@ -149,7 +149,7 @@ export class PoolCore {
     } catch (thrown) {
       if (!(thrown instanceof HanseError)) throw thrown
       this.#runtime.count('hanse.gossip.dropped')
-      this.#runtime.log('debug', 'dropped an invalid gossip message', { from: address, error: messageOf(thrown) })
+      this.#runtime.log('debug', 'dropped an invalid gossip message', { from: address, error: errorMessageOf(thrown) })
     }
   }
 
@@ -164,7 +164,7 @@ export class PoolCore {
    * Runs a push/pull with each address in turn, then broadcasts a join intent. The broadcast is skipped if this node
    * has joined before and every target is already a member.
    */
-  join(targets: readonly Destination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
+  join(targets: readonly GossipDestination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
     if (this.#serf.state !== 'alive') {
       done({ joined: 0, errors: ['this node has left the pool'] })
       return
@@ -195,7 +195,7 @@ export class PoolCore {
     next(0)
   }
 
-  #isMember({ name, address, port }: Destination): boolean {
+  #isMember({ name, address, port }: GossipDestination): boolean {
     const isIt = (node: NodeRecord) =>
       name === '' ? node.address === address && node.port === port : node.name === name
     return this.#serf.swim.context.nodes.all().some((node) => node.state === 'alive' && isIt(node))
@@ -220,7 +220,7 @@ export class PoolCore {
     const { timing, name } = this.#options
     const alone = serf.members.count('alive') <= 1
     serf.state = 'leaving'
-    this.#runtime.emit({ kind: 'record', line: LEAVE_MARKER })
+    this.#runtime.emit({ kind: 'record', line: LEAVE_SNAPSHOT_LINE })
     const finish = () => {
       serf.state = 'left'
       for (const waiting of this.#leaveWaiters.splice(0)) waiting()
@@ -268,7 +268,7 @@ export class PoolCore {
   }
 
   /** Broadcasts a Serf query and collects the responses. @throws HanseError GOSSIP_QUERY_TOO_LARGE */
-  query(name: string, payload: Buffer, options: QueryOptions, done: (outcome: QueryOutcome) => void): void {
+  query(name: string, payload: Buffer, options: SerfQueryOptions, done: (outcome: QueryOutcome) => void): void {
     this.#serf.queries.send(name, payload, options, done)
   }
 
@@ -347,7 +347,7 @@ export class PoolCore {
     for (const kind of ['clock', 'event-clock', 'query-clock'] as const) {
       if (this.#recorded[kind] === times[kind]) continue
       this.#recorded[kind] = times[kind]
-      this.#runtime.emit({ kind: 'record', line: clockLine(kind, times[kind]) })
+      this.#runtime.emit({ kind: 'record', line: formatClockSnapshotLine(kind, times[kind]) })
     }
   }
 
@@ -361,6 +361,6 @@ export class PoolCore {
 /** Encodes tags for the `Meta` field of alive messages. @throws HanseError GOSSIP_TAGS_TOO_LONG */
 function metaOf(tags: Readonly<Record<string, string>>): Buffer {
   const meta = encodeTags(tags)
-  if (meta.length <= MAX_META_BYTES) return meta
-  throw gossipError('GOSSIP_TAGS_TOO_LONG', { bytes: meta.length, limit: MAX_META_BYTES })
+  if (meta.length <= MAX_ENCODED_TAGS_BYTES) return meta
+  throw gossipError('GOSSIP_TAGS_TOO_LONG', { bytes: meta.length, limit: MAX_ENCODED_TAGS_BYTES })
 }

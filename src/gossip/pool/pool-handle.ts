@@ -4,43 +4,43 @@
 import type {
   GossipEvent,
   GossipPool,
+  GossipPoolName,
   JoinResult,
-  KeyOperations,
+  KeyringManager,
   KeyringResult,
   Member,
-  PoolName,
-  QueryOptions,
-  QueryResult,
+  SerfQueryOptions,
+  SerfQueryResult,
 } from '../api.ts'
 import { type Coordinate, originCoordinate } from '../serf/coordinates.ts'
 import type { KeyOperation } from '../serf/key-queries.ts'
 import {
   type BoundPoolInfo,
-  copyForThread,
-  type PoolReplies,
+  copyBytesForPostMessage,
   type PoolReply,
+  type PoolReplyByOperation,
   type PoolRequest,
   toBuffer,
 } from '../thread-messages.ts'
 import { parseGossipKey } from '../wire/keyring.ts'
-import type { CoreEvent } from './effects.ts'
+import type { PoolCoreEvent } from './effects.ts'
 
 type Call = (request: PoolRequest) => Promise<PoolReply>
 
 export class GossipPoolHandle implements GossipPool {
-  readonly name: PoolName
+  readonly name: GossipPoolName
   readonly localName: string
   readonly bindAddress: string
   readonly port: number
   readonly encrypted: boolean
-  readonly keys: KeyOperations
+  readonly keys: KeyringManager
   readonly #call: Call
   readonly #members = new Map<string, Member>()
   readonly #coordinates = new Map<string, Coordinate>()
   readonly #listeners = new Set<(event: GossipEvent) => void>()
   #sorted: readonly Member[] | undefined
 
-  constructor(name: PoolName, facts: BoundPoolInfo, call: Call) {
+  constructor(name: GossipPoolName, facts: BoundPoolInfo, call: Call) {
     this.name = name
     this.localName = facts.localName
     this.bindAddress = facts.bindAddress
@@ -78,20 +78,20 @@ export class GossipPoolHandle implements GossipPool {
     for (const [name, coordinate] of entries) if (this.#members.has(name)) this.#coordinates.set(name, coordinate)
   }
 
-  emit(event: CoreEvent): void {
+  emit(event: PoolCoreEvent): void {
     const shown = this.#toPublicEvent(event)
     for (const listener of this.#listeners) listener(shown)
   }
 
   /** Converts an event from the thread: byte arrays become Buffers, and queries get a `respond` function. */
-  #toPublicEvent(event: CoreEvent): GossipEvent {
+  #toPublicEvent(event: PoolCoreEvent): GossipEvent {
     if (event.type === 'user') return { ...event, payload: toBuffer(event.payload) }
     if (event.type !== 'query') return event
     const { type, name, payload, ltime, from, id } = event
     const respond = (response: Buffer) => {
       // Ignore errors: the gossip thread rejects late or oversized responses, and `respond()` has no way to report
       // that.
-      this.#call({ op: 'respond', query: id, payload: copyForThread(response) }).catch(() => {})
+      this.#call({ op: 'respond', query: id, payload: copyBytesForPostMessage(response) }).catch(() => {})
     }
     return { type, name, payload: toBuffer(payload), ltime, from, respond }
   }
@@ -101,7 +101,10 @@ export class GossipPoolHandle implements GossipPool {
     return () => this.#listeners.delete(listener)
   }
 
-  async #request<Op extends keyof PoolReplies>(request: PoolRequest & { op: Op }, op: Op): Promise<PoolReplies[Op]> {
+  async #request<Op extends keyof PoolReplyByOperation>(
+    request: PoolRequest & { op: Op },
+    op: Op,
+  ): Promise<PoolReplyByOperation[Op]> {
     const reply = await this.#call(request)
     if (!isReplyTo(reply, op)) throw new TypeError(`gossip thread replied with ${reply.op} to ${op}`)
     return reply.value
@@ -124,12 +127,12 @@ export class GossipPoolHandle implements GossipPool {
   }
 
   async userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void> {
-    await this.#request({ op: 'userEvent', name, payload: copyForThread(payload), coalesce }, 'userEvent')
+    await this.#request({ op: 'userEvent', name, payload: copyBytesForPostMessage(payload), coalesce }, 'userEvent')
   }
 
-  async query(name: string, payload: Buffer, options: QueryOptions = {}): Promise<QueryResult> {
+  async query(name: string, payload: Buffer, options: SerfQueryOptions = {}): Promise<SerfQueryResult> {
     const { acks, responses } = await this.#request(
-      { op: 'query', name, payload: copyForThread(payload), options },
+      { op: 'query', name, payload: copyBytesForPostMessage(payload), options },
       'query',
     )
     return { acks, responses: responses.map(({ from, payload }) => ({ from, payload: toBuffer(payload) })) }
@@ -161,9 +164,9 @@ export class GossipPoolHandle implements GossipPool {
   }
 }
 
-function isReplyTo<Op extends keyof PoolReplies>(
+function isReplyTo<Op extends keyof PoolReplyByOperation>(
   reply: PoolReply,
   op: Op,
-): reply is PoolReply & { op: Op; value: PoolReplies[Op] } {
+): reply is PoolReply & { op: Op; value: PoolReplyByOperation[Op] } {
   return reply.op === op
 }

@@ -4,17 +4,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
-import { Pool } from './pool.ts'
+import { GossipPoolDriver } from './pool.ts'
 import { gossipTiming } from './timing.ts'
-import { Transport } from './transport.ts'
+import { GossipTransport } from './transport.ts'
 
 test('a pool schedules its next tick even after a tick has thrown', async (context) => {
   const bind = { bindAddress: '127.0.0.1', bindPort: 0 }
-  const transport = await Transport.open({ pool: 'LAN', ...bind }, { datagram: () => {}, stream: () => {} })
+  const transport = await GossipTransport.open({ pool: 'LAN', ...bind }, { datagram: () => {}, stream: () => {} })
   const clock = new ManualClock()
   const after = context.mock.method(clock, 'after')
   const identity = { pool: 'lan', localName: 'a', datacenter: 'dc1', nodeId: 'a', authorities: undefined } as const
-  const pool = new Pool(
+  const pool = new GossipPoolDriver(
     {
       name: 'a',
       address: '127.0.0.1',

@@ -8,27 +8,27 @@ import type { Duplex } from 'node:stream'
 import {
   type Clock,
   clientNetworkKey,
-  FairSlots,
+  errorMessageOf,
+  FairEvictionSet,
+  FairMemoryBudget,
   formatHostPort,
-  messageOf,
   parseHostPort,
   type Random,
-  SharedMemoryBudget,
   type Timer,
 } from '#base'
-import type { JoinResult, PoolName } from '../api.ts'
+import type { GossipPoolName, JoinResult } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
-import type { FromThread, PoolReply, PoolRequest } from '../thread-messages.ts'
+import type { MessageFromGossipThread, PoolReply, PoolRequest } from '../thread-messages.ts'
 import type { WanRestrictions } from '../wan/restrictions.ts'
-import { wanRoute } from '../wan/wan-route.ts'
+import { chooseWanRoute } from '../wan/wan-route.ts'
 import { parseGossipKey } from '../wire/keyring.ts'
-import type { PacketLayers } from '../wire/packet.ts'
-import type { Destination, Effect, Input } from './effects.ts'
+import type { PacketFramingOptions } from '../wire/packet.ts'
+import type { GossipDestination, PoolCoreEffect, PoolCoreInput } from './effects.ts'
 import { resolveJoinAddress } from './join-address.ts'
 import type { KnownMembersFile } from './known-members-file.ts'
 import { PoolCore, type PoolCoreOptions } from './pool-core.ts'
-import { networkErrorText, readMessage } from './stream-io.ts'
-import type { Transport } from './transport.ts'
+import { networkErrorText, readStreamMessage } from './stream-io.ts'
+import type { GossipTransport } from './transport.ts'
 
 /**
  * Maximum number of inbound streams. Streams are grouped by source network. When the limit is exceeded, the oldest
@@ -39,7 +39,7 @@ export const MAX_INCOMING_STREAMS = 128
  * Maximum number of bytes buffered for incomplete inbound messages. When the limit is exceeded, the stream with the
  * most buffered bytes is closed.
  */
-export const MAX_INCOMING_BYTES = 64 * 1024 * 1024
+export const MAX_INCOMING_BUFFERED_BYTES = 64 * 1024 * 1024
 
 /** Number of previously known members that are tried concurrently at startup. */
 const REJOIN_CONCURRENCY = 8
@@ -47,17 +47,17 @@ const REJOIN_CONCURRENCY = 8
 /** Maximum number of bytes drained from a stream whose message was rejected before it was complete. */
 const MAX_DRAIN_BYTES = 1024 * 1024
 
-export interface PoolDependencies {
+export interface GossipPoolDriverDependencies {
   readonly clock: Clock
   readonly random: Random
-  readonly transport: Transport
+  readonly transport: GossipTransport
   readonly knownMembers: KnownMembersFile | undefined
   /** The transport that tunnels gossip through mesh gateways. Absent if every member is reached directly. */
   readonly carrier?: {
     sendPacket(node: string, datacenter: string, bytes: Buffer): void
     dial(node: string, datacenter: string): Duplex
   }
-  post(message: FromThread): void
+  post(message: MessageFromGossipThread): void
   /**
    * Called twice after every acknowledged probe: with the probed member's coordinate, and with this node's updated
    * coordinate.
@@ -67,23 +67,23 @@ export interface PoolDependencies {
   saveKeyring(keysBase64: readonly string[]): void
 }
 
-export class Pool {
+export class GossipPoolDriver {
   readonly core: PoolCore
-  readonly name: PoolName
-  readonly #layers: PacketLayers
+  readonly name: GossipPoolName
+  readonly #layers: PacketFramingOptions
   readonly #datacenter: string
   readonly #tcpTimeoutMs: number
   readonly #defaultPort: number
-  readonly #dependencies: PoolDependencies
+  readonly #dependencies: GossipPoolDriverDependencies
   readonly #streams = new Map<number, Duplex>()
-  readonly #slots = new FairSlots<Duplex>(MAX_INCOMING_STREAMS)
-  readonly #buffered = new SharedMemoryBudget<Duplex>(MAX_INCOMING_BYTES)
+  readonly #slots = new FairEvictionSet<Duplex>(MAX_INCOMING_STREAMS)
+  readonly #buffered = new FairMemoryBudget<Duplex>(MAX_INCOMING_BUFFERED_BYTES)
   #nextStream = 1
   #timer: Timer | undefined
   #timerDueMs = Number.POSITIVE_INFINITY
   #stopped = false
 
-  constructor(options: PoolCoreOptions & { defaultPort: number }, dependencies: PoolDependencies) {
+  constructor(options: PoolCoreOptions & { defaultPort: number }, dependencies: GossipPoolDriverDependencies) {
     const { clock, random, knownMembers } = dependencies
     this.name = options.identity.pool
     this.#layers = options.layers
@@ -99,7 +99,7 @@ export class Pool {
     this.step({ kind: 'tick' })
   }
 
-  step(input: Input): void {
+  step(input: PoolCoreInput): void {
     this.#run((nowMs) => this.core.step(input, nowMs))
   }
 
@@ -115,7 +115,7 @@ export class Pool {
    * Executes the core's effects. An exception does not end the gossip thread, so the next tick must be scheduled even
    * after an exception.
    */
-  #run(work: (nowMs: number) => readonly Effect[]): void {
+  #run(work: (nowMs: number) => readonly PoolCoreEffect[]): void {
     try {
       for (const effect of work(this.#dependencies.clock.nowMs())) this.#execute(effect)
     } finally {
@@ -135,7 +135,7 @@ export class Pool {
     })
   }
 
-  #execute(effect: Effect): void {
+  #execute(effect: PoolCoreEffect): void {
     const { post, onCoordinate, count, knownMembers, saveKeyring } = this.#dependencies
     switch (effect.kind) {
       case 'send':
@@ -171,11 +171,11 @@ export class Pool {
     }
   }
 
-  #route(to: Destination) {
-    return wanRoute(to, this.#datacenter, this.#dependencies.carrier !== undefined)
+  #route(to: GossipDestination) {
+    return chooseWanRoute(to, this.#datacenter, this.#dependencies.carrier !== undefined)
   }
 
-  #send(to: Destination, bytes: Buffer): void {
+  #send(to: GossipDestination, bytes: Buffer): void {
     const route = this.#route(to)
     if (route.kind === 'direct' && to.address !== '') this.#dependencies.transport.send(bytes, to.address, to.port)
     else if (route.kind === 'through gateways')
@@ -183,7 +183,7 @@ export class Pool {
     else this.#dependencies.count('hanse.gossip.unroutable', 1)
   }
 
-  async #exchange({ exchange, to, bytes, timeoutMs }: Effect & { kind: 'exchange' }): Promise<void> {
+  async #exchange({ exchange, to, bytes, timeoutMs }: PoolCoreEffect & { kind: 'exchange' }): Promise<void> {
     const route = this.#route(to)
     if (route.kind === 'none' || (route.kind === 'direct' && to.address === '')) {
       const error = route.kind === 'none' ? route.reason : 'no address is known'
@@ -194,7 +194,7 @@ export class Pool {
     const direct = route.kind === 'direct' || carrier === undefined
     const stream = direct ? transport.dial(to.address, to.port) : carrier.dial(route.node, route.datacenter)
     stream.write(bytes)
-    const outcome = await readMessage(stream, { layers: this.#layers, writer: 'responder', timeoutMs, clock })
+    const outcome = await readStreamMessage(stream, { layers: this.#layers, writer: 'responder', timeoutMs, clock })
     stream.destroy()
     if (this.#stopped) return
     const sender = direct ? undefined : route.datacenter
@@ -214,7 +214,7 @@ export class Pool {
       this.#slots.release(from, stream)
     })
     this.#evict(this.#slots.acquire(from, stream))
-    const outcome = await readMessage(stream, {
+    const outcome = await readStreamMessage(stream, {
       layers: this.#layers,
       writer: 'initiator',
       timeoutMs: this.#tcpTimeoutMs,
@@ -315,7 +315,7 @@ export class Pool {
   }
 
   async join(addresses: readonly string[], ignoreOld: boolean): Promise<JoinResult> {
-    const targets: Destination[] = []
+    const targets: GossipDestination[] = []
     const errors: string[] = []
     for (const text of addresses) {
       try {
@@ -356,7 +356,7 @@ export class Pool {
     try {
       await this.#dependencies.knownMembers?.close()
     } catch (thrown) {
-      const fields = { error: messageOf(thrown) }
+      const fields = { error: errorMessageOf(thrown) }
       this.#dependencies.post({
         kind: 'log',
         pool: this.name,

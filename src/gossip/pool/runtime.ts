@@ -1,32 +1,32 @@
 /**
  * The environment in which `PoolCore` runs each step: the current time, randomness, timers, and the outbox for effects.
  */
-import { type Deadline, DeadlineQueue, type LogFields, type LogLevel, type Random } from '#base'
-import type { Effect } from './effects.ts'
+import { type DeadlineHandle, DeadlineQueue, type LogFields, type LogLevel, type Random } from '#base'
+import type { PoolCoreEffect } from './effects.ts'
 
-export class CoreRuntime {
+export class PoolCoreRuntime {
   nowMs: number
   readonly random: Random
   readonly deadlines = new DeadlineQueue()
-  #outbox: Effect[] = []
+  #outbox: PoolCoreEffect[] = []
 
   constructor(random: Random, nowMs: number) {
     this.random = random
     this.nowMs = nowMs
   }
 
-  emit(effect: Effect): void {
+  emit(effect: PoolCoreEffect): void {
     this.#outbox.push(effect)
   }
 
   /** Returns and clears the effects emitted since the last call. */
-  drain(): readonly Effect[] {
+  drain(): readonly PoolCoreEffect[] {
     const effects = this.#outbox
     this.#outbox = []
     return effects
   }
 
-  after(delayMs: number, task: () => void): Deadline {
+  after(delayMs: number, task: () => void): DeadlineHandle {
     return this.deadlines.schedule(this.nowMs + delayMs, task)
   }
 

@@ -2,8 +2,8 @@
  * Reads gossip stream messages from any Duplex, whether a TCP socket or a stream tunneled through mesh gateways.
  */
 import type { Duplex } from 'node:stream'
-import { type Clock, codeOf, messageOf } from '#base'
-import type { PacketLayers } from '../wire/packet.ts'
+import { type Clock, errorCodeOf, errorMessageOf } from '#base'
+import type { PacketFramingOptions } from '../wire/packet.ts'
 import { type EncryptionMismatchKind, type StreamMessage, StreamReader } from '../wire/stream.ts'
 
 /** Why an exchange failed. `problem` is set for an encryption mismatch. */
@@ -25,7 +25,7 @@ const DIAL_ERRORS: Readonly<Record<string, string>> = {
 
 /** Formats a network error the way Consul does. */
 export function networkErrorText(thrown: unknown): string {
-  return DIAL_ERRORS[codeOf(thrown) ?? ''] ?? messageOf(thrown)
+  return DIAL_ERRORS[errorCodeOf(thrown) ?? ''] ?? errorMessageOf(thrown)
 }
 
 /**
@@ -33,10 +33,10 @@ export function networkErrorText(thrown: unknown): string {
  *
  * @param writer - which side of the exchange wrote these bytes
  */
-export function readMessage(
+export function readStreamMessage(
   stream: Duplex,
   options: {
-    layers: PacketLayers
+    layers: PacketFramingOptions
     writer: 'initiator' | 'responder'
     timeoutMs: number
     clock: Clock
@@ -60,7 +60,7 @@ export function readMessage(
         if (message) finish({ message })
         else options.onBuffered?.(reader.bufferedBytes)
       } catch (thrown) {
-        finish({ error: messageOf(thrown), problem: reader.problem })
+        finish({ error: errorMessageOf(thrown), problem: reader.problem })
       }
     }
     const onEnd = () => finish({ error: 'EOF' })

@@ -103,7 +103,7 @@ export function gossipTiming(profile: TimingProfile, overrides: Partial<GossipTi
 const PUSH_PULL_SCALE_THRESHOLD = 32
 
 /** Multiplier for the push/pull interval, which grows by one for each doubling of the pool above 32 nodes. */
-export function pushPullScale(nodes: number): number {
+export function pushPullIntervalMultiplier(nodes: number): number {
   if (nodes <= PUSH_PULL_SCALE_THRESHOLD) return 1
   return Math.ceil(Math.log2(nodes) - Math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1
 }

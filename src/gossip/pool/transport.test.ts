@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { createCidrMatcher } from '#base'
-import { Transport } from './transport.ts'
+import { GossipTransport } from './transport.ts'
 
 test('traffic from outside the allowed networks is dropped before it is read', async () => {
   const taken: string[] = []
@@ -16,7 +16,7 @@ test('traffic from outside the allowed networks is dropped before it is read', a
     taken.push(what)
     if (taken.length === 2) resolve()
   }
-  const transport = await Transport.open(
+  const transport = await GossipTransport.open(
     { pool: 'LAN', bindAddress: '127.0.0.1', bindPort: 0, allowed: createCidrMatcher(['127.0.0.1/32']) },
     {
       datagram: (_, address) => take(`datagram ${address}`),

@@ -5,7 +5,7 @@
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { connect, createServer, isIPv4, isIPv6, type Server, type Socket } from 'node:net'
-import { type CidrMatcher, codeOf, formatHostPort, messageOf } from '#base'
+import { type CidrMatcher, errorCodeOf, errorMessageOf, formatHostPort } from '#base'
 import { gossipError } from '../errors.ts'
 
 /** Kernel receive buffer, which holds packets while the thread is busy. */
@@ -14,12 +14,12 @@ const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024
 const MAX_PORT_TRIES = 20
 const V4_MAPPED = '::ffff:'
 
-export interface TransportHandlers {
+export interface GossipTransportHandlers {
   datagram(bytes: Buffer, address: string, port: number): void
   stream(socket: Socket, address: string): void
 }
 
-export interface TransportOptions {
+export interface GossipTransportOptions {
   readonly pool: string
   readonly bindAddress: string
   readonly bindPort: number
@@ -27,14 +27,19 @@ export interface TransportOptions {
   readonly allowed?: CidrMatcher | undefined
 }
 
-export class Transport {
+export class GossipTransport {
   readonly port: number
   readonly #udp: UdpSocket
   readonly #tcp: Server
   readonly #sockets = new Set<Socket>()
   #closed = false
 
-  private constructor(udp: UdpSocket, tcp: Server, allowed: CidrMatcher | undefined, handlers: TransportHandlers) {
+  private constructor(
+    udp: UdpSocket,
+    tcp: Server,
+    allowed: CidrMatcher | undefined,
+    handlers: GossipTransportHandlers,
+  ) {
     this.#udp = udp
     this.#tcp = tcp
     this.port = udp.address().port
@@ -53,20 +58,20 @@ export class Transport {
   }
 
   /** Binds the UDP and TCP sockets. @throws HanseError GOSSIP_BIND */
-  static async open(options: TransportOptions, handlers: TransportHandlers): Promise<Transport> {
+  static async open(options: GossipTransportOptions, handlers: GossipTransportHandlers): Promise<GossipTransport> {
     for (let attempt = 1; ; attempt++) {
       try {
         const tcp = await listenTcp(options)
         try {
-          return new Transport(await bindUdp(options, portOf(tcp)), tcp, options.allowed, handlers)
+          return new GossipTransport(await bindUdp(options, portOf(tcp)), tcp, options.allowed, handlers)
         } catch (thrown) {
           tcp.close()
           throw thrown
         }
       } catch (thrown) {
-        if (options.bindPort === 0 && codeOf(thrown) === 'EADDRINUSE' && attempt < MAX_PORT_TRIES) continue
+        if (options.bindPort === 0 && errorCodeOf(thrown) === 'EADDRINUSE' && attempt < MAX_PORT_TRIES) continue
         const { pool, bindAddress, bindPort } = options
-        const reason = codeOf(thrown) === 'EADDRINUSE' ? 'address already in use' : messageOf(thrown)
+        const reason = errorCodeOf(thrown) === 'EADDRINUSE' ? 'address already in use' : errorMessageOf(thrown)
         throw gossipError('GOSSIP_BIND', { pool, address: formatHostPort(bindAddress, bindPort), reason }, thrown)
       }
     }
@@ -109,7 +114,7 @@ function portOf(server: Server): number {
   return typeof address === 'object' && address !== null ? address.port : 0
 }
 
-function listenTcp({ bindAddress, bindPort }: TransportOptions): Promise<Server> {
+function listenTcp({ bindAddress, bindPort }: GossipTransportOptions): Promise<Server> {
   return new Promise((resolve, reject) => {
     const server = createServer()
     server.once('error', reject)
@@ -120,7 +125,7 @@ function listenTcp({ bindAddress, bindPort }: TransportOptions): Promise<Server>
   })
 }
 
-function bindUdp({ bindAddress }: TransportOptions, port: number): Promise<UdpSocket> {
+function bindUdp({ bindAddress }: GossipTransportOptions, port: number): Promise<UdpSocket> {
   return new Promise((resolve, reject) => {
     const type = isIPv6(bindAddress) ? 'udp6' : 'udp4'
     const socket = createSocket({

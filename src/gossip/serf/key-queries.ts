@@ -5,9 +5,9 @@
  */
 import { decode } from '#codec'
 import type { KeyringResult } from '../api.ts'
-import type { Keyring, KeyringChange } from '../wire/keyring.ts'
+import type { Keyring, KeyringChangeResult } from '../wire/keyring.ts'
 import type { SerfQueryReply } from './queries.ts'
-import { encodeSerf, KeyRequest, KeyResponse, SERF_MESSAGE } from './serf-messages.ts'
+import { encodeSerfMessage, KeyRequest, KeyResponse, SERF_MESSAGE_TYPE } from './serf-messages.ts'
 
 /** The keyring operations, named as in Serf's internal queries. */
 export type KeyOperation = 'install-key' | 'use-key' | 'remove-key' | 'list-keys'
@@ -19,12 +19,13 @@ export const isKeyOperation = (name: string): name is KeyOperation =>
   name === 'install-key' || name === 'use-key' || name === 'remove-key' || name === 'list-keys'
 
 export function encodeKeyRequest(key: Buffer): Buffer {
-  return encodeSerf(SERF_MESSAGE.keyRequest, KeyRequest, { Key: key })
+  return encodeSerfMessage(SERF_MESSAGE_TYPE.keyRequest, KeyRequest, { Key: key })
 }
 
-const encodeResponse = (response: KeyResponse): Buffer => encodeSerf(SERF_MESSAGE.keyResponse, KeyResponse, response)
+const encodeResponse = (response: KeyResponse): Buffer =>
+  encodeSerfMessage(SERF_MESSAGE_TYPE.keyResponse, KeyResponse, response)
 
-function change(keyring: Keyring, operation: KeyOperation, key: Buffer): KeyringChange {
+function change(keyring: Keyring, operation: KeyOperation, key: Buffer): KeyringChangeResult {
   if (operation === 'install-key') return keyring.install(key)
   if (operation === 'use-key') return keyring.use(key)
   return keyring.remove(key)
@@ -58,7 +59,7 @@ export function handleKeyQuery(
   if (operation === 'list-keys') return listResponse(keyring, dependencies.fits)
   const failed = (Message: string) => encodeResponse({ Result: false, Message, Keys: null, PrimaryKey: '' })
   if (!keyring) return failed(TEXT_NO_KEYRING)
-  if (payload[0] !== SERF_MESSAGE.keyRequest) return failed('not a key request')
+  if (payload[0] !== SERF_MESSAGE_TYPE.keyRequest) return failed('not a key request')
   let key: Buffer
   try {
     key = decode(KeyRequest, payload.subarray(1)).Key ?? Buffer.alloc(0)
@@ -72,7 +73,7 @@ export function handleKeyQuery(
 }
 
 function decodeResponse(payload: Buffer): KeyResponse | undefined {
-  if (payload[0] !== SERF_MESSAGE.keyResponse) return undefined
+  if (payload[0] !== SERF_MESSAGE_TYPE.keyResponse) return undefined
   try {
     return decode(KeyResponse, payload.subarray(1))
   } catch {

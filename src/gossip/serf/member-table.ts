@@ -9,7 +9,14 @@ import type { Member, MemberEventType, MemberStatus } from '../api.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
-import { encodeSerf, SERF_MESSAGE, SerfJoin, SerfLeave, type SerfMemberRecord, tagsOf } from './serf-messages.ts'
+import {
+  decodeTagsCached,
+  encodeSerfMessage,
+  SERF_MESSAGE_TYPE,
+  SerfJoin,
+  SerfLeave,
+  type SerfMemberRecord,
+} from './serf-messages.ts'
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed']
 
@@ -39,7 +46,7 @@ export const MAX_BUFFERED_INTENTS = 4096
  * How long a member that still acks probes may stay in status `leaving`. This is more than twice as long as a leave
  * takes.
  */
-export const MAX_LEAVING_MS = 30_000
+export const LEAVING_STATUS_TIMEOUT_MS = 30_000
 /**
  * The member tag that overrides the reconnect timeout: how long the member may be gone before it is reaped. The value
  * is a Go duration.
@@ -154,7 +161,7 @@ export class MemberTable {
     member.port = node.port
     member.versions = node.versions
     this.#forgetId(member)
-    member.tags = tagsOf(node.meta)
+    member.tags = decodeTagsCached(node.meta)
     const id = member.tags['id']?.toLowerCase()
     if (id !== undefined && id !== '') this.#byId.set(id, member.name)
   }
@@ -185,7 +192,8 @@ export class MemberTable {
    */
   nodeAcked(node: NodeRecord): void {
     const member = this.#members.get(node.name)
-    if (member?.status !== 'leaving' || this.#context.runtime.nowMs - member.leavingMs < MAX_LEAVING_MS) return
+    if (member?.status !== 'leaving' || this.#context.runtime.nowMs - member.leavingMs < LEAVING_STATUS_TIMEOUT_MS)
+      return
     this.#setStatus(member, 'alive')
     this.#changed.add(member.name)
   }
@@ -265,7 +273,7 @@ export class MemberTable {
     const message = { LTime: clock.time, Node: name }
     clock.witness(message.LTime)
     this.joinIntent(message)
-    intents.add({ message: encodeSerf(SERF_MESSAGE.join, SerfJoin, message) })
+    intents.add({ message: encodeSerfMessage(SERF_MESSAGE_TYPE.join, SerfJoin, message) })
   }
 
   /**
@@ -277,7 +285,7 @@ export class MemberTable {
     const { clock, intents, swim } = this.#context
     const intent = { LTime: clock.increment(), Node: node, Prune: prune }
     this.leaveIntent(intent)
-    const message = encodeSerf(SERF_MESSAGE.leave, SerfLeave, intent)
+    const message = encodeSerfMessage(SERF_MESSAGE_TYPE.leave, SerfLeave, intent)
     intents.add({ message, onDone: onSent })
     swim.sender.sendToAll(frameUserMessage(message))
   }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findMergeRejection, isServer } from './merge-check.ts'
+import { findMergeRejection, hasServerTags } from './merge-check.ts'
 
 const server = {
   role: 'consul',
@@ -18,9 +18,9 @@ const server = {
 const us = { pool: 'lan', localName: 's1', datacenter: 'dc1', nodeId: 'AAAA' } as const
 const node = (name: string, tags: Record<string, string>) => ({ name, address: '10.0.0.1:8301', tags })
 
-test('isServer() accepts valid server tags and rejects each invalid one', () => {
-  assert.ok(isServer(server))
-  assert.ok(isServer({ ...server, grpc_port: '0' }))
+test('hasServerTags() accepts valid server tags and rejects each invalid one', () => {
+  assert.ok(hasServerTags(server))
+  assert.ok(hasServerTags({ ...server, grpc_port: '0' }))
   const broken: Record<string, string>[] = [
     { role: 'node' },
     { port: 'x' },
@@ -32,7 +32,7 @@ test('isServer() accepts valid server tags and rejects each invalid one', () => 
     { wan_join_port: 'a' },
     { grpc_tls_port: '0' },
   ]
-  for (const tags of broken) assert.equal(isServer({ ...server, ...tags }), false, JSON.stringify(tags))
+  for (const tags of broken) assert.equal(hasServerTags({ ...server, ...tags }), false, JSON.stringify(tags))
 })
 
 test('findMergeRejection() LAN: rejects another datacenter and duplicate node IDs', () => {

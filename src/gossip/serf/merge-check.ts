@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/gossip.md §15.
  */
-import type { MismatchKind, PoolName } from '../api.ts'
+import type { ConfigMismatchKind, GossipPoolName } from '../api.ts'
 
 export interface MergeCandidate {
   readonly name: string
@@ -16,14 +16,14 @@ export interface MergeCandidate {
 }
 
 export interface MergeRejection {
-  readonly kind: MismatchKind
+  readonly kind: ConfigMismatchKind
   readonly node: MergeCandidate
   /** The error shown to the joining node. */
   readonly reason: string
 }
 
 export interface PoolIdentity {
-  readonly pool: PoolName
+  readonly pool: GossipPoolName
   readonly localName: string
   readonly datacenter: string
   readonly nodeId: string
@@ -38,7 +38,7 @@ const INTEGER = /^[+-]?\d+$/
 const OPTIONAL_INTEGERS = /^(expect|wan_join_port|raft_vsn|ft_.*|sl_.*)$/
 
 /** Whether the tags identify a server. */
-export function isServer(tags: Readonly<Record<string, string>>): boolean {
+export function hasServerTags(tags: Readonly<Record<string, string>>): boolean {
   if (tags['role'] !== 'consul') return false
   if (!INTEGER.test(tags['port'] ?? '') || !INTEGER.test(tags['vsn'] ?? '')) return false
   if (!/^\d+\.\d+\.\d+/.test(tags['build'] ?? '')) return false
@@ -69,7 +69,7 @@ export function findMergeRejection(
   known: (nodeId: string, exceptName: string) => string | undefined = () => undefined,
 ): MergeRejection | undefined {
   if (us.pool === 'wan') {
-    const other = nodes.find((node) => !isServer(node.tags))
+    const other = nodes.find((node) => !hasServerTags(node.tags))
     return other && { kind: 'not-a-server', node: other, reason: `Member '${other.name}' is not a server` }
   }
   const holders = new Map<string, string>()

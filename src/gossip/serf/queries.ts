@@ -6,26 +6,26 @@
  *
  * Source: docs/protocol/gossip.md §10, §11.
  */
-import { bytesToIp, type Deadline, ipToBytes } from '#base'
-import type { QueryOptions } from '../api.ts'
+import { bytesToIp, type DeadlineHandle, ipToBytes } from '#base'
+import type { SerfQueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
-import type { Destination } from '../pool/effects.ts'
-import { MESSAGE } from '../swim/messages.ts'
-import { isGone, MAX_NODES } from '../swim/node-table.ts'
+import type { GossipDestination } from '../pool/effects.ts'
+import { SWIM_MESSAGE_TYPE } from '../swim/messages.ts'
+import { isDeadOrLeft, MAX_NODES_PER_POOL } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
 import {
-  encodeSerf,
-  filtersMatch,
-  nodeFilter,
+  encodeNodeFilter,
+  encodeSerfMessage,
+  encodeTagFilter,
   QUERY_FLAG_ACK,
   QUERY_FLAG_NO_BROADCAST,
+  queryFiltersMatchNode,
   RelayHeader,
-  SERF_MESSAGE,
+  SERF_MESSAGE_TYPE,
   SerfQuery,
   SerfQueryResponse,
-  splitRelay,
-  tagFilter,
+  splitRelayMessage,
 } from './serf-messages.ts'
 
 /** Maximum encoded size of a query and of a response. */
@@ -34,9 +34,9 @@ export const MAX_QUERY_RESPONSE_BYTES = 1024
 /** Number of recent Lamport times whose queries are remembered for deduplication. */
 export const QUERY_BUFFER_SLOTS = 512
 /** Maximum number of queries remembered per Lamport time. */
-export const MAX_QUERIES_PER_SLOT = 256
+export const MAX_QUERIES_PER_LAMPORT_TIME = 256
 /** Maximum number of pending queries. The limit applies separately to sent and received queries. */
-export const MAX_OPEN_QUERIES = 1024
+export const MAX_PENDING_QUERIES = 1024
 export const MAX_RELAY_FACTOR = 5
 const QUERY_TIMEOUT_MULT = 16
 /** A member can relay responses if it supports at least this memberlist protocol version. */
@@ -65,25 +65,25 @@ interface PendingQuery {
 
 interface Incoming {
   readonly message: SerfQuery
-  readonly expiry: Deadline
+  readonly expiry: DeadlineHandle
 }
 
-export interface QueriesDependencies {
+export interface SerfQueryManagerDependencies {
   tags(): Readonly<Record<string, string>>
   /** Handles an internal query; undefined means no response. */
   handleInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined
 }
 
-export class Queries {
+export class SerfQueryManager {
   minTime = 0
   readonly #context: SerfContext
-  readonly #dependencies: QueriesDependencies
+  readonly #dependencies: SerfQueryManagerDependencies
   readonly #slots: { ltime: number; ids: Set<number> }[] = []
   readonly #pending = new Map<string, PendingQuery>()
   readonly #incoming = new Map<number, Incoming>()
   #nextIncoming = 1
 
-  constructor(context: SerfContext, dependencies: QueriesDependencies) {
+  constructor(context: SerfContext, dependencies: SerfQueryManagerDependencies) {
     this.#context = context
     this.#dependencies = dependencies
   }
@@ -103,18 +103,18 @@ export class Queries {
   send(
     name: string,
     payload: Buffer,
-    options: QueryOptions & { enough?: number },
+    options: SerfQueryOptions & { enough?: number },
     done: (o: QueryOutcome) => void,
   ): void {
     const { runtime, queryClock, queries } = this.#context
     const timeoutMs = options.timeoutMs ?? this.defaultTimeoutMs()
     const message = this.#buildQuery(name, payload, options, timeoutMs)
-    const encoded = encodeSerf(SERF_MESSAGE.query, SerfQuery, message)
+    const encoded = encodeSerfMessage(SERF_MESSAGE_TYPE.query, SerfQuery, message)
     if (encoded.length > MAX_QUERY_BYTES) {
       throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_BYTES, unit: 'bytes' })
     }
-    if (this.#pending.size >= MAX_OPEN_QUERIES) {
-      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_OPEN_QUERIES, unit: 'pending queries' })
+    if (this.#pending.size >= MAX_PENDING_QUERIES) {
+      throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_PENDING_QUERIES, unit: 'pending queries' })
     }
     queryClock.increment()
     const key = `${message.LTime}/${message.ID}`
@@ -128,19 +128,21 @@ export class Queries {
     const enough = options.enough ?? Number.POSITIVE_INFINITY
     const { swim } = this.#context
     const { nodes, restrictions } = swim.context
-    const live = restrictions.needsDirectDelivery ? nodes.all().filter((node) => !isGone(node)) : []
+    const live = restrictions.needsDirectDelivery ? nodes.all().filter((node) => !isDeadOrLeft(node)) : []
     const asked = new Set(live.map((node) => node.name))
     const pending: PendingQuery = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough, asked }
     this.#pending.set(key, pending)
     this.receive(message)
     queries.add({ message: encoded })
-    if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES)
+    if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES_PER_POOL)
   }
 
-  #buildQuery(name: string, payload: Buffer, options: QueryOptions, timeoutMs: number): SerfQuery {
+  #buildQuery(name: string, payload: Buffer, options: SerfQueryOptions, timeoutMs: number): SerfQuery {
     const { queryClock, runtime, swim } = this.#context
-    const filters = Object.entries(options.filterTags ?? {}).map(([tag, expression]) => tagFilter(tag, expression))
-    if (options.filterNodes && options.filterNodes.length > 0) filters.push(nodeFilter(options.filterNodes))
+    const filters = Object.entries(options.filterTags ?? {}).map(([tag, expression]) =>
+      encodeTagFilter(tag, expression),
+    )
+    if (options.filterNodes && options.filterNodes.length > 0) filters.push(encodeNodeFilter(options.filterNodes))
     return {
       LTime: queryClock.time,
       ID: runtime.random.int(0x7fff_ffff),
@@ -163,7 +165,7 @@ export class Queries {
     if (message.LTime < this.minTime || message.LTime < queryClock.time - QUERY_BUFFER_SLOTS) return false
     if (!this.#remember(message.LTime, message.ID)) return false
     const rebroadcast = (message.Flags & QUERY_FLAG_NO_BROADCAST) === 0
-    if (!filtersMatch(message.Filters ?? [], { name, tags: this.#dependencies.tags() })) return rebroadcast
+    if (!queryFiltersMatchNode(message.Filters ?? [], { name, tags: this.#dependencies.tags() })) return rebroadcast
     runtime.count('consul.serf.queries')
     if ((message.Flags & QUERY_FLAG_ACK) !== 0) this.#reply(message, QUERY_FLAG_ACK, null)
     if (message.Name.startsWith(INTERNAL_PREFIX)) this.#handleInternal(message)
@@ -178,7 +180,7 @@ export class Queries {
       this.#slots[index] = { ltime, ids: new Set([id]) }
       return true
     }
-    if (slot.ids.has(id) || slot.ids.size >= MAX_QUERIES_PER_SLOT) return false
+    if (slot.ids.has(id) || slot.ids.size >= MAX_QUERIES_PER_LAMPORT_TIME) return false
     slot.ids.add(id)
     return true
   }
@@ -191,7 +193,7 @@ export class Queries {
   }
 
   #deliver(message: SerfQuery): void {
-    if (this.#incoming.size >= MAX_OPEN_QUERIES) return
+    if (this.#incoming.size >= MAX_PENDING_QUERIES) return
     const id = this.#nextIncoming++
     const { runtime } = this.#context
     const expiry = runtime.after(message.Timeout / 1e6, () => this.#incoming.delete(id))
@@ -215,7 +217,7 @@ export class Queries {
 
   #response({ LTime, ID }: SerfQuery, flags: number, payload: Buffer | null): Buffer {
     const response = { LTime, ID, From: this.#context.name, Flags: flags, Payload: payload }
-    return encodeSerf(SERF_MESSAGE.queryResponse, SerfQueryResponse, response)
+    return encodeSerfMessage(SERF_MESSAGE_TYPE.queryResponse, SerfQueryResponse, response)
   }
 
   #reply(query: SerfQuery, flags: number, payload: Buffer | null): void {
@@ -231,11 +233,11 @@ export class Queries {
     this.#relay(query.RelayFactor, to, response)
   }
 
-  #relay(factor: number, to: Destination, response: Buffer): void {
+  #relay(factor: number, to: GossipDestination, response: Buffer): void {
     const { nodes } = this.#context.swim.context
     if (factor === 0 || nodes.liveCount() < factor + 1) return
     const header = { DestAddr: { IP: ipToBytes(to.address) ?? null, Port: to.port, Zone: '' }, DestName: to.name }
-    const relay = Buffer.concat([encodeSerf(SERF_MESSAGE.relay, RelayHeader, header), response])
+    const relay = Buffer.concat([encodeSerfMessage(SERF_MESSAGE_TYPE.relay, RelayHeader, header), response])
     const helpers = nodes.pick(Math.min(factor, MAX_RELAY_FACTOR), (node) => {
       const suitable = node.name !== this.#context.name && node.name !== to.name
       return suitable && node.state === 'alive' && (node.versions[1] ?? 0) >= RELAY_VERSION
@@ -243,14 +245,14 @@ export class Queries {
     for (const helper of helpers) this.#sendUser(helper, relay)
   }
 
-  #sendUser(to: Destination, serfMessage: Buffer): void {
+  #sendUser(to: GossipDestination, serfMessage: Buffer): void {
     const crc = this.#context.swim.context.nodes.get(to.name) !== undefined
-    this.#context.swim.sender.send(to, Buffer.concat([Buffer.from([MESSAGE.user]), serfMessage]), { crc })
+    this.#context.swim.sender.send(to, Buffer.concat([Buffer.from([SWIM_MESSAGE_TYPE.user]), serfMessage]), { crc })
   }
 
   /** Relays another member's response. */
   relayed(body: Buffer): void {
-    const { header, inner } = splitRelay(body)
+    const { header, inner } = splitRelayMessage(body)
     const address = bytesToIp(header.DestAddr.IP ?? NO_BYTES)
     if (address !== undefined) this.#sendUser({ name: header.DestName, address, port: header.DestAddr.Port }, inner)
   }

@@ -1,8 +1,8 @@
 /**
  * State shared by the components of the Serf layer: Lamport clocks, broadcast queues and the underlying SWIM.
  */
-import type { PoolName } from '../api.ts'
-import type { CoreRuntime } from '../pool/runtime.ts'
+import type { GossipPoolName } from '../api.ts'
+import type { PoolCoreRuntime } from '../pool/runtime.ts'
 import type { GossipTiming } from '../pool/timing.ts'
 import type { BroadcastQueue } from '../swim/broadcast-queue.ts'
 import type { Swim } from '../swim/swim.ts'
@@ -12,10 +12,10 @@ import type { LamportClock } from './lamport.ts'
 export type SerfState = 'alive' | 'leaving' | 'left'
 
 export interface SerfContext {
-  readonly pool: PoolName
+  readonly pool: GossipPoolName
   readonly name: string
   readonly timing: GossipTiming
-  readonly runtime: CoreRuntime
+  readonly runtime: PoolCoreRuntime
   readonly swim: Swim
   readonly clock: LamportClock
   readonly eventClock: LamportClock

@@ -9,7 +9,7 @@ import {
   compileRegex,
   decode,
   encode,
-  FilterBudget,
+  FilterEvaluationBudget,
   float,
   type Infer,
   int,
@@ -23,10 +23,10 @@ import {
   uint,
 } from '#codec'
 import { internBytes } from '../swim/intern-bytes.ts'
-import { port } from '../swim/messages.ts'
+import { portSchema } from '../swim/messages.ts'
 import type { Coordinate } from './coordinates.ts'
 
-export const SERF_MESSAGE = {
+export const SERF_MESSAGE_TYPE = {
   leave: 0,
   join: 1,
   pushPull: 2,
@@ -50,7 +50,7 @@ export const SerfQuery = struct('messageQuery', {
   LTime: uint,
   ID: uint,
   Addr: bytes,
-  Port: port,
+  Port: portSchema,
   SourceNode: string,
   Filters: list(bytes),
   Flags: uint,
@@ -88,14 +88,14 @@ export const KeyResponse = struct('nodeKeyResponse', {
   Keys: list(string),
   PrimaryKey: string,
 })
-const RelayAddress = struct('UDPAddr', { IP: bytes, Port: port, Zone: string })
+const RelayAddress = struct('UDPAddr', { IP: bytes, Port: portSchema, Zone: string })
 /** The header of a relayed message, with its final destination. */
 export const RelayHeader = struct('relayHeader', { DestAddr: RelayAddress, DestName: string })
 /** A member, as encoded in the response to Serf's conflict query. */
 export const SerfMemberRecord = struct('Member', {
   Name: string,
   Addr: bytes,
-  Port: port,
+  Port: portSchema,
   Tags: map(string),
   Status: int,
   ProtocolMin: uint,
@@ -124,17 +124,17 @@ export const QUERY_FLAG_ACK = 1
 export const QUERY_FLAG_NO_BROADCAST = 2
 
 /** Encodes a Serf message: the type byte, then the body. */
-export function encodeSerf<T>(type: number, schema: Kind<T>, value: T): Buffer {
+export function encodeSerfMessage<T>(type: number, schema: Kind<T>, value: T): Buffer {
   return Buffer.concat([Buffer.from([type]), encode(schema, value)])
 }
 
 /** Maximum size of the encoded tags. */
-export const MAX_META_BYTES = 512
+export const MAX_ENCODED_TAGS_BYTES = 512
 const TAGS_MAGIC = 255
 
 /** Encodes a node's tags for the `Meta` field of its alive messages. */
 export function encodeTags(tags: Readonly<Record<string, string>>): Buffer {
-  return encodeSerf(TAGS_MAGIC, Tags, tags)
+  return encodeSerfMessage(TAGS_MAGIC, Tags, tags)
 }
 
 /** Decodes a node's tags. Very old peers send only a role, and invalid data is treated as no tags. */
@@ -153,7 +153,7 @@ const tagsByMeta = new WeakMap<Buffer, Readonly<Record<string, string>>>()
  * Memoized decodeTags(), since every message about a node repeats the node's `Meta` bytes. Equal bytes return the same
  * object.
  */
-export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
+export function decodeTagsCached(meta: Buffer): Readonly<Record<string, string>> {
   const known = tagsByMeta.get(meta)
   if (known) return known
   const kept = internBytes(meta)
@@ -163,7 +163,7 @@ export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
 }
 
 /** Splits a relay message into its header and the inner message. */
-export function splitRelay(body: Buffer): { header: RelayHeader; inner: Buffer } {
+export function splitRelayMessage(body: Buffer): { header: RelayHeader; inner: Buffer } {
   const reader = new MsgpackReader(body)
   const header = RelayHeader.read(reader, 0)
   return { header, inner: body.subarray(reader.offset) }
@@ -173,7 +173,7 @@ const PING_VERSION = 1
 
 /** Encodes an ack payload, which carries this node's coordinate. */
 export function encodeAckPayload(coordinate: Coordinate): Buffer {
-  return encodeSerf(PING_VERSION, WireCoordinate, coordinate)
+  return encodeSerfMessage(PING_VERSION, WireCoordinate, coordinate)
 }
 
 /**
@@ -190,13 +190,13 @@ const FILTER_NODE = 0
 const FILTER_TAG = 1
 
 /** Encodes a query filter that matches the named nodes. */
-export function nodeFilter(names: readonly string[]): Buffer {
-  return encodeSerf(FILTER_NODE, NodeFilter, names)
+export function encodeNodeFilter(names: readonly string[]): Buffer {
+  return encodeSerfMessage(FILTER_NODE, NodeFilter, names)
 }
 
 /** Encodes a query filter that matches a tag against a regular expression. */
-export function tagFilter(tag: string, expression: string): Buffer {
-  return encodeSerf(FILTER_TAG, TagFilter, { Tag: tag, Expr: expression })
+export function encodeTagFilter(tag: string, expression: string): Buffer {
+  return encodeSerfMessage(FILTER_TAG, TagFilter, { Tag: tag, Expr: expression })
 }
 
 /**
@@ -209,11 +209,11 @@ const MAX_FILTER_STEPS = 100_000
  * Whether a query's filters match a node. A filter does not match if its type is unknown or if it exceeds
  * `MAX_FILTER_STEPS`.
  */
-export function filtersMatch(
+export function queryFiltersMatchNode(
   filters: readonly (Buffer | null)[],
   node: { readonly name: string; readonly tags: Readonly<Record<string, string>> },
 ): boolean {
-  const work = new FilterBudget(MAX_FILTER_STEPS)
+  const work = new FilterEvaluationBudget(MAX_FILTER_STEPS)
   return filters.every((filter) => {
     try {
       if (filter?.[0] === FILTER_NODE) return (decode(NodeFilter, filter.subarray(1)) ?? []).includes(node.name)

@@ -8,28 +8,29 @@
  */
 import { bytesToIp, type CidrMatcher, formatHostPort } from '#base'
 import { decode } from '#codec'
-import { aliveLine, notAliveLine } from '../pool/known-members.ts'
-import { MismatchReporter } from '../pool/mismatches.ts'
-import type { CoreRuntime } from '../pool/runtime.ts'
+import { formatAliveSnapshotLine, formatNotAliveSnapshotLine } from '../pool/known-members.ts'
+import { ConfigMismatchReporter } from '../pool/mismatches.ts'
+import type { PoolCoreRuntime } from '../pool/runtime.ts'
 import { retransmitLimit } from '../pool/timing.ts'
 import { BroadcastQueue } from '../swim/broadcast-queue.ts'
 import type { PushNodeState } from '../swim/messages.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import { Swim } from '../swim/swim.ts'
-import type { NodeClaim, SwimDelegate, SwimOptions } from '../swim/swim-context.ts'
+import type { AnnouncedNode, SwimDelegate, SwimOptions } from '../swim/swim-context.ts'
 import type { WanRestrictions } from '../wan/restrictions.ts'
 import { CoordinateClient, isValidCoordinate } from './coordinates.ts'
 import { handleKeyQuery, isKeyOperation } from './key-queries.ts'
 import { LamportClock } from './lamport.ts'
 import { MemberTable } from './member-table.ts'
 import { findMergeRejection, type MergeCandidate, type MergeRejection, type PoolIdentity } from './merge-check.ts'
-import { Queries } from './queries.ts'
+import { SerfQueryManager } from './queries.ts'
 import type { SerfContext, SerfState } from './serf-context.ts'
 import {
   decodeAckPayload,
+  decodeTagsCached,
   encodeAckPayload,
-  encodeSerf,
-  SERF_MESSAGE,
+  encodeSerfMessage,
+  SERF_MESSAGE_TYPE,
   SerfJoin,
   SerfLeave,
   SerfMemberRecord,
@@ -37,9 +38,8 @@ import {
   SerfQuery,
   SerfQueryResponse,
   SerfUserEvent,
-  tagsOf,
 } from './serf-messages.ts'
-import { UserEvents } from './user-events.ts'
+import { UserEventManager } from './user-events.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const LEFT_STATE = 3
@@ -48,9 +48,9 @@ const LEFT_STATE = 3
  * so the receiver can check that the node belongs to the sender's datacenter.
  */
 const SELF_DESCRIBING_MESSAGES: ReadonlySet<number | undefined> = new Set([
-  SERF_MESSAGE.leave,
-  SERF_MESSAGE.join,
-  SERF_MESSAGE.queryResponse,
+  SERF_MESSAGE_TYPE.leave,
+  SERF_MESSAGE_TYPE.join,
+  SERF_MESSAGE_TYPE.queryResponse,
 ])
 
 export interface SerfOptions extends SwimOptions {
@@ -68,17 +68,17 @@ export class Serf implements SwimDelegate {
   readonly swim: Swim
   readonly context: SerfContext
   readonly members: MemberTable
-  readonly events: UserEvents
-  readonly queries: Queries
+  readonly events: UserEventManager
+  readonly queries: SerfQueryManager
   readonly coordinates: CoordinateClient
-  readonly mismatches: MismatchReporter
+  readonly mismatches: ConfigMismatchReporter
   state: SerfState = 'alive'
   tags: Readonly<Record<string, string>> = {}
   readonly #options: SerfOptions
-  readonly #runtime: CoreRuntime
+  readonly #runtime: PoolCoreRuntime
   #ackPayload: Buffer | undefined
 
-  constructor(options: SerfOptions, dependencies: { runtime: CoreRuntime }) {
+  constructor(options: SerfOptions, dependencies: { runtime: PoolCoreRuntime }) {
     this.#options = options
     this.#runtime = dependencies.runtime
     this.swim = new Swim(options, { runtime: dependencies.runtime, delegate: this })
@@ -98,31 +98,32 @@ export class Serf implements SwimDelegate {
       state: () => this.state,
     }
     this.members = new MemberTable(this.context)
-    this.events = new UserEvents(this.context)
-    this.queries = new Queries(this.context, {
+    this.events = new UserEventManager(this.context)
+    this.queries = new SerfQueryManager(this.context, {
       tags: () => this.tags,
       handleInternal: (name, payload, fits) => this.#handleInternal(name, payload, fits),
     })
     this.coordinates = new CoordinateClient(dependencies.runtime.random)
-    this.mismatches = new MismatchReporter(dependencies.runtime)
+    this.mismatches = new ConfigMismatchReporter(dependencies.runtime)
   }
 
   // SWIM membership events.
 
   joined(node: NodeRecord): void {
     this.members.nodeJoined(node)
-    this.#runtime.emit({ kind: 'record', line: aliveLine(node.name, node.address, node.port) })
+    this.#runtime.emit({ kind: 'record', line: formatAliveSnapshotLine(node.name, node.address, node.port) })
   }
 
   gone(node: NodeRecord): void {
     this.members.nodeGone(node)
     this.coordinates.forget(node.name)
-    if (node.name !== this.context.name) this.#runtime.emit({ kind: 'record', line: notAliveLine(node.name) })
+    if (node.name !== this.context.name)
+      this.#runtime.emit({ kind: 'record', line: formatNotAliveSnapshotLine(node.name) })
   }
 
   updated(node: NodeRecord): void {
     this.members.nodeUpdated(node)
-    this.#runtime.emit({ kind: 'record', line: aliveLine(node.name, node.address, node.port) })
+    this.#runtime.emit({ kind: 'record', line: formatAliveSnapshotLine(node.name, node.address, node.port) })
   }
 
   // Pool admission.
@@ -131,16 +132,16 @@ export class Serf implements SwimDelegate {
   restrict(wanted: WanRestrictions): void {
     const { restrictions } = this.swim.context
     restrictions.set(wanted)
-    this.swim.membership.removeWhere(({ name, meta }) => restrictions.excludes(name, tagsOf(meta)['dc']))
+    this.swim.membership.removeWhere(({ name, meta }) => restrictions.excludes(name, decodeTagsCached(meta)['dc']))
     this.members.removeWhere((name, tags) => {
       if (!restrictions.excludes(name, tags['dc'])) return false
       this.coordinates.forget(name)
-      this.#runtime.emit({ kind: 'record', line: notAliveLine(name) })
+      this.#runtime.emit({ kind: 'record', line: formatNotAliveSnapshotLine(name) })
       return true
     })
   }
 
-  rejectAlive(claim: NodeClaim): string | undefined {
+  rejectAlive(claim: AnnouncedNode): string | undefined {
     const node = checkedNode(claim.name, claim.address, claim.port, claim.meta)
     if (node.name === this.context.name) {
       this.#checkOwnName(node, claim.incarnation)
@@ -155,7 +156,7 @@ export class Serf implements SwimDelegate {
    * Rejects a node whose address is outside the allowed CIDRs. The check applies to each node separately, not to a
    * whole push/pull. Otherwise one disallowed member would block a join with every node that knows that member.
    */
-  #checkAllowedNetworks({ address }: NodeClaim, node: MergeCandidate): MergeRejection | undefined {
+  #checkAllowedNetworks({ address }: AnnouncedNode, node: MergeCandidate): MergeRejection | undefined {
     const { allowed, identity } = this.#options
     if (allowed === undefined || allowed(address)) return undefined
     const setting = `serf_${identity.pool}_allowed_cidrs`
@@ -200,14 +201,14 @@ export class Serf implements SwimDelegate {
    * A node that repeatedly claims this node's name counts as a different node even if it has the same ID. Two nodes
    * have the same ID when a data directory is copied.
    */
-  sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
-    const id = tagsOf(existing.meta)['id']
-    if (id === undefined || id === '' || tagsOf(claim.meta)['id'] !== id) return false
+  sameNode(existing: NodeRecord, claim: AnnouncedNode): boolean {
+    const id = decodeTagsCached(existing.meta)['id']
+    if (id === undefined || id === '' || decodeTagsCached(claim.meta)['id'] !== id) return false
     if (claim.name !== this.context.name || claim.incarnation < existing.incarnation) return true
     return !this.mismatches.recordNameClaim()
   }
 
-  conflict({ address, port }: NodeRecord, claim: NodeClaim): void {
+  conflict({ address, port }: NodeRecord, claim: AnnouncedNode): void {
     this.#reportName(checkedNode(claim.name, claim.address, claim.port, claim.meta), formatHostPort(address, port))
   }
 
@@ -240,24 +241,24 @@ export class Serf implements SwimDelegate {
       return
     }
     switch (bytes[0]) {
-      case SERF_MESSAGE.leave:
+      case SERF_MESSAGE_TYPE.leave:
         if (this.members.leaveIntent(decode(SerfLeave, body))) intents.add({ message: Buffer.from(bytes) })
         return
-      case SERF_MESSAGE.join:
+      case SERF_MESSAGE_TYPE.join:
         if (this.members.joinIntent(decode(SerfJoin, body))) intents.add({ message: Buffer.from(bytes) })
         return
-      case SERF_MESSAGE.userEvent:
+      case SERF_MESSAGE_TYPE.userEvent:
         if (this.events.receive(decode(SerfUserEvent, body))) events.add({ message: Buffer.from(bytes) })
         return
-      case SERF_MESSAGE.query:
+      case SERF_MESSAGE_TYPE.query:
         if (this.queries.receive(decode(SerfQuery, body))) queries.add({ message: Buffer.from(bytes) })
         return
-      case SERF_MESSAGE.queryResponse: {
+      case SERF_MESSAGE_TYPE.queryResponse: {
         const response = decode(SerfQueryResponse, body)
         if (restrictions.acceptsClaimAbout(response.From)) this.queries.response(response)
         return
       }
-      case SERF_MESSAGE.relay:
+      case SERF_MESSAGE_TYPE.relay:
         this.queries.relayed(body)
         return
       default:
@@ -279,7 +280,7 @@ export class Serf implements SwimDelegate {
   }
 
   localState(): Buffer {
-    return encodeSerf(SERF_MESSAGE.pushPull, SerfPushPull, {
+    return encodeSerfMessage(SERF_MESSAGE_TYPE.pushPull, SerfPushPull, {
       LTime: this.context.clock.time,
       StatusLTimes: this.members.statusLTimes(),
       LeftMembers: this.members.names('left'),
@@ -290,7 +291,7 @@ export class Serf implements SwimDelegate {
   }
 
   mergeState(bytes: Buffer, ignoreOldEvents: boolean): void {
-    if (bytes[0] !== SERF_MESSAGE.pushPull) return
+    if (bytes[0] !== SERF_MESSAGE_TYPE.pushPull) return
     const state = decode(SerfPushPull, bytes.subarray(1))
     const { clock, eventClock, queryClock } = this.context
     if (state.LTime > 0) clock.witness(state.LTime - 1)
@@ -324,8 +325,8 @@ export class Serf implements SwimDelegate {
     // Do not respond to a conflict query about this node's own name. The other nodes vote on that conflict.
     if (queriedName === this.context.name) return undefined
     const record = this.members.record(queriedName)
-    if (!record) return Buffer.from([SERF_MESSAGE.conflictResponse, 0xc0])
-    return encodeSerf(SERF_MESSAGE.conflictResponse, SerfMemberRecord, record)
+    if (!record) return Buffer.from([SERF_MESSAGE_TYPE.conflictResponse, 0xc0])
+    return encodeSerfMessage(SERF_MESSAGE_TYPE.conflictResponse, SerfMemberRecord, record)
   }
 
   // Coordinates.
@@ -347,5 +348,5 @@ export class Serf implements SwimDelegate {
 }
 
 function checkedNode(name: string, address: string, port: number, meta: Buffer): MergeCandidate {
-  return { name, address: formatHostPort(address, port), tags: tagsOf(meta) }
+  return { name, address: formatHostPort(address, port), tags: decodeTagsCached(meta) }
 }

@@ -7,14 +7,14 @@
  */
 import { gossipError } from '../errors.ts'
 import type { SerfContext } from './serf-context.ts'
-import { encodeSerf, SERF_MESSAGE, type SerfPushPull, SerfUserEvent } from './serf-messages.ts'
+import { encodeSerfMessage, SERF_MESSAGE_TYPE, type SerfPushPull, SerfUserEvent } from './serf-messages.ts'
 
 /** Number of Lamport times in the buffer. */
 export const EVENT_BUFFER_SLOTS = 512
 /** Maximum combined size of an event's name and payload. */
 export const MAX_USER_EVENT_BYTES = 512
 /** Maximum number of events per Lamport time. Only a flood from a broken peer reaches this limit. */
-export const MAX_EVENTS_PER_SLOT = 256
+export const MAX_EVENTS_PER_LAMPORT_TIME = 256
 /** Maximum size of an event accepted from other nodes. */
 const MAX_FOREIGN_EVENT_BYTES = 9 * 1024
 
@@ -25,7 +25,7 @@ interface Slot {
 
 const NO_BYTES = Buffer.alloc(0)
 
-export class UserEvents {
+export class UserEventManager {
   /** Events with a Lamport time below this value are not delivered. */
   minTime = 0
   readonly #context: SerfContext
@@ -43,7 +43,7 @@ export class UserEvents {
     const LTime = this.#context.eventClock.increment()
     const message = { LTime, Name: name, Payload: payload, CC: coalesce }
     this.receive(message)
-    this.#context.events.add({ message: encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, message) })
+    this.#context.events.add({ message: encodeSerfMessage(SERF_MESSAGE_TYPE.userEvent, SerfUserEvent, message) })
   }
 
   /** Handles a gossiped user event. @returns whether the event is new and should be rebroadcast */
@@ -58,7 +58,7 @@ export class UserEvents {
     const payload = message.Payload ?? NO_BYTES
     if (slot?.LTime === message.LTime) {
       const seen = slot.Events.some((e) => e.Name === message.Name && (e.Payload ?? NO_BYTES).equals(payload))
-      if (seen || slot.Events.length >= MAX_EVENTS_PER_SLOT) return false
+      if (seen || slot.Events.length >= MAX_EVENTS_PER_LAMPORT_TIME) return false
     } else {
       slot = { LTime: message.LTime, Events: [] }
       this.#slots[index] = slot

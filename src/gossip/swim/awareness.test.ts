@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Awareness } from './awareness.ts'
+import { LocalHealthScore } from './awareness.ts'
 
 test('Awareness stays between 0 and 7 and scales timeouts by its score', () => {
-  const awareness = new Awareness(8)
+  const awareness = new LocalHealthScore(8)
   awareness.apply(-1)
   assert.equal(awareness.scale(500), 500)
   awareness.apply(3)

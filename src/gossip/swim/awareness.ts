@@ -5,7 +5,7 @@
  */
 
 /** A node's health score, from 0 (healthy) to `maxMultiplier` - 1. */
-export class Awareness {
+export class LocalHealthScore {
   readonly #max: number
   #score = 0
 

@@ -15,20 +15,20 @@ import {
   Dead,
   encodeMessage,
   LOCAL_PROTOCOL_VERSIONS,
-  MESSAGE,
   NODE_STATES,
+  PROTOCOL_VERSIONS_LENGTH,
   type PushNodeState,
   Suspect,
-  VERSION_BYTES,
+  SWIM_MESSAGE_TYPE,
 } from './messages.ts'
-import { isGone, MAX_NODES, type NodeRecord } from './node-table.ts'
+import { isDeadOrLeft, MAX_NODES_PER_POOL, type NodeRecord } from './node-table.ts'
 import { Suspicion, suspicionLimits } from './suspicion.ts'
-import type { NodeClaim, SwimContext } from './swim-context.ts'
+import type { AnnouncedNode, SwimContext } from './swim-context.ts'
 
 const MAX_INCARNATION = 0xffff_ffff
 const EMPTY = Buffer.alloc(0)
 
-export class Membership {
+export class SwimMembership {
   leaving = false
   readonly #context: SwimContext
   #incarnation = 0
@@ -74,7 +74,7 @@ export class Membership {
   alive(message: Alive, rebroadcast = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
     if (address === undefined || !this.#context.restrictions.acceptsClaimAbout(message.Node)) return
-    const claim: NodeClaim = {
+    const claim: AnnouncedNode = {
       name: message.Node,
       address,
       port: message.Port,
@@ -87,7 +87,7 @@ export class Membership {
   }
 
   /** Applies an alive claim to the node table. @returns the node if the claim was accepted */
-  #alive(claim: NodeClaim, ours: boolean): NodeRecord | undefined {
+  #alive(claim: AnnouncedNode, ours: boolean): NodeRecord | undefined {
     const { name, runtime, delegate } = this.#context
     const aboutUs = claim.name === name
     if (this.leaving && aboutUs) return undefined
@@ -117,9 +117,9 @@ export class Membership {
     return node
   }
 
-  #becomeAlive(node: NodeRecord, claim: NodeClaim): void {
+  #becomeAlive(node: NodeRecord, claim: AnnouncedNode): void {
     const { delegate } = this.#context
-    const wasGone = isGone(node)
+    const wasGone = isDeadOrLeft(node)
     const moved = node.address !== claim.address || node.port !== claim.port
     const changed = moved || !node.meta.equals(claim.meta)
     node.address = claim.address
@@ -132,9 +132,9 @@ export class Membership {
     else if (changed) delegate.updated(node)
   }
 
-  #addUnknown(claim: NodeClaim): NodeRecord | undefined {
+  #addUnknown(claim: AnnouncedNode): NodeRecord | undefined {
     const { nodes, runtime } = this.#context
-    if (nodes.size >= MAX_NODES || claim.name === '') return undefined
+    if (nodes.size >= MAX_NODES_PER_POOL || claim.name === '') return undefined
     const node: NodeRecord = {
       name: claim.name,
       address: claim.address,
@@ -164,7 +164,7 @@ export class Membership {
     if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.acceptsClaimAbout(node.name))
       return
     const broadcast = () =>
-      queue.add({ name: node.name, message: encodeMessage(MESSAGE.suspect, Suspect, { ...message }) })
+      queue.add({ name: node.name, message: encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, { ...message }) })
     if (node.suspicion) {
       if (!node.suspicion.rule.confirm(message.From)) return
       broadcast()
@@ -206,13 +206,13 @@ export class Membership {
     if (!node || message.Incarnation < node.incarnation || !this.#context.restrictions.acceptsClaimAbout(node.name))
       return
     this.#clearSuspicion(node)
-    if (isGone(node)) return
+    if (isDeadOrLeft(node)) return
     if (node.name === name && !this.leaving) {
       runtime.log('warn', 'refuting a dead message', { from: message.From })
       this.#refute(node, message.Incarnation)
       return
     }
-    queue.add({ name: node.name, message: encodeMessage(MESSAGE.dead, Dead, { ...message }), onDone: onSent })
+    queue.add({ name: node.name, message: encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { ...message }), onDone: onSent })
     node.incarnation = message.Incarnation
     this.#setState(node, message.Node === message.From ? 'left' : 'dead')
     if (node.state === 'dead') runtime.count('consul.memberlist.msg.dead')
@@ -250,7 +250,7 @@ export class Membership {
 
   /** Encodes the alive message for a node. */
   aliveMessage(node: NodeRecord): Buffer {
-    return encodeMessage(MESSAGE.alive, Alive, {
+    return encodeMessage(SWIM_MESSAGE_TYPE.alive, Alive, {
       Incarnation: node.incarnation,
       Node: node.name,
       Addr: ipToBytes(node.address) ?? EMPTY,
@@ -286,7 +286,7 @@ export class Membership {
 }
 
 function validVersions(versions: Buffer): boolean {
-  if (versions.length < VERSION_BYTES) return false
+  if (versions.length < PROTOCOL_VERSIONS_LENGTH) return false
   const [min = 0, max = 0] = versions
   return min > 0 && max > 0 && min <= max
 }

@@ -7,7 +7,7 @@
 import { bool, bytes, decode, encode, type Infer, int, type Kind, string, struct, uint, wireOmitEmpty } from '#codec'
 import { gossipError } from '../errors.ts'
 
-export const MESSAGE = {
+export const SWIM_MESSAGE_TYPE = {
   ping: 0,
   indirectPing: 1,
   ackResp: 2,
@@ -26,7 +26,7 @@ export const MESSAGE = {
 } as const
 
 /** A port number, validated as 16 bits because sending to an out-of-range port would crash the thread. */
-export const port: Kind<number> = {
+export const portSchema: Kind<number> = {
   ...uint,
   read: (reader, depth) => {
     const value = uint.read(reader, depth)
@@ -37,7 +37,7 @@ export const port: Kind<number> = {
 
 const source = {
   SourceAddr: wireOmitEmpty(bytes),
-  SourcePort: wireOmitEmpty(port),
+  SourcePort: wireOmitEmpty(portSchema),
   SourceNode: wireOmitEmpty(string),
 }
 
@@ -47,7 +47,7 @@ export const Ping = struct('ping', { SeqNo: uint, Node: string, ...source })
 export const IndirectPing = struct('indirectPing', {
   SeqNo: uint,
   Target: bytes,
-  Port: port,
+  Port: portSchema,
   Node: string,
   Nack: bool,
   ...source,
@@ -65,7 +65,7 @@ export const Alive = struct('alive', {
   Incarnation: uint,
   Node: string,
   Addr: bytes,
-  Port: port,
+  Port: portSchema,
   Meta: bytes,
   Vsn: bytes,
 })
@@ -78,7 +78,7 @@ export const PushPullHeader = struct('pushPullHeader', { Nodes: uint, UserStateL
 export const PushNodeState = struct('pushNodeState', {
   Name: string,
   Addr: bytes,
-  Port: port,
+  Port: portSchema,
   Meta: bytes,
   Incarnation: uint,
   State: int,
@@ -122,4 +122,4 @@ export function decodeMessage<T>(schema: Kind<T>, body: Uint8Array): T {
  * are the values that Consul and Serf agents send.
  */
 export const LOCAL_PROTOCOL_VERSIONS: Buffer = Buffer.from([1, 5, 2, 2, 5, 4])
-export const VERSION_BYTES = 6
+export const PROTOCOL_VERSIONS_LENGTH = 6

@@ -1,7 +1,7 @@
 /**
  * SWIM's node table, with the shuffled probe order and random node selection.
  */
-import { type Deadline, type Random, shuffled } from '#base'
+import { type DeadlineHandle, type Random, shuffled } from '#base'
 import type { NodeState } from './messages.ts'
 import type { Suspicion } from './suspicion.ts'
 
@@ -19,14 +19,14 @@ export interface NodeRecord {
   incarnation: number
   state: NodeState
   stateChangedMs: number
-  suspicion: { readonly rule: Suspicion; deadline: Deadline } | undefined
+  suspicion: { readonly rule: Suspicion; deadline: DeadlineHandle } | undefined
 }
 
 /** Maximum number of nodes per pool. Further nodes are ignored. */
-export const MAX_NODES = 50_000
+export const MAX_NODES_PER_POOL = 50_000
 
 /** Whether a node is dead or has left. Such a node stays in the table for a while. */
-export const isGone = (node: NodeRecord): boolean => node.state === 'dead' || node.state === 'left'
+export const isDeadOrLeft = (node: NodeRecord): boolean => node.state === 'dead' || node.state === 'left'
 
 export class NodeTable {
   readonly #byName = new Map<string, NodeRecord>()
@@ -53,7 +53,7 @@ export class NodeTable {
   /** Returns the number of alive and suspect nodes. */
   liveCount(): number {
     let count = 0
-    for (const node of this.#order) if (!isGone(node)) count++
+    for (const node of this.#order) if (!isDeadOrLeft(node)) count++
     return count
   }
 

@@ -4,19 +4,19 @@
  * Source: docs/protocol/gossip.md §2 (who gets a CRC), §9 (budgets).
  */
 
-import type { Destination } from '../pool/effects.ts'
+import type { GossipDestination } from '../pool/effects.ts'
 import { retransmitLimit } from '../pool/timing.ts'
 import {
   COMPOUND_HEADER_BYTES,
-  COMPOUND_PART_BYTES,
-  layerOverheadBytes,
+  COMPOUND_PART_OVERHEAD_BYTES,
+  encodeCompoundMessage,
+  framingOverheadBytes,
   MAX_COMPOUND_PARTS,
-  makeCompound,
-  sealPacket,
   UDP_BUFFER_BYTES,
+  wrapPacket,
 } from '../wire/packet.ts'
-import { MESSAGE } from './messages.ts'
-import { isGone, type NodeRecord } from './node-table.ts'
+import { SWIM_MESSAGE_TYPE } from './messages.ts'
+import { isDeadOrLeft, type NodeRecord } from './node-table.ts'
 import type { SwimContext } from './swim-context.ts'
 
 const USER_HEADER_BYTES = 1
@@ -30,7 +30,7 @@ export const MAX_DIRECT_RECIPIENTS = 64
 /** Frames a user message for a packet. */
 export function frameUserMessage(bytes: Uint8Array): Buffer {
   const out = Buffer.allocUnsafe(USER_HEADER_BYTES + bytes.length)
-  out[0] = MESSAGE.user
+  out[0] = SWIM_MESSAGE_TYPE.user
   out.set(bytes, USER_HEADER_BYTES)
   return out
 }
@@ -43,16 +43,16 @@ export class PacketSender {
   }
 
   /** Sends a message without piggybacking. Set `crc` only if the recipient is in the node table. */
-  send(to: Destination, message: Buffer, options: { crc: boolean } = { crc: false }): void {
+  send(to: GossipDestination, message: Buffer, options: { crc: boolean } = { crc: false }): void {
     const { layers, runtime } = this.#context
-    runtime.emit({ kind: 'send', to, bytes: sealPacket(message, layers, runtime.random, options) })
+    runtime.emit({ kind: 'send', to, bytes: wrapPacket(message, layers, runtime.random, options) })
   }
 
   /** Sends a probe or an ack, with broadcasts piggybacked. */
-  sendWithBroadcasts(to: Destination, message: Buffer): void {
-    const budget = this.#budgetBytes() - message.length - COMPOUND_PART_BYTES
+  sendWithBroadcasts(to: GossipDestination, message: Buffer): void {
+    const budget = this.#budgetBytes() - message.length - COMPOUND_PART_OVERHEAD_BYTES
     const extra = this.#takeBroadcasts(budget, MAX_COMPOUND_PARTS - 1)
-    this.send(to, extra.length === 0 ? message : makeCompound([message, ...extra]))
+    this.send(to, extra.length === 0 ? message : encodeCompoundMessage([message, ...extra]))
   }
 
   /** Sends a packet with only broadcasts. Returns false if there are none. */
@@ -60,7 +60,7 @@ export class PacketSender {
     const messages = this.#takeBroadcasts(this.#budgetBytes(), MAX_COMPOUND_PARTS)
     const [first] = messages
     if (!first) return false
-    this.send(node, messages.length === 1 ? first : makeCompound(messages), { crc: true })
+    this.send(node, messages.length === 1 ? first : encodeCompoundMessage(messages), { crc: true })
     return true
   }
 
@@ -72,20 +72,20 @@ export class PacketSender {
    */
   sendToAll(message: Buffer, limit = MAX_DIRECT_RECIPIENTS): void {
     const { nodes, name } = this.#context
-    const others = nodes.all().filter((node) => node.name !== name && !isGone(node))
+    const others = nodes.all().filter((node) => node.name !== name && !isDeadOrLeft(node))
     for (const node of others.slice(0, limit)) this.send(node, message, { crc: true })
   }
 
   #budgetBytes(): number {
-    return UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES - layerOverheadBytes(this.#context.layers)
+    return UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES - framingOverheadBytes(this.#context.layers)
   }
 
   #takeBroadcasts(budgetBytes: number, maxMessages: number): Buffer[] {
     const { queue, nodes, timing, delegate } = this.#context
     const limit = retransmitLimit(timing.retransmitMult, nodes.size)
-    const own = queue.take(COMPOUND_PART_BYTES, budgetBytes, limit, maxMessages)
-    const used = own.reduce((sum, message) => sum + message.length + COMPOUND_PART_BYTES, 0)
-    const overhead = COMPOUND_PART_BYTES + USER_HEADER_BYTES
+    const own = queue.take(COMPOUND_PART_OVERHEAD_BYTES, budgetBytes, limit, maxMessages)
+    const used = own.reduce((sum, message) => sum + message.length + COMPOUND_PART_OVERHEAD_BYTES, 0)
+    const overhead = COMPOUND_PART_OVERHEAD_BYTES + USER_HEADER_BYTES
     const users = delegate.takeBroadcasts(overhead, budgetBytes - used, maxMessages - own.length)
     return users.length === 0 ? own : [...own, ...users.map(frameUserMessage)]
   }

@@ -7,14 +7,14 @@
  *
  * Source: SWIM (Das et al., 2002) §3.1; Lifeguard, LHA-Probe (arXiv:1707.00788); docs/protocol/gossip.md §8.
  */
-import { bytesToIp, type Deadline, ipToBytes } from '#base'
-import type { Destination } from '../pool/effects.ts'
+import { bytesToIp, type DeadlineHandle, ipToBytes } from '#base'
+import type { GossipDestination } from '../pool/effects.ts'
 import type { StreamExchangeTracker } from '../pool/exchanges.ts'
-import { makeCompound } from '../wire/packet.ts'
-import { sealStream } from '../wire/stream.ts'
-import type { Membership } from './membership.ts'
-import { AckResp, encodeMessage, IndirectPing, MESSAGE, NackResp, Ping, Suspect } from './messages.ts'
-import { isGone, type NodeRecord } from './node-table.ts'
+import { encodeCompoundMessage } from '../wire/packet.ts'
+import { wrapStreamMessage } from '../wire/stream.ts'
+import type { SwimMembership } from './membership.ts'
+import { AckResp, encodeMessage, IndirectPing, NackResp, Ping, Suspect, SWIM_MESSAGE_TYPE } from './messages.ts'
+import { isDeadOrLeft, type NodeRecord } from './node-table.ts'
 import type { PacketSender } from './packet-sender.ts'
 import type { SwimContext } from './swim-context.ts'
 
@@ -27,12 +27,12 @@ const MAX_SEQ = 0xffff_ffff
 const STREAM_PING_VERSION = 3
 const NACK_VERSION = 4
 /** Maximum number of pings awaiting an ack; further indirect pings are ignored. */
-export const MAX_WAITING_ACKS = 4096
+export const MAX_PENDING_PINGS = 4096
 
 interface AckHandler {
   onAck(payload: Buffer): void
   onNack(): void
-  expiry: Deadline
+  expiry: DeadlineHandle
 }
 
 interface Probe {
@@ -45,13 +45,13 @@ interface Probe {
   streamAcked: boolean
   over: boolean
   /** The timeouts that fire if no ack arrives. */
-  deadlines: readonly Deadline[]
+  deadlines: readonly DeadlineHandle[]
 }
 
 export class Prober {
   readonly #context: SwimContext
   readonly #sender: PacketSender
-  readonly #membership: Membership
+  readonly #membership: SwimMembership
   readonly #exchanges: StreamExchangeTracker
   readonly #waiting = new Map<number, AckHandler>()
   #seqNo = 0
@@ -59,7 +59,7 @@ export class Prober {
 
   constructor(
     context: SwimContext,
-    dependencies: { sender: PacketSender; membership: Membership; exchanges: StreamExchangeTracker },
+    dependencies: { sender: PacketSender; membership: SwimMembership; exchanges: StreamExchangeTracker },
   ) {
     this.#context = context
     this.#sender = dependencies.sender
@@ -78,10 +78,10 @@ export class Prober {
     if (this.#probing || this.#membership.leaving) return
     const { nodes, name, runtime, timing } = this.#context
     const node = nodes.nextToProbe(
-      (candidate) => candidate.name !== name && !isGone(candidate),
+      (candidate) => candidate.name !== name && !isDeadOrLeft(candidate),
       () => {
         const before = runtime.nowMs - timing.gossipToTheDeadMs
-        nodes.removeWhere((old) => isGone(old) && old.stateChangedMs < before && old.name !== name)
+        nodes.removeWhere((old) => isDeadOrLeft(old) && old.stateChangedMs < before && old.name !== name)
       },
     )
     if (node) this.#probe(node)
@@ -116,14 +116,14 @@ export class Prober {
   }
 
   #sendPing({ node, seqNo }: Probe): void {
-    const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: seqNo, Node: node.name, ...this.#source() })
+    const ping = encodeMessage(SWIM_MESSAGE_TYPE.ping, Ping, { SeqNo: seqNo, Node: node.name, ...this.#source() })
     if (node.state === 'alive') {
       this.#sender.sendWithBroadcasts(node, ping)
       return
     }
     const accusation = { Incarnation: node.incarnation, Node: node.name, From: this.#context.name }
-    const suspect = encodeMessage(MESSAGE.suspect, Suspect, accusation)
-    this.#sender.send(node, makeCompound([ping, suspect]), { crc: true })
+    const suspect = encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, accusation)
+    this.#sender.send(node, encodeCompoundMessage([ping, suspect]), { crc: true })
   }
 
   #acked(probe: Probe, payload: Buffer): void {
@@ -156,15 +156,19 @@ export class Prober {
         Nack: nack,
         ...this.#source(),
       }
-      this.#sender.sendWithBroadcasts(helper, encodeMessage(MESSAGE.indirectPing, IndirectPing, request))
+      this.#sender.sendWithBroadcasts(helper, encodeMessage(SWIM_MESSAGE_TYPE.indirectPing, IndirectPing, request))
     }
     if ((node.versions[1] ?? 0) >= STREAM_PING_VERSION && delegate.streamPingAllowed(node)) this.#pingByStream(probe)
   }
 
   #pingByStream(probe: Probe): void {
     const { runtime, layers } = this.#context
-    const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: probe.seqNo, Node: probe.node.name, ...this.#source() })
-    const bytes = sealStream(ping, layers, runtime.random, 'initiator')
+    const ping = encodeMessage(SWIM_MESSAGE_TYPE.ping, Ping, {
+      SeqNo: probe.seqNo,
+      Node: probe.node.name,
+      ...this.#source(),
+    })
+    const bytes = wrapStreamMessage(ping, layers, runtime.random, 'initiator')
     this.#exchanges.open(probe.node, bytes, Math.max(1, probe.endMs - runtime.nowMs), (result) => {
       if (result.message?.kind === 'ackResp' && result.message.ack.SeqNo === probe.seqNo) probe.streamAcked = true
     })
@@ -199,21 +203,21 @@ export class Prober {
    * Sends an ack for a ping. The ack goes to the source address named in the ping or, if the ping names none, to the
    * packet's source address.
    */
-  handlePing(ping: Ping, from: Destination): void {
+  handlePing(ping: Ping, from: GossipDestination): void {
     const { name, delegate, runtime } = this.#context
     if (ping.Node !== '' && ping.Node !== name) {
       runtime.log('debug', 'got ping for unexpected node', { node: ping.Node, from: from.address })
       return
     }
-    const ack = encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: ping.SeqNo, Payload: delegate.ackPayload() })
+    const ack = encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, { SeqNo: ping.SeqNo, Payload: delegate.ackPayload() })
     this.#sender.sendWithBroadcasts(replyTo(ping, from), ack)
   }
 
   /** Handles an indirect ping: pings the target on behalf of the requester. */
-  relayPing(request: IndirectPing, from: Destination): void {
+  relayPing(request: IndirectPing, from: GossipDestination): void {
     const { timing } = this.#context
     const address = bytesToIp(request.Target ?? NO_BYTES)
-    if (address === undefined || this.#waiting.size >= MAX_WAITING_ACKS) return
+    if (address === undefined || this.#waiting.size >= MAX_PENDING_PINGS) return
     const seqNo = this.#nextSeqNo()
     const requester = replyTo(request, from)
     let acked = false
@@ -225,17 +229,20 @@ export class Prober {
           acked = true
           this.#sender.sendWithBroadcasts(
             requester,
-            encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: request.SeqNo, Payload: null }),
+            encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, { SeqNo: request.SeqNo, Payload: null }),
           )
         },
         onNack: () => {},
       },
       () => {
         if (acked || !request.Nack) return
-        this.#sender.sendWithBroadcasts(requester, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: request.SeqNo }))
+        this.#sender.sendWithBroadcasts(
+          requester,
+          encodeMessage(SWIM_MESSAGE_TYPE.nackResp, NackResp, { SeqNo: request.SeqNo }),
+        )
       },
     )
-    const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: seqNo, Node: request.Node, ...this.#source() })
+    const ping = encodeMessage(SWIM_MESSAGE_TYPE.ping, Ping, { SeqNo: seqNo, Node: request.Node, ...this.#source() })
     this.#sender.sendWithBroadcasts({ name: request.Node, address, port: request.Port }, ping)
   }
 
@@ -270,7 +277,7 @@ export class Prober {
   }
 }
 
-function replyTo(message: Ping | IndirectPing, from: Destination): Destination {
+function replyTo(message: Ping | IndirectPing, from: GossipDestination): GossipDestination {
   const address = bytesToIp(message.SourceAddr ?? NO_BYTES)
   if (address !== undefined && message.SourcePort > 0) {
     return { name: message.SourceNode, address, port: message.SourcePort }

@@ -3,30 +3,36 @@
  *
  * Source: docs/protocol/gossip.md §6.
  */
-import type { Destination } from '../pool/effects.ts'
+import type { GossipDestination } from '../pool/effects.ts'
 import type { StreamExchangeTracker } from '../pool/exchanges.ts'
-import { pushPullScale } from '../pool/timing.ts'
-import { encodeErr, encodePushPull, type PushPull, type StreamMessage, sealStream } from '../wire/stream.ts'
-import type { Membership } from './membership.ts'
-import { AckResp, encodeMessage, MESSAGE, type PushNodeState, VERSION_BYTES } from './messages.ts'
+import { pushPullIntervalMultiplier } from '../pool/timing.ts'
+import {
+  encodeErrorResponse,
+  encodePushPull,
+  type PushPullState,
+  type StreamMessage,
+  wrapStreamMessage,
+} from '../wire/stream.ts'
+import type { SwimMembership } from './membership.ts'
+import { AckResp, encodeMessage, PROTOCOL_VERSIONS_LENGTH, type PushNodeState, SWIM_MESSAGE_TYPE } from './messages.ts'
 import type { SwimContext } from './swim-context.ts'
 
 /** A joining node rebroadcasts the members that it learns only if the pool has at most this many nodes. */
 const MAX_REBROADCAST_NODES = 128
 
 /** Options of a push/pull. On a join, both sides run the pool admission checks. */
-export interface ExchangeOptions {
+export interface PushPullOptions {
   readonly join: boolean
   /** Do not replay earlier user events. */
   readonly ignoreOldEvents?: boolean
 }
 
-export class PushPuller {
+export class PushPullSync {
   readonly #context: SwimContext
-  readonly #membership: Membership
+  readonly #membership: SwimMembership
   readonly #exchanges: StreamExchangeTracker
 
-  constructor(context: SwimContext, dependencies: { membership: Membership; exchanges: StreamExchangeTracker }) {
+  constructor(context: SwimContext, dependencies: { membership: SwimMembership; exchanges: StreamExchangeTracker }) {
     this.#context = context
     this.#membership = dependencies.membership
     this.#exchanges = dependencies.exchanges
@@ -36,7 +42,7 @@ export class PushPuller {
     const { runtime, timing, nodes, name } = this.#context
     if (timing.pushPullIntervalMs <= 0) return
     runtime.repeat(
-      () => timing.pushPullIntervalMs * pushPullScale(nodes.size),
+      () => timing.pushPullIntervalMs * pushPullIntervalMultiplier(nodes.size),
       () => {
         const [node] = nodes.pick(1, (candidate) => candidate.name !== name && candidate.state === 'alive')
         if (node && !this.#membership.leaving)
@@ -45,12 +51,12 @@ export class PushPuller {
     )
   }
 
-  #logFailure(node: Destination, error: string | undefined): void {
+  #logFailure(node: GossipDestination, error: string | undefined): void {
     if (error !== undefined) this.#context.runtime.log('warn', 'push/pull failed', { node: node.name, error })
   }
 
   /** Starts a push/pull with another node. @param done - receives the error if the exchange failed or was rejected */
-  exchange(to: Destination, options: ExchangeOptions, done: (error: string | undefined) => void): void {
+  exchange(to: GossipDestination, options: PushPullOptions, done: (error: string | undefined) => void): void {
     const { timing } = this.#context
     const { join, ignoreOldEvents = false } = options
     this.#exchanges.open(to, this.#ourState(join, 'initiator'), timing.tcpTimeoutMs, ({ message, error }) => {
@@ -76,8 +82,8 @@ export class PushPuller {
           reply(undefined)
           return
         }
-        const ack = encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: message.ping.SeqNo, Payload: null })
-        reply(sealStream(ack, layers, runtime.random, 'responder'))
+        const ack = encodeMessage(SWIM_MESSAGE_TYPE.ackResp, AckResp, { SeqNo: message.ping.SeqNo, Payload: null })
+        reply(wrapStreamMessage(ack, layers, runtime.random, 'responder'))
         return
       }
       case 'user':
@@ -93,14 +99,18 @@ export class PushPuller {
   /** Sends the peer an error that explains why the peer's stream could not be read. */
   rejectStream(stream: number, error: string): void {
     const { runtime, layers } = this.#context
-    runtime.emit({ kind: 'answer', stream, bytes: sealStream(encodeErr(error), layers, runtime.random, 'responder') })
+    runtime.emit({
+      kind: 'answer',
+      stream,
+      bytes: wrapStreamMessage(encodeErrorResponse(error), layers, runtime.random, 'responder'),
+    })
   }
 
   #ourState(join: boolean, side: 'initiator' | 'responder'): Buffer {
     const { layers, runtime, delegate } = this.#context
     const nodes = this.#membership.states()
     const state = encodePushPull({ join, nodes, userState: delegate.localState() })
-    return sealStream(state, layers, runtime.random, side)
+    return wrapStreamMessage(state, layers, runtime.random, side)
   }
 
   /**
@@ -108,7 +118,7 @@ export class PushPuller {
    * @param options.asked - whether the state is the response to a push/pull that this node initiated
    * @returns the reason if the state was rejected
    */
-  #merge(state: PushPull, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {
+  #merge(state: PushPullState, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {
     const { delegate, nodes } = this.#context
     const rejection = this.#versionConflict(state.nodes) ?? (state.join ? delegate.rejectMerge(state.nodes) : undefined)
     if (rejection !== undefined) return rejection
@@ -133,7 +143,7 @@ export class PushPuller {
     ]
     const limits = { protocolMin: 0, protocolMax: 255, delegateMin: 0, delegateMax: 255 }
     for (const { isAlive, versions } of all) {
-      if (!isAlive || !versions || versions.length < VERSION_BYTES) continue
+      if (!isAlive || !versions || versions.length < PROTOCOL_VERSIONS_LENGTH) continue
       limits.protocolMin = Math.max(limits.protocolMin, versions[0]!)
       limits.protocolMax = Math.min(limits.protocolMax, versions[1]!)
       limits.delegateMin = Math.max(limits.delegateMin, versions[3]!)

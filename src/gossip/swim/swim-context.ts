@@ -2,17 +2,17 @@
  * State shared by the SWIM components, and the delegate interface that Serf implements.
  */
 
-import type { CoreRuntime } from '../pool/runtime.ts'
+import type { PoolCoreRuntime } from '../pool/runtime.ts'
 import type { GossipTiming } from '../pool/timing.ts'
 import type { WanGossipFilter } from '../wan/restrictions.ts'
-import type { PacketLayers } from '../wire/packet.ts'
-import type { Awareness } from './awareness.ts'
+import type { PacketFramingOptions } from '../wire/packet.ts'
+import type { LocalHealthScore } from './awareness.ts'
 import type { BroadcastQueue } from './broadcast-queue.ts'
 import type { PushNodeState } from './messages.ts'
 import type { NodeRecord, NodeTable } from './node-table.ts'
 
 /** A node as described by an alive message. */
-export interface NodeClaim {
+export interface AnnouncedNode {
   readonly name: string
   readonly address: string
   readonly port: number
@@ -27,16 +27,16 @@ export interface NodeClaim {
  */
 export interface SwimDelegate {
   /** Returns a reason to ignore this alive message, or undefined to accept it. */
-  rejectAlive(claim: NodeClaim): string | undefined
+  rejectAlive(claim: AnnouncedNode): string | undefined
   /** Returns a reason to reject a whole push/pull, or undefined to accept it. */
   rejectMerge(nodes: readonly PushNodeState[]): string | undefined
   /**
    * Whether a claim from another address comes from the same node after a restart, rather than from a different node
    * with the same name.
    */
-  sameNode(existing: NodeRecord, claim: NodeClaim): boolean
+  sameNode(existing: NodeRecord, claim: AnnouncedNode): boolean
   /** Called when another address claims the name of a live node. */
-  conflict(existing: NodeRecord, claim: NodeClaim): void
+  conflict(existing: NodeRecord, claim: AnnouncedNode): void
   joined(node: NodeRecord): void
   gone(node: NodeRecord): void
   updated(node: NodeRecord): void
@@ -57,14 +57,14 @@ export interface SwimOptions {
   readonly address: string
   readonly port: number
   readonly timing: GossipTiming
-  readonly layers: PacketLayers
+  readonly layers: PacketFramingOptions
 }
 
 export interface SwimContext extends SwimOptions {
-  readonly runtime: CoreRuntime
+  readonly runtime: PoolCoreRuntime
   readonly nodes: NodeTable
   readonly queue: BroadcastQueue
-  readonly awareness: Awareness
+  readonly awareness: LocalHealthScore
   readonly restrictions: WanGossipFilter
   readonly delegate: SwimDelegate
 }

@@ -5,14 +5,14 @@
  * Source: SWIM (Das et al., 2002); docs/protocol/gossip.md §2, §3, §8.
  */
 
-import type { Destination } from '../pool/effects.ts'
+import type { GossipDestination } from '../pool/effects.ts'
 import { StreamExchangeTracker } from '../pool/exchanges.ts'
-import type { CoreRuntime } from '../pool/runtime.ts'
+import type { PoolCoreRuntime } from '../pool/runtime.ts'
 import { WanGossipFilter } from '../wan/restrictions.ts'
-import { eachMessage } from '../wire/packet.ts'
-import { Awareness } from './awareness.ts'
+import { forEachPacketMessage } from '../wire/packet.ts'
+import { LocalHealthScore } from './awareness.ts'
 import { BroadcastQueue } from './broadcast-queue.ts'
-import { Membership } from './membership.ts'
+import { SwimMembership } from './membership.ts'
 import {
   AckResp,
   Alive,
@@ -20,27 +20,27 @@ import {
   decodeMessage,
   encodeMessage,
   IndirectPing,
-  MESSAGE,
   NackResp,
   Ping,
   Suspect,
+  SWIM_MESSAGE_TYPE,
 } from './messages.ts'
 import { NodeTable } from './node-table.ts'
 import { PacketSender } from './packet-sender.ts'
 import { Prober } from './probe.ts'
-import { PushPuller } from './push-pull.ts'
+import { PushPullSync } from './push-pull.ts'
 import type { SwimContext, SwimDelegate, SwimOptions } from './swim-context.ts'
 
 export class Swim {
   readonly context: SwimContext
   readonly exchanges: StreamExchangeTracker
-  readonly membership: Membership
-  readonly pushPull: PushPuller
+  readonly membership: SwimMembership
+  readonly pushPull: PushPullSync
   readonly sender: PacketSender
   readonly #prober: Prober
   #spreading = false
 
-  constructor(options: SwimOptions, dependencies: { runtime: CoreRuntime; delegate: SwimDelegate }) {
+  constructor(options: SwimOptions, dependencies: { runtime: PoolCoreRuntime; delegate: SwimDelegate }) {
     const { runtime, delegate } = dependencies
     this.context = {
       ...options,
@@ -48,13 +48,13 @@ export class Swim {
       delegate,
       nodes: new NodeTable(runtime.random),
       queue: new BroadcastQueue(() => this.spread()),
-      awareness: new Awareness(options.timing.awarenessMaxMultiplier),
+      awareness: new LocalHealthScore(options.timing.awarenessMaxMultiplier),
       restrictions: new WanGossipFilter(options.name),
     }
     this.exchanges = new StreamExchangeTracker(runtime)
-    this.membership = new Membership(this.context, (message) => this.sender.sendToAll(message))
+    this.membership = new SwimMembership(this.context, (message) => this.sender.sendToAll(message))
     this.sender = new PacketSender(this.context)
-    this.pushPull = new PushPuller(this.context, this)
+    this.pushPull = new PushPullSync(this.context, this)
     this.#prober = new Prober(this.context, this)
   }
 
@@ -98,34 +98,34 @@ export class Swim {
    * @throws HanseError GOSSIP_PACKET, MSGPACK_… for invalid data; the packet's earlier messages have already been
    *   applied
    */
-  receive(packet: Buffer, from: Destination): void {
-    eachMessage(packet, (type, body) => this.#message(type, body, from))
+  receive(packet: Buffer, from: GossipDestination): void {
+    forEachPacketMessage(packet, (type, body) => this.#message(type, body, from))
   }
 
-  #message(type: number, body: Buffer, from: Destination): void {
+  #message(type: number, body: Buffer, from: GossipDestination): void {
     switch (type) {
-      case MESSAGE.ping:
+      case SWIM_MESSAGE_TYPE.ping:
         this.#prober.handlePing(decodeMessage(Ping, body), from)
         return
-      case MESSAGE.indirectPing:
+      case SWIM_MESSAGE_TYPE.indirectPing:
         this.#prober.relayPing(decodeMessage(IndirectPing, body), from)
         return
-      case MESSAGE.ackResp:
+      case SWIM_MESSAGE_TYPE.ackResp:
         this.#prober.ack(decodeMessage(AckResp, body))
         return
-      case MESSAGE.nackResp:
+      case SWIM_MESSAGE_TYPE.nackResp:
         this.#prober.nack(decodeMessage(NackResp, body))
         return
-      case MESSAGE.alive:
+      case SWIM_MESSAGE_TYPE.alive:
         this.membership.alive(decodeMessage(Alive, body))
         return
-      case MESSAGE.suspect:
+      case SWIM_MESSAGE_TYPE.suspect:
         this.membership.suspect(decodeMessage(Suspect, body))
         return
-      case MESSAGE.dead:
+      case SWIM_MESSAGE_TYPE.dead:
         this.membership.dead(decodeMessage(Dead, body))
         return
-      case MESSAGE.user:
+      case SWIM_MESSAGE_TYPE.user:
         this.context.delegate.userMessage(body)
         return
       default:
@@ -152,7 +152,7 @@ export class Swim {
     if (me) {
       const goodbye = { Incarnation: me.incarnation, Node: name, From: name }
       this.membership.dead(goodbye, once)
-      this.sender.sendToAll(encodeMessage(MESSAGE.dead, Dead, goodbye))
+      this.sender.sendToAll(encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, goodbye))
     }
     if (nodes.liveCount() === 0) once()
     else runtime.after(timing.leaveBroadcastMs, once)

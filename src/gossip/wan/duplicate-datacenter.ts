@@ -5,7 +5,7 @@
 import type { Member } from '../api.ts'
 import { splitWanName } from './wan-route.ts'
 
-export function duplicateDatacenterServers(
+export function findDuplicateDatacenterServers(
   wan: readonly Member[],
   lan: readonly Member[],
   datacenter: string,

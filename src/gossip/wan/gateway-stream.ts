@@ -4,16 +4,16 @@
 import { Duplex } from 'node:stream'
 
 /** Forwards a stream's writes to the main thread, which writes them to the real connection. */
-export interface GatewayStreamPort {
+export interface GatewayStreamSink {
   data(bytes: Uint8Array): void
   end(): void
   close(): void
 }
 
 export class GatewayStream extends Duplex {
-  readonly #port: GatewayStreamPort
+  readonly #port: GatewayStreamSink
 
-  constructor(port: GatewayStreamPort) {
+  constructor(port: GatewayStreamSink) {
     super()
     this.#port = port
     this.on('error', () => {})

@@ -5,13 +5,20 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ipToBytes, seededRandom } from '#base'
 import { decode } from '#codec'
-import type { Effect } from '../pool/effects.ts'
+import type { PoolCoreEffect } from '../pool/effects.ts'
 import { PoolCore } from '../pool/pool-core.ts'
 import { gossipTiming } from '../pool/timing.ts'
-import { encodeSerf, encodeTags, SERF_MESSAGE, SerfLeave, SerfQuery, SerfQueryResponse } from '../serf/serf-messages.ts'
-import { Alive, Dead, encodeMessage, LOCAL_PROTOCOL_VERSIONS, MESSAGE, Suspect } from '../swim/messages.ts'
+import {
+  encodeSerfMessage,
+  encodeTags,
+  SERF_MESSAGE_TYPE,
+  SerfLeave,
+  SerfQuery,
+  SerfQueryResponse,
+} from '../serf/serf-messages.ts'
+import { Alive, Dead, encodeMessage, LOCAL_PROTOCOL_VERSIONS, Suspect, SWIM_MESSAGE_TYPE } from '../swim/messages.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
-import { eachMessage, openPacket } from '../wire/packet.ts'
+import { forEachPacketMessage, unwrapPacket } from '../wire/packet.ts'
 import { datacenterFromWanName } from './restrictions.ts'
 
 const tagsOf = (name: string) => ({
@@ -40,7 +47,7 @@ function server(name: string): PoolCore {
 
 function alive(Node: string, Incarnation = 1, tags = tagsOf(Node)): Buffer {
   const at = { Addr: ipToBytes('10.0.0.1') ?? null, Port: 8302 }
-  return encodeMessage(MESSAGE.alive, Alive, {
+  return encodeMessage(SWIM_MESSAGE_TYPE.alive, Alive, {
     Incarnation,
     Node,
     ...at,
@@ -49,7 +56,7 @@ function alive(Node: string, Incarnation = 1, tags = tagsOf(Node)): Buffer {
   })
 }
 
-const goodbye = (Node: string) => encodeMessage(MESSAGE.dead, Dead, { Incarnation: 9, Node, From: Node })
+const goodbye = (Node: string) => encodeMessage(SWIM_MESSAGE_TYPE.dead, Dead, { Incarnation: 9, Node, From: Node })
 const receive = (core: PoolCore, sender: string, bytes: Buffer) =>
   core.step({ kind: 'datagram', bytes, address: '', port: 0, sender }, 0)
 const statuses = (core: PoolCore) =>
@@ -57,7 +64,8 @@ const statuses = (core: PoolCore) =>
     .members()
     .map(({ name, status }) => `${name} ${status}`)
     .sort()
-const packets = (effects: readonly Effect[]) => effects.flatMap((effect) => (effect.kind === 'send' ? [effect] : []))
+const packets = (effects: readonly PoolCoreEffect[]) =>
+  effects.flatMap((effect) => (effect.kind === 'send' ? [effect] : []))
 
 /** Returns the server `name` of a pool with one server in each of dc1, dc2 and dc3, where dc3 is limited. */
 function poolAt(name: string): PoolCore {
@@ -87,7 +95,9 @@ test('an excluded datacenter is removed, and no other datacenter can bring it ba
 
 test('a limited datacenter speaks only for its own servers', () => {
   const core = poolAt('s.dc1')
-  const prune = frameUserMessage(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 9, Node: 's.dc2', Prune: true }))
+  const prune = frameUserMessage(
+    encodeSerfMessage(SERF_MESSAGE_TYPE.leave, SerfLeave, { LTime: 9, Node: 's.dc2', Prune: true }),
+  )
   for (const bytes of [goodbye('s.dc2'), prune, alive('s.dc4'), alive('t.dc3', 1, tagsOf('t.dc2')), alive('u.dc3')]) {
     receive(core, 'dc3', bytes)
   }
@@ -112,7 +122,7 @@ test('a keyring query goes directly to every server, and is ignored if it comes 
 
 test('a server refutes the suspicion of a limited datacenter, and tells every server directly', () => {
   const core = poolAt('s.dc2')
-  const suspicion = encodeMessage(MESSAGE.suspect, Suspect, { Incarnation: 1, Node: 's.dc2', From: 's.dc3' })
+  const suspicion = encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, { Incarnation: 1, Node: 's.dc2', From: 's.dc3' })
   assert.deepEqual(
     packets(receive(core, 'dc3', suspicion))
       .map(({ to }) => to.name)
@@ -131,11 +141,11 @@ test('a limited datacenter cannot complete a keyring query with the responses of
       }),
     ),
   )
-  eachMessage(openPacket(sent?.bytes ?? assert.fail(), { label: '', keyring: undefined }), (type, body) => {
-    if (type !== MESSAGE.user || body[0] !== SERF_MESSAGE.query) return
+  forEachPacketMessage(unwrapPacket(sent?.bytes ?? assert.fail(), { label: '', keyring: undefined }), (type, body) => {
+    if (type !== SWIM_MESSAGE_TYPE.user || body[0] !== SERF_MESSAGE_TYPE.query) return
     const { LTime, ID } = decode(SerfQuery, body.subarray(1))
     for (const From of ['s.dc3', 'invented.dc3']) {
-      const response = encodeSerf(SERF_MESSAGE.queryResponse, SerfQueryResponse, {
+      const response = encodeSerfMessage(SERF_MESSAGE_TYPE.queryResponse, SerfQueryResponse, {
         LTime,
         ID,
         From,

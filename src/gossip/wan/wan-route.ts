@@ -4,7 +4,7 @@
  *
  * Source: docs/protocol/gossip.md §15; docs/protocol/federation.md §4.
  */
-import type { Destination } from '../pool/effects.ts'
+import type { GossipDestination } from '../pool/effects.ts'
 
 export type WanRoute =
   | { readonly kind: 'direct' }
@@ -22,7 +22,7 @@ export function splitWanName(name: string): { node: string; datacenter: string }
  * Chooses the route to a member.
  * @param throughGateways - whether traffic to other datacenters goes through mesh gateways
  */
-export function wanRoute(to: Destination, ourDatacenter: string, throughGateways: boolean): WanRoute {
+export function chooseWanRoute(to: GossipDestination, ourDatacenter: string, throughGateways: boolean): WanRoute {
   if (!throughGateways) return { kind: 'direct' }
   const name = splitWanName(to.name)
   if (!name) {

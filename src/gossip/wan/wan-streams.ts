@@ -2,9 +2,9 @@
  * The main thread's end of tunneled WAN streams: relays bytes between the gateway connections and the gossip thread.
  */
 import type { Duplex } from 'node:stream'
-import { messageOf } from '#base'
-import type { WanCarrier } from '../api.ts'
-import { copyForThread, type GatewayStreamMessage, type ToThread } from '../thread-messages.ts'
+import { errorMessageOf } from '#base'
+import type { WanGossipTunnel } from '../api.ts'
+import { copyBytesForPostMessage, type GatewayStreamMessage, type MessageToGossipThread } from '../thread-messages.ts'
 import { MAX_STREAM_BYTES } from '../wire/stream.ts'
 
 /** Maximum number of concurrent streams, counting both directions. Further inbound streams are closed. */
@@ -13,14 +13,14 @@ export const MAX_WAN_STREAMS = 512
 const SLACK_BYTES = 1024
 
 export class WanStreams {
-  readonly #post: (message: ToThread) => void
-  readonly #carrier: WanCarrier | undefined
+  readonly #post: (message: MessageToGossipThread) => void
+  readonly #carrier: WanGossipTunnel | undefined
   readonly #streams = new Map<number, Duplex>()
   // Buffers the data that the gossip thread writes to a stream while the stream is still being dialed.
   readonly #dialling = new Map<number, GatewayStreamMessage[]>()
   #nextAccepted = 1
 
-  constructor(post: (message: ToThread) => void, carrier: WanCarrier | undefined) {
+  constructor(post: (message: MessageToGossipThread) => void, carrier: WanGossipTunnel | undefined) {
     this.#post = post
     this.#carrier = carrier
   }
@@ -50,7 +50,7 @@ export class WanStreams {
       for (const message of waiting) this.receive(message)
     } catch (thrown) {
       this.#dialling.delete(stream)
-      this.#post({ kind: 'streamClose', stream, error: messageOf(thrown) })
+      this.#post({ kind: 'streamClose', stream, error: errorMessageOf(thrown) })
     }
   }
 
@@ -61,7 +61,7 @@ export class WanStreams {
     duplex.on('data', (chunk: Buffer) => {
       receivedBytes += chunk.length
       if (receivedBytes > MAX_STREAM_BYTES + SLACK_BYTES) duplex.destroy()
-      else this.#post({ kind: 'streamData', stream, bytes: copyForThread(chunk) })
+      else this.#post({ kind: 'streamData', stream, bytes: copyBytesForPostMessage(chunk) })
     })
     duplex.on('end', () => this.#post({ kind: 'streamEnd', stream }))
     duplex.on('close', () => {

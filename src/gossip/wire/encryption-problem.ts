@@ -4,7 +4,7 @@
 
 import { gossipError } from '../errors.ts'
 import { ENCRYPTION_OVERHEAD_BYTES } from './encryption.ts'
-import { looksUnencrypted, type PacketLayers } from './packet.ts'
+import { looksUnencrypted, type PacketFramingOptions } from './packet.ts'
 import type { EncryptionMismatchKind } from './stream.ts'
 
 export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<EncryptionMismatchKind, string>> = {
@@ -16,7 +16,7 @@ export const ENCRYPTION_MISMATCH_MESSAGES: Readonly<Record<EncryptionMismatchKin
 /** Returns the encryption mismatch that an unreadable packet indicates, if any. */
 export function diagnoseEncryptionMismatch(
   bytes: Buffer,
-  layers: PacketLayers,
+  layers: PacketFramingOptions,
   thrown: unknown,
 ): EncryptionMismatchKind | undefined {
   if (layers.keyring) {

@@ -55,21 +55,25 @@ function decryptWith(key: GossipKey, envelope: Buffer, aad: Uint8Array): Buffer 
 }
 
 /** The number of leading envelope bytes needed to test whether a key might match. */
-export const KEY_PROBE_BYTES = HEADER_BYTES + BLOCK_BYTES
+export const TRIAL_DECRYPTION_BYTES = HEADER_BYTES + BLOCK_BYTES
 
 /**
  * Whether any key decrypts the envelope's first block to a plausible message start. This lets the reader reject a
  * sender that has no valid key before buffering megabytes. It is not authentication: only the final tag authenticates
  * the message.
  *
- * @param begin - the first KEY_PROBE_BYTES
+ * @param begin - the first TRIAL_DECRYPTION_BYTES
  * @param isPlausible - tests the first decrypted bytes
  */
-export function anyKeyMayMatch(begin: Buffer, keyring: Keyring, isPlausible: (plain: Buffer) => boolean): boolean {
+export function passesTrialDecryption(
+  begin: Buffer,
+  keyring: Keyring,
+  isPlausible: (plain: Buffer) => boolean,
+): boolean {
   const nonce = begin.subarray(1, HEADER_BYTES)
   return keyring.keys.some((key) => {
     const decipher = createDecipheriv(key.cipher, key.object, nonce, { authTagLength: TAG_BYTES })
-    return isPlausible(decipher.update(begin.subarray(HEADER_BYTES, KEY_PROBE_BYTES)))
+    return isPlausible(decipher.update(begin.subarray(HEADER_BYTES, TRIAL_DECRYPTION_BYTES)))
   })
 }
 

@@ -3,14 +3,21 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf, messageOf } from '#base'
-import { formatKeyringFile, gossipKey, Keyring, MAX_KEYS, parseGossipKey, parseKeyringFile } from './keyring.ts'
+import { errorCodeOf, errorMessageOf } from '#base'
+import {
+  formatKeyringFile,
+  gossipKeyFromBytes,
+  Keyring,
+  MAX_KEYRING_KEYS,
+  parseGossipKey,
+  parseKeyringFile,
+} from './keyring.ts'
 
 const key = (fill: number, bytes = 16) => Buffer.alloc(bytes, fill)
 const texts = (ring: Keyring) => ring.keys.map((held) => held.bytes[0])
 
 test('install, use and remove update the keyring or fail with a specific message', () => {
-  const ring = new Keyring([gossipKey(key(1))])
+  const ring = new Keyring([gossipKeyFromBytes(key(1))])
   assert.deepEqual(ring.install(key(2, 32)), { ok: true, changed: true })
   assert.deepEqual(ring.install(key(2, 32)), { ok: true, changed: false })
   assert.deepEqual(ring.install(key(3, 15)), { ok: false, error: 'key size must be 16, 24 or 32 bytes' })
@@ -24,8 +31,8 @@ test('install, use and remove update the keyring or fail with a specific message
 })
 
 test('a keyring holds a limited number of keys', () => {
-  const ring = new Keyring([gossipKey(key(0))])
-  for (let fill = 1; fill < MAX_KEYS; fill++) assert.equal(ring.install(key(fill)).ok, true)
+  const ring = new Keyring([gossipKeyFromBytes(key(0))])
+  for (let fill = 1; fill < MAX_KEYRING_KEYS; fill++) assert.equal(ring.install(key(fill)).ok, true)
   assert.equal(ring.install(key(200)).ok, false)
 })
 
@@ -34,7 +41,7 @@ test('parseGossipKey() accepts only standard base64 of 16, 24 or 32 bytes', () =
   for (const bad of ['', 'c2hvcnQ=', 'pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s', 'not base64!']) {
     assert.throws(
       () => parseGossipKey(bad),
-      (thrown) => codeOf(thrown) === 'GOSSIP_KEY',
+      (thrown) => errorCodeOf(thrown) === 'GOSSIP_KEY',
       bad,
     )
   }
@@ -52,9 +59,9 @@ test('a keyring file round-trips, and a malformed one is rejected without leakin
     assert.throws(
       () => parseKeyringFile(bad, '/data/serf/local.keyring'),
       (thrown) =>
-        codeOf(thrown) === 'GOSSIP_KEYRING_FILE' &&
-        messageOf(thrown).includes('/data/serf/local.keyring') &&
-        !messageOf(thrown).includes(secret),
+        errorCodeOf(thrown) === 'GOSSIP_KEYRING_FILE' &&
+        errorMessageOf(thrown).includes('/data/serf/local.keyring') &&
+        !errorMessageOf(thrown).includes(secret),
       bad,
     )
   }

@@ -9,7 +9,7 @@ import { createSecretKey, type KeyObject } from 'node:crypto'
 import { gossipError } from '../errors.ts'
 
 /** Maximum number of keys in a keyring. A key rotation needs only two keys. */
-export const MAX_KEYS = 64
+export const MAX_KEYRING_KEYS = 64
 
 /** A secret gossip key as raw bytes, base64 text and a KeyObject. */
 export interface GossipKey {
@@ -32,7 +32,7 @@ export const INVALID_KEY_SIZE_MESSAGE = 'key size must be 16, 24 or 32 bytes'
  * Creates a key from raw bytes. The key length selects AES-128, AES-192 or AES-256.
  * @throws HanseError GOSSIP_KEY for an invalid length
  */
-export function gossipKey(bytes: Uint8Array): GossipKey {
+export function gossipKeyFromBytes(bytes: Uint8Array): GossipKey {
   const cipher = CIPHERS[bytes.length]
   if (cipher === undefined) throw gossipError('GOSSIP_KEY', { reason: INVALID_KEY_SIZE_MESSAGE })
   const copy = Buffer.from(bytes)
@@ -46,11 +46,11 @@ export function gossipKey(bytes: Uint8Array): GossipKey {
 export function parseGossipKey(text: string): GossipKey {
   const bytes = Buffer.from(text, 'base64')
   if (bytes.toString('base64') !== text.trim()) throw gossipError('GOSSIP_KEY', { reason: 'not standard base64' })
-  return gossipKey(bytes)
+  return gossipKeyFromBytes(bytes)
 }
 
 /** The result of a keyring change. `error` is shown to the requester. */
-export type KeyringChange =
+export type KeyringChangeResult =
   | { readonly ok: true; readonly changed: boolean }
   | { readonly ok: false; readonly error: string }
 
@@ -60,7 +60,7 @@ export class Keyring {
 
   /** @param keys - primary first; at least one */
   constructor(keys: readonly GossipKey[]) {
-    this.#keys = [...new Map(keys.map((key) => [key.base64, key])).values()].slice(0, MAX_KEYS)
+    this.#keys = [...new Map(keys.map((key) => [key.base64, key])).values()].slice(0, MAX_KEYRING_KEYS)
     if (this.#keys.length === 0) throw gossipError('GOSSIP_KEY', { reason: 'the keyring is empty' })
   }
 
@@ -81,16 +81,17 @@ export class Keyring {
     return this.#indexOf(Buffer.from(base64, 'base64')) >= 0
   }
 
-  install(bytes: Uint8Array): KeyringChange {
+  install(bytes: Uint8Array): KeyringChangeResult {
     if (CIPHERS[bytes.length] === undefined) return { ok: false, error: INVALID_KEY_SIZE_MESSAGE }
-    const key = gossipKey(bytes)
+    const key = gossipKeyFromBytes(bytes)
     if (this.#keys.some((held) => held.base64 === key.base64)) return { ok: true, changed: false }
-    if (this.#keys.length >= MAX_KEYS) return { ok: false, error: `the keyring is full: it holds ${MAX_KEYS} keys` }
+    if (this.#keys.length >= MAX_KEYRING_KEYS)
+      return { ok: false, error: `the keyring is full: it holds ${MAX_KEYRING_KEYS} keys` }
     this.#keys.push(key)
     return { ok: true, changed: true }
   }
 
-  use(bytes: Uint8Array): KeyringChange {
+  use(bytes: Uint8Array): KeyringChangeResult {
     const index = this.#indexOf(bytes)
     if (index < 0) return { ok: false, error: 'Requested key is not in the keyring' }
     const [key] = this.#keys.splice(index, 1)
@@ -98,7 +99,7 @@ export class Keyring {
     return { ok: true, changed: index > 0 }
   }
 
-  remove(bytes: Uint8Array): KeyringChange {
+  remove(bytes: Uint8Array): KeyringChangeResult {
     const index = this.#indexOf(bytes)
     if (index === 0) return { ok: false, error: 'Removing the primary key is not allowed' }
     if (index > 0) this.#keys.splice(index, 1)
@@ -129,7 +130,7 @@ export function parseKeyringFile(text: string, path: string): readonly GossipKey
   }
   if (!Array.isArray(parsed)) throw invalid('not a JSON array')
   if (parsed.length === 0) throw invalid('it contains no keys')
-  if (parsed.length > MAX_KEYS) throw invalid(`it contains more than ${MAX_KEYS} keys`)
+  if (parsed.length > MAX_KEYRING_KEYS) throw invalid(`it contains more than ${MAX_KEYRING_KEYS} keys`)
   return parsed.map((entry: unknown, index) => {
     if (typeof entry !== 'string') throw invalid(`entry ${index + 1} is not a string`)
     try {

@@ -13,26 +13,32 @@ import {
   AckResp,
   ErrResp,
   encodeMessage,
-  MESSAGE,
   Ping,
   PushNodeState,
   PushPullHeader,
+  SWIM_MESSAGE_TYPE,
   UserHeader,
 } from '../swim/messages.ts'
 import {
-  anyKeyMayMatch,
   decryptEnvelope,
   ENCRYPTION_OVERHEAD_BYTES,
   encryptEnvelope,
-  KEY_PROBE_BYTES,
+  passesTrialDecryption,
+  TRIAL_DECRYPTION_BYTES,
 } from './encryption.ts'
 import type { Keyring } from './keyring.ts'
-import { addLabel, compressMessage, decompressMessage, type PacketLayers, stripLabel } from './packet.ts'
+import {
+  addLabelHeader,
+  compressMessage,
+  decompressMessage,
+  type PacketFramingOptions,
+  stripLabelHeader,
+} from './packet.ts'
 
 /** Maximum size of a stream, which also limits the size of an encrypted frame. */
 export const MAX_STREAM_BYTES = 20 * 1024 * 1024
 /** Maximum decompressed size of a stream. */
-export const MAX_STREAM_PLAIN_BYTES = 64 * 1024 * 1024
+export const MAX_DECOMPRESSED_STREAM_BYTES = 64 * 1024 * 1024
 /** Maximum number of node records in one push/pull. */
 export const MAX_PUSH_PULL_NODES = 100_000
 
@@ -42,7 +48,7 @@ export const REMOTE_UNENCRYPTED_MESSAGE = 'Encryption is configured but remote s
 const FRAME_HEADER_BYTES = 5
 
 /** The contents of a push/pull: the sender's node states and its Serf state. */
-export interface PushPull {
+export interface PushPullState {
   readonly join: boolean
   readonly nodes: readonly PushNodeState[]
   readonly userState: Buffer
@@ -53,44 +59,44 @@ export type StreamMessage =
   | { readonly kind: 'ping'; readonly ping: Ping }
   | { readonly kind: 'ackResp'; readonly ack: AckResp }
   | { readonly kind: 'user'; readonly bytes: Buffer }
-  | { readonly kind: 'pushPull'; readonly state: PushPull }
+  | { readonly kind: 'pushPull'; readonly state: PushPullState }
   | { readonly kind: 'err'; readonly error: string }
 
 /** Encodes a push/pull message, starting with its type byte. */
-export function encodePushPull(state: PushPull): Buffer {
+export function encodePushPull(state: PushPullState): Buffer {
   const header = { Join: state.join, Nodes: state.nodes.length, UserStateLen: state.userState.length }
-  const parts = [Buffer.from([MESSAGE.pushPull]), encode(PushPullHeader, header)]
+  const parts = [Buffer.from([SWIM_MESSAGE_TYPE.pushPull]), encode(PushPullHeader, header)]
   for (const node of state.nodes) parts.push(encode(PushNodeState, node))
   parts.push(state.userState)
   return Buffer.concat(parts)
 }
 
 /** Encodes a length-prefixed user message for a stream. */
-export function encodeUserStream(bytes: Uint8Array): Buffer {
-  return Buffer.concat([encodeMessage(MESSAGE.user, UserHeader, { UserMsgLen: bytes.length }), bytes])
+export function encodeUserStreamMessage(bytes: Uint8Array): Buffer {
+  return Buffer.concat([encodeMessage(SWIM_MESSAGE_TYPE.user, UserHeader, { UserMsgLen: bytes.length }), bytes])
 }
 
 /** Encodes an error response to a rejected request. */
-export function encodeErr(error: string): Buffer {
-  return encodeMessage(MESSAGE.err, ErrResp, { Error: error })
+export function encodeErrorResponse(error: string): Buffer {
+  return encodeMessage(SWIM_MESSAGE_TYPE.err, ErrResp, { Error: error })
 }
 
 /** Wraps a message in the stream layers. Only the initiator sends a label header. */
-export function sealStream(
+export function wrapStreamMessage(
   message: Buffer,
-  layers: PacketLayers,
+  layers: PacketFramingOptions,
   random: Random,
   side: 'initiator' | 'responder',
 ): Buffer {
   const compressed = compressMessage(message)
   const bytes = layers.keyring ? encryptFrame(compressed, layers, random) : compressed
-  return side === 'initiator' ? addLabel(layers.label, bytes) : bytes
+  return side === 'initiator' ? addLabelHeader(layers.label, bytes) : bytes
 }
 
-function encryptFrame(message: Buffer, layers: PacketLayers, random: Random): Buffer {
+function encryptFrame(message: Buffer, layers: PacketFramingOptions, random: Random): Buffer {
   if (!layers.keyring) return message
   const header = Buffer.allocUnsafe(FRAME_HEADER_BYTES)
-  header[0] = MESSAGE.encrypt
+  header[0] = SWIM_MESSAGE_TYPE.encrypt
   header.writeUInt32BE(message.length + ENCRYPTION_OVERHEAD_BYTES, 1)
   const aad = Buffer.concat([header, Buffer.from(layers.label)])
   return Buffer.concat([header, encryptEnvelope(message, layers.keyring, random, aad)])
@@ -103,14 +109,14 @@ interface PushPullProgress {
   offset: number
 }
 
-/** An encryption mismatch between two nodes; a subset of MismatchKind. */
+/** An encryption mismatch between two nodes; a subset of ConfigMismatchKind. */
 export type EncryptionMismatchKind = 'encryption-key' | 'encryption-missing-here' | 'encryption-missing-there'
 
 /** Incrementally parses one stream message from chunks. */
 export class StreamReader {
   /** Set when reading failed because of encryption. */
   problem: EncryptionMismatchKind | undefined
-  readonly #layers: PacketLayers
+  readonly #layers: PacketFramingOptions
   readonly #side: 'initiator' | 'responder'
   #buffer: Buffer = Buffer.alloc(0)
   #length = 0
@@ -119,7 +125,7 @@ export class StreamReader {
   #keyTried = false
 
   /** @param side - the side that wrote these bytes; the initiator starts with the label */
-  constructor(layers: PacketLayers, side: 'initiator' | 'responder') {
+  constructor(layers: PacketFramingOptions, side: 'initiator' | 'responder') {
     this.#layers = layers
     this.#side = side
   }
@@ -159,8 +165,8 @@ export class StreamReader {
     if (this.#labelDone || this.#side === 'responder') return true
     const bytes = this.#buffer.subarray(0, this.#length)
     if (bytes.length === 0) return false
-    if (bytes[0] === MESSAGE.label && (bytes.length < 2 || bytes.length < 2 + bytes[1]!)) return false
-    const rest = stripLabel(bytes, this.#layers.label)
+    if (bytes[0] === SWIM_MESSAGE_TYPE.label && (bytes.length < 2 || bytes.length < 2 + bytes[1]!)) return false
+    const rest = stripLabelHeader(bytes, this.#layers.label)
     this.#length = rest.length
     this.#buffer = rest.length === bytes.length ? this.#buffer : Buffer.from(rest)
     this.#labelDone = true
@@ -170,7 +176,7 @@ export class StreamReader {
   #read(): StreamMessage | undefined {
     const bytes = this.#buffer.subarray(0, this.#length)
     if (bytes.length === 0) return undefined
-    if (bytes[0] === MESSAGE.encrypt) {
+    if (bytes[0] === SWIM_MESSAGE_TYPE.encrypt) {
       const plain = this.#decrypt(bytes)
       return plain && this.#decompressed(plain)
     }
@@ -207,24 +213,24 @@ export class StreamReader {
 
   /** Rejects a long message early if its first bytes match no local key. */
   #tryKeys(envelope: Buffer, keyring: Keyring): void {
-    if (this.#keyTried || envelope.length < KEY_PROBE_BYTES) return
+    if (this.#keyTried || envelope.length < TRIAL_DECRYPTION_BYTES) return
     this.#keyTried = true
-    if (anyKeyMayMatch(envelope.subarray(0, KEY_PROBE_BYTES), keyring, beginsMessage)) return
+    if (passesTrialDecryption(envelope.subarray(0, TRIAL_DECRYPTION_BYTES), keyring, beginsMessage)) return
     this.problem = 'encryption-key'
     throw gossipError('GOSSIP_UNDECRYPTABLE', {})
   }
 
   #decompressed(bytes: Buffer): StreamMessage {
-    if (bytes[0] !== MESSAGE.compress) return this.#message(bytes)
+    if (bytes[0] !== SWIM_MESSAGE_TYPE.compress) return this.#message(bytes)
     this.#progress = undefined
-    const plain = decompressMessage(bytes.subarray(1), MAX_STREAM_PLAIN_BYTES)
+    const plain = decompressMessage(bytes.subarray(1), MAX_DECOMPRESSED_STREAM_BYTES)
     const message = whenComplete(() => readWhole(plain))
     if (!message) throw gossipError('GOSSIP_STREAM', { reason: 'compressed message is truncated' })
     return message
   }
 
   #message(bytes: Buffer): StreamMessage {
-    if (bytes[0] !== MESSAGE.pushPull) return readWhole(bytes)
+    if (bytes[0] !== SWIM_MESSAGE_TYPE.pushPull) return readWhole(bytes)
     const reader = new MsgpackReader(bytes, this.#progress?.offset ?? 1)
     this.#progress ??= beginPushPull(reader)
     return { kind: 'pushPull', state: continuePushPull(reader, this.#progress) }
@@ -232,12 +238,12 @@ export class StreamReader {
 }
 
 const STREAM_TYPES: ReadonlySet<number | undefined> = new Set([
-  MESSAGE.ping,
-  MESSAGE.ackResp,
-  MESSAGE.pushPull,
-  MESSAGE.user,
-  MESSAGE.compress,
-  MESSAGE.err,
+  SWIM_MESSAGE_TYPE.ping,
+  SWIM_MESSAGE_TYPE.ackResp,
+  SWIM_MESSAGE_TYPE.pushPull,
+  SWIM_MESSAGE_TYPE.user,
+  SWIM_MESSAGE_TYPE.compress,
+  SWIM_MESSAGE_TYPE.err,
 ])
 
 /** Whether bytes start like every stream message: a type byte, a msgpack map and a string key. */
@@ -263,7 +269,7 @@ function beginPushPull(reader: MsgpackReader): PushPullProgress {
   return { header, nodes: [], offset: reader.offset }
 }
 
-function continuePushPull(reader: MsgpackReader, progress: PushPullProgress): PushPull {
+function continuePushPull(reader: MsgpackReader, progress: PushPullProgress): PushPullState {
   const { header, nodes } = progress
   while (nodes.length < header.Nodes) {
     nodes.push(decodeFrom(PushNodeState, reader))
@@ -288,19 +294,19 @@ function takeBytes(reader: MsgpackReader, count: number): Buffer {
 function readWhole(bytes: Buffer): StreamMessage {
   const reader = new MsgpackReader(bytes, 1)
   switch (bytes[0]) {
-    case MESSAGE.ping:
+    case SWIM_MESSAGE_TYPE.ping:
       return { kind: 'ping', ping: decodeFrom(Ping, reader) }
-    case MESSAGE.ackResp:
+    case SWIM_MESSAGE_TYPE.ackResp:
       return { kind: 'ackResp', ack: decodeFrom(AckResp, reader) }
-    case MESSAGE.err:
+    case SWIM_MESSAGE_TYPE.err:
       return { kind: 'err', error: decodeFrom(ErrResp, reader).Error }
-    case MESSAGE.user: {
+    case SWIM_MESSAGE_TYPE.user: {
       const { UserMsgLen } = decodeFrom(UserHeader, reader)
       if (UserMsgLen > MAX_STREAM_BYTES)
         throw gossipError('GOSSIP_STREAM', { reason: 'user message exceeds the size limit' })
       return { kind: 'user', bytes: takeBytes(reader, UserMsgLen) }
     }
-    case MESSAGE.pushPull:
+    case SWIM_MESSAGE_TYPE.pushPull:
       return { kind: 'pushPull', state: continuePushPull(reader, beginPushPull(reader)) }
     default:
       throw gossipError('GOSSIP_STREAM', { reason: `unknown message type ${bytes[0]}` })

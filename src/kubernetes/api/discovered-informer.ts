@@ -4,20 +4,20 @@
  */
 import { raceWithAbort, sleep } from '#base'
 import { Informer, type InformerDependencies, type InformerOptions } from './informer.ts'
-import type { KubeObject, Resource } from './kube-api.ts'
-import { awaitWithoutStuckTimer } from './progress.ts'
+import type { KubeObject, KubeResourceType } from './kube-api.ts'
+import { awaitWithWatchdogPaused } from './progress.ts'
 
 /** Poll interval while a CRD is missing. The controller has no RBAC permission to watch CRDs. */
 const POLL_MS = 5_000
 
-export interface DiscoveredInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
+export interface OptionalCrdInformerOptions<T> extends Omit<InformerOptions<T>, 'onObject' | 'onNotServed'> {
   /** The API versions that the caller can read, the preferred one first. Defaults to `resource.version`. */
   readonly versions?: readonly string[]
   readonly pollMs?: number
 }
 
-export class DiscoveredInformer<T extends KubeObject> {
-  readonly #options: DiscoveredInformerOptions<T>
+export class OptionalCrdInformer<T extends KubeObject> {
+  readonly #options: OptionalCrdInformerOptions<T>
   readonly #dependencies: InformerDependencies
   readonly #known = Promise.withResolvers<void>()
   readonly #ready: Promise<void>
@@ -25,10 +25,10 @@ export class DiscoveredInformer<T extends KubeObject> {
    * The active informer. When the API version changes, the new informer takes over only after its initial list has
    * loaded, so that the objects do not briefly disappear.
    */
-  #served: { readonly resource: Resource; readonly informer: Informer<T> } | undefined
+  #served: { readonly resource: KubeResourceType; readonly informer: Informer<T> } | undefined
   #isMissing = false
 
-  constructor(options: DiscoveredInformerOptions<T>, dependencies: InformerDependencies) {
+  constructor(options: OptionalCrdInformerOptions<T>, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#ready = raceWithAbort(this.#known.promise, dependencies.signal)
@@ -39,11 +39,11 @@ export class DiscoveredInformer<T extends KubeObject> {
 
   /** Resolves once the objects have been listed, or the CRD is known to be missing. */
   get ready(): Promise<void> {
-    return awaitWithoutStuckTimer(this.#ready)
+    return awaitWithWatchdogPaused(this.#ready)
   }
 
   /** The resource in the version that the API server serves; undefined while the CRD is missing. */
-  get resource(): Resource | undefined {
+  get resource(): KubeResourceType | undefined {
     return this.#served?.resource
   }
 
@@ -77,7 +77,7 @@ export class DiscoveredInformer<T extends KubeObject> {
     }
   }
 
-  async #watchWhileServed(resource: Resource): Promise<void> {
+  async #watchWhileServed(resource: KubeResourceType): Promise<void> {
     const { log, signal } = this.#dependencies
     const ended = Promise.withResolvers<void>()
     const onChange = () => {

@@ -6,9 +6,9 @@
  * reported.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, raceWithAbort } from '#base'
-import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
-import { awaitWithoutStuckTimer } from './progress.ts'
+import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Random, raceWithAbort } from '#base'
+import type { KubeApi, KubeObject, KubeResourceType, ListOptions } from './kube-api.ts'
+import { awaitWithWatchdogPaused } from './progress.ts'
 
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
@@ -16,7 +16,7 @@ const FORBIDDEN = 403
 const NOT_FOUND = 404
 
 export interface InformerOptions<T> extends ListOptions<T> {
-  readonly resource: Resource
+  readonly resource: KubeResourceType
   /** Restricts the informer to one namespace. By default, the informer watches all namespaces. */
   readonly namespace?: string
   /** Called after every change, and after the initial list. */
@@ -57,7 +57,7 @@ export class Informer<T extends KubeObject> {
    * first.
    */
   get ready(): Promise<void> {
-    return awaitWithoutStuckTimer(this.#ready)
+    return awaitWithWatchdogPaused(this.#ready)
   }
 
   get all(): readonly T[] {
@@ -90,7 +90,7 @@ export class Informer<T extends KubeObject> {
         else
           log.warn('failed to watch Kubernetes objects', {
             kind: this.#options.resource.kind,
-            error: messageOf(error),
+            error: errorMessageOf(error),
           })
         await backoff.pause(signal)
       }

@@ -10,12 +10,12 @@
 import type { IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { createInterface } from 'node:readline'
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { kubernetesError } from '../errors.ts'
-import { awaitWithoutStuckTimer } from './progress.ts'
+import { awaitWithWatchdogPaused } from './progress.ts'
 
 /** Identifies a resource type by group, version and the names used in API paths. */
-export interface Resource {
+export interface KubeResourceType {
   /** The API group; empty for the core group. */
   readonly group: string
   readonly version: string
@@ -69,13 +69,13 @@ export interface KubeApiOptions {
 }
 
 /** Label and field selectors. */
-export interface ListQuery {
+export interface ListSelectors {
   readonly labelSelector?: string
   readonly fieldSelector?: string
 }
 
 /** Selectors and a client-side filter for a list request. */
-export interface ListOptions<T> extends ListQuery {
+export interface ListOptions<T> extends ListSelectors {
   /** Client-side filter, applied page by page so that unwanted objects are not held in memory. */
   readonly filter?: (object: T) => boolean
   /** Reduces an object to the fields that the caller reads. Applied page by page, after `filter`. */
@@ -124,7 +124,11 @@ export class KubeApi {
    * Returns the object, or undefined if it does not exist.
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
-  async get<T extends KubeObject>(resource: Resource, name: string, namespace?: string): Promise<T | undefined> {
+  async get<T extends KubeObject>(
+    resource: KubeResourceType,
+    name: string,
+    namespace?: string,
+  ): Promise<T | undefined> {
     const path = pathOf(resource, namespace, name)
     const { status, text } = await this.#send('GET', path)
     if (status === 404) return undefined
@@ -136,7 +140,7 @@ export class KubeApi {
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async list<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     namespace?: string,
     { labelSelector, fieldSelector, filter = () => true, trim, pageSize = DEFAULT_PAGE_SIZE }: ListOptions<T> = {},
   ): Promise<ObjectList<T>> {
@@ -159,9 +163,9 @@ export class KubeApi {
    * @throws KUBE_STATUS (410: the version is too old, list again), KUBE_UNREACHABLE
    */
   async *watch<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     since: string,
-    { namespace, signal, ...query }: ListQuery & { readonly namespace?: string; readonly signal: AbortSignal },
+    { namespace, signal, ...query }: ListSelectors & { readonly namespace?: string; readonly signal: AbortSignal },
   ): AsyncGenerator<WatchEvent<T>> {
     const path =
       pathOf(resource, namespace) +
@@ -195,7 +199,7 @@ export class KubeApi {
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async create<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     object: T,
     fieldManager = FIELD_MANAGER,
   ): Promise<T | undefined> {
@@ -213,7 +217,7 @@ export class KubeApi {
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async replace<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     object: T,
     fieldManager = FIELD_MANAGER,
   ): Promise<T | undefined> {
@@ -229,7 +233,7 @@ export class KubeApi {
    * @param subresource - `status` to write the status subresource
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
-  async apply<T extends KubeObject>(resource: Resource, object: T, subresource = ''): Promise<T> {
+  async apply<T extends KubeObject>(resource: KubeResourceType, object: T, subresource = ''): Promise<T> {
     const { name, namespace } = object.metadata
     const path =
       pathOf(resource, namespace, name) +
@@ -247,7 +251,7 @@ export class KubeApi {
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async merge<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     { name, namespace }: Pick<ObjectMeta, 'name' | 'namespace'>,
     change: object,
     subresource = '',
@@ -262,7 +266,7 @@ export class KubeApi {
    * Deletes an object. @returns whether the object existed
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
-  async remove(resource: Resource, name: string, namespace?: string): Promise<boolean> {
+  async remove(resource: KubeResourceType, name: string, namespace?: string): Promise<boolean> {
     const path = pathOf(resource, namespace, name)
     const { status, text } = await this.#send('DELETE', path)
     if (status === 404) return false
@@ -276,11 +280,11 @@ export class KubeApi {
     { body, contentType = 'application/json' }: { readonly body?: object; readonly contentType?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const sent = body === undefined ? undefined : JSON.stringify(body)
-    const response = await awaitWithoutStuckTimer(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
+    const response = await awaitWithWatchdogPaused(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
     try {
-      return { status: response.statusCode ?? 0, text: await awaitWithoutStuckTimer(textOf(response)) }
+      return { status: response.statusCode ?? 0, text: await awaitWithWatchdogPaused(textOf(response)) }
     } catch (error) {
-      throw kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)
+      throw kubernetesError('KUBE_UNREACHABLE', { method, path, reason: errorMessageOf(error) }, error)
     }
   }
 
@@ -315,7 +319,7 @@ export class KubeApi {
     })
     request.on('timeout', () => request.destroy(new Error(`no response within ${options.timeout} ms`)))
     request.on('error', (error) =>
-      reject(kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)),
+      reject(kubernetesError('KUBE_UNREACHABLE', { method, path, reason: errorMessageOf(error) }, error)),
     )
     request.end(body)
     return promise
@@ -348,13 +352,13 @@ function parsed<T>(method: string, path: string, status: number, text: string): 
   throw kubernetesError('KUBE_STATUS', { method, path, statusCode: status, reason: json.message ?? '' })
 }
 
-const typed = <T extends KubeObject>({ group, version, kind }: Resource, object: T): T => ({
+const typed = <T extends KubeObject>({ group, version, kind }: KubeResourceType, object: T): T => ({
   ...object,
   apiVersion: group === '' ? version : `${group}/${version}`,
   kind,
 })
 
-function pathOf({ group, version, plural, namespaced }: Resource, namespace?: string, name?: string): string {
+function pathOf({ group, version, plural, namespaced }: KubeResourceType, namespace?: string, name?: string): string {
   const base = group === '' ? `/api/${version}` : `/apis/${group}/${version}`
   const place = namespaced && namespace !== undefined ? `/namespaces/${encodeURIComponent(namespace)}` : ''
   return `${base}${place}/${plural}${name === undefined ? '' : `/${encodeURIComponent(name)}`}`

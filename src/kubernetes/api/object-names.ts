@@ -2,27 +2,32 @@
  * Names of the Kubernetes Secrets of a Helm release. The names match Consul's Helm chart, so existing documentation,
  * scripts and dashboards still apply.
  */
-import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from '../controller/settings.ts'
+import {
+  type ControllerSettings,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  type SecretKeyRef,
+} from '../controller/settings.ts'
 
-const key = (secretName: string, secretKey: string): SecretKey => ({ secretName, secretKey })
+const key = (secretName: string, secretKey: string): SecretKeyRef => ({ secretName, secretKey })
 
 /**
  * Returns the Secret key named in the Helm values or, if none is named, the key of the Secret that the controller
  * generates.
  */
-const orGenerated = (named: SecretKey, own: SecretKey): SecretKey =>
+const orGenerated = (named: SecretKeyRef, own: SecretKeyRef): SecretKeyRef =>
   named.secretName === '' ? own : key(named.secretName, named.secretKey || own.secretKey)
 
 export interface SecretNames {
-  readonly caCert: SecretKey
-  readonly caKey: SecretKey
+  readonly caCert: SecretKeyRef
+  readonly caKey: SecretKeyRef
   readonly serverCert: string
-  readonly gossipKey: SecretKey
-  readonly bootstrapToken: SecretKey
-  readonly replicationToken: SecretKey
+  readonly gossipKey: SecretKeyRef
+  readonly bootstrapToken: SecretKeyRef
+  readonly replicationToken: SecretKeyRef
   /** The management token of a datacenter that joined the federation with an invitation. */
-  readonly localManagementToken: SecretKey
-  readonly invitation: SecretKey
+  readonly localManagementToken: SecretKeyRef
+  readonly invitation: SecretKeyRef
   readonly federation: string
   readonly webhookCert: string
   /** Name of the Secret with the ServiceAccount token that Hanse servers use for TokenReview requests during login. */
@@ -47,10 +52,10 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
 }
 
 /** Returns the Secret name and key of the ACL token that is used to manage this datacenter. */
-export function managementTokenKey(settings: ControllerSettings): SecretKey {
+export function managementTokenSecretRef(settings: ControllerSettings): SecretKeyRef {
   const { bootstrapToken, replicationToken, localManagementToken } = secretNames(settings)
-  if (isInvited(settings)) return localManagementToken
-  return isSecondary(settings) ? replicationToken : bootstrapToken
+  if (joinsByInvitation(settings)) return localManagementToken
+  return isInstalledAsSecondary(settings) ? replicationToken : bootstrapToken
 }
 
 export function allSecretNames(settings: ControllerSettings): readonly string[] {

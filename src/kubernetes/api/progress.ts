@@ -2,16 +2,16 @@
  * Distinguishes a stuck reconciler from one that is waiting for the Kubernetes API or the Hanse servers.
  *
  * Restarting the controller helps only a stuck reconciler. The Kubernetes client and the Hanse API client mark their
- * pending requests with `awaitWithoutStuckTimer()`. AsyncLocalStorage attributes each request to the reconciler run that made it,
+ * pending requests with `awaitWithWatchdogPaused()`. AsyncLocalStorage attributes each request to the reconciler run that made it,
  * so reconcilers need no code for this.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '#base'
 
-const current = new AsyncLocalStorage<Progress>()
+const current = new AsyncLocalStorage<ReconcileProgress>()
 
 /** The progress of one run of a reconciler. */
-export class Progress {
+export class ReconcileProgress {
   readonly #clock: Clock
   #waits = 0
   #lastMs: number
@@ -44,7 +44,7 @@ export class Progress {
  * Marks a promise as a wait for the Kubernetes API or the Hanse servers. While the promise is pending, the current
  * reconciler run does not count as stuck.
  */
-export function awaitWithoutStuckTimer<T>(promise: Promise<T>): Promise<T> {
+export function awaitWithWatchdogPaused<T>(promise: Promise<T>): Promise<T> {
   current.getStore()?.waitFor(promise)
   return promise
 }

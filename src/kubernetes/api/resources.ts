@@ -1,9 +1,9 @@
 /**
  * The Kubernetes resources that the controller uses, with types for the fields that it reads.
  */
-import type { KubeObject, Resource } from './kube-api.ts'
+import type { KubeObject, KubeResourceType } from './kube-api.ts'
 
-const core = (plural: string, kind: string, namespaced = true): Resource => ({
+const core = (plural: string, kind: string, namespaced = true): KubeResourceType => ({
   group: '',
   version: 'v1',
   plural,
@@ -11,35 +11,35 @@ const core = (plural: string, kind: string, namespaced = true): Resource => ({
   namespaced,
 })
 
-export const SECRETS: Resource = core('secrets', 'Secret')
-export const SERVICES: Resource = core('services', 'Service')
-export const PODS: Resource = core('pods', 'Pod')
-export const NODES: Resource = core('nodes', 'Node', false)
-export const NAMESPACES: Resource = core('namespaces', 'Namespace', false)
-export const EVENTS: Resource = core('events', 'Event')
-export const LEASES: Resource = {
+export const SECRETS: KubeResourceType = core('secrets', 'Secret')
+export const SERVICES: KubeResourceType = core('services', 'Service')
+export const PODS: KubeResourceType = core('pods', 'Pod')
+export const NODES: KubeResourceType = core('nodes', 'Node', false)
+export const NAMESPACES: KubeResourceType = core('namespaces', 'Namespace', false)
+export const EVENTS: KubeResourceType = core('events', 'Event')
+export const LEASES: KubeResourceType = {
   group: 'coordination.k8s.io',
   version: 'v1',
   plural: 'leases',
   kind: 'Lease',
   namespaced: true,
 }
-export const DEPLOYMENTS: Resource = {
+export const DEPLOYMENTS: KubeResourceType = {
   group: 'apps',
   version: 'v1',
   plural: 'deployments',
   kind: 'Deployment',
   namespaced: true,
 }
-export const ROLES: Resource = {
+export const ROLES: KubeResourceType = {
   group: 'rbac.authorization.k8s.io',
   version: 'v1',
   plural: 'roles',
   kind: 'Role',
   namespaced: true,
 }
-export const SERVICE_ACCOUNTS: Resource = core('serviceaccounts', 'ServiceAccount')
-export const VALIDATING_WEBHOOKS: Resource = {
+export const SERVICE_ACCOUNTS: KubeResourceType = core('serviceaccounts', 'ServiceAccount')
+export const VALIDATING_WEBHOOKS: KubeResourceType = {
   group: 'admissionregistration.k8s.io',
   version: 'v1',
   plural: 'validatingwebhookconfigurations',
@@ -47,7 +47,7 @@ export const VALIDATING_WEBHOOKS: Resource = {
   namespaced: false,
 }
 
-export const MUTATING_WEBHOOKS: Resource = {
+export const MUTATING_WEBHOOKS: KubeResourceType = {
   group: 'admissionregistration.k8s.io',
   version: 'v1',
   plural: 'mutatingwebhookconfigurations',
@@ -64,7 +64,7 @@ export interface Secret extends KubeObject {
 }
 
 /** Field selector that excludes Helm's release Secrets, which can be as large as Kubernetes allows. */
-export const EXCLUDE_HELM_SECRETS = 'type!=helm.sh/release.v1'
+export const NON_HELM_SECRETS_SELECTOR = 'type!=helm.sh/release.v1'
 
 /** The address fields of a Service. */
 export interface Service extends KubeObject {
@@ -114,7 +114,7 @@ export interface Pod extends KubeObject {
   }
 }
 
-export const isReady = ({ status }: Pod): boolean =>
+export const isPodReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
 /**
@@ -136,17 +136,17 @@ export interface Lease extends KubeObject {
 }
 
 /** Formats a Kubernetes timestamp: RFC 3339 in whole seconds. */
-export function kubeTime(wallMs: number): string {
+export function formatKubeTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString().replace(/\.\d+Z$/, 'Z')
 }
 
 /** Decodes one value of a Secret; undefined if the key is missing or empty. */
-export function secretValue(secret: Secret | undefined, key: string): string | undefined {
+export function decodeSecretValue(secret: Secret | undefined, key: string): string | undefined {
   const value = secret?.data?.[key]
   return value === undefined || value === '' ? undefined : Buffer.from(value, 'base64').toString('utf8')
 }
 
 /** Base64-encodes strings for the `data` of a Secret. */
-export function secretData(values: Readonly<Record<string, string>>): Record<string, string> {
+export function encodeSecretData(values: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(values).map(([key, text]) => [key, Buffer.from(text).toString('base64')]))
 }

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { kubernetesError } from '../errors.ts'
-import { condition } from '../gateway-api/objects.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
-import { apiGatewayFindings } from './api-gateway-status.ts'
+import { createCondition } from '../gateway-api/objects.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { checkApiGatewayStatus } from './api-gateway-status.ts'
 
 async function linesFor(objects: Readonly<Record<string, readonly object[]>>): Promise<readonly string[]> {
   const get = async <T>([resource = '']: readonly string[]) => {
@@ -15,7 +15,7 @@ async function linesFor(objects: Readonly<Record<string, readonly object[]>>): P
     const reason = `error: the server doesn't have a resource type "${plural}"`
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'get', reason })
   }
-  const findings = await apiGatewayFindings({ release: 'consul', apiGateways: { className: 'consul' } }, { get })
+  const findings = await checkApiGatewayStatus({ release: 'consul', apiGateways: { className: 'consul' } }, { get })
   return findings.map(({ level, what, text }) => `${level} ${what}: ${text}`)
 }
 
@@ -32,8 +32,8 @@ test('missing CRDs are reported in one line, as a warning only if no gateway can
 
 test("the faults of every kind are reported once, without those of other controllers' objects", async () => {
   const metadata = { name: 'a', namespace: 'shop' }
-  const entry = (type: string, is: boolean, controllerName = CONTROLLER_NAME) => ({
-    ...{ controllerName, conditions: [condition(type, is, 'Reason', `${type} is ${is}`)] },
+  const entry = (type: string, is: boolean, controllerName = GATEWAY_CONTROLLER_NAME) => ({
+    ...{ controllerName, conditions: [createCondition(type, is, 'Reason', `${type} is ${is}`)] },
   })
   const listeners = [
     { name: 'b', ...entry('Conflicted', true) },
@@ -41,7 +41,7 @@ test("the faults of every kind are reported once, without those of other control
   ]
   const lines = await linesFor({
     referencegrants: [],
-    gatewayclasses: [{ metadata: { name: 'second' }, spec: { controllerName: CONTROLLER_NAME } }],
+    gatewayclasses: [{ metadata: { name: 'second' }, spec: { controllerName: GATEWAY_CONTROLLER_NAME } }],
     gateways: [{ metadata, spec: { gatewayClassName: 'second' }, status: { addresses: [{ value: '10.0.0.1' }] } }],
     listenersets: ['a', 'other'].map((name) => ({ metadata, spec: { parentRef: { name } }, status: { listeners } })),
     httproutes: [{ metadata, status: { parents: [entry('PartiallyInvalid', true), entry('PartiallyInvalid', true)] } }],

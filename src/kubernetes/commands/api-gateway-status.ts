@@ -1,16 +1,16 @@
 /**
  * Reports the health of Gateway API objects from their status conditions, and the CRDs that are missing.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
-import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { type Condition, FIELDS_SUPPORTED_CONDITION } from '../gateway-api/objects.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { gatewayClassConflictFindings } from './gateway-api-check.ts'
-import { listGatewayApi } from './gateway-api-objects.ts'
+import { checkGatewayClassConflict } from './gateway-api-check.ts'
+import { listGatewayApiObjects } from './gateway-api-objects.ts'
 
 interface Conditioned {
   readonly conditions?: readonly Condition[]
@@ -38,7 +38,7 @@ const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy
 const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS, 'ReferenceGrant']
 /** Condition types with negative polarity: status `True` indicates a problem. */
 const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
-const WARNING_TYPES = [FIELDS_SUPPORTED, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
+const WARNING_TYPES = [FIELDS_SUPPORTED_CONDITION, 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']
 const IRREGULAR_PLURALS: Readonly<Record<string, string>> = {
   GatewayClass: 'gatewayclasses',
   BackendTLSPolicy: 'backendtlspolicies',
@@ -48,7 +48,7 @@ const pluralOf = (kind: string): string => IRREGULAR_PLURALS[kind] ?? `${kind.to
 const nameOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
 
 /** Checks the status of all Gateway API objects that belong to this Helm release. */
-export async function apiGatewayFindings(
+export async function checkApiGatewayStatus(
   {
     apiGateways,
     release,
@@ -57,14 +57,14 @@ export async function apiGatewayFindings(
 ): Promise<readonly Finding[]> {
   const unreadable: Finding[] = []
   const list = (kind: string) =>
-    listGatewayApi<ApiObject>(tools, pluralOf(kind)).catch((error: unknown) => {
+    listGatewayApiObjects<ApiObject>(tools, pluralOf(kind)).catch((error: unknown) => {
       if (REQUIRED_KINDS.includes(kind)) throw error
-      unreadable.push({ level: 'warning', what: kind, text: `not checked: ${messageOf(error)}` })
+      unreadable.push({ level: 'warning', what: kind, text: `not checked: ${errorMessageOf(error)}` })
       return []
     })
   const objects = new Map(await Promise.all(KINDS.map(async (kind) => [kind, await list(kind)] as const)))
   const classes = (objects.get('GatewayClass') ?? []).filter((each) => isGatewayClassOfRelease(each, release))
-  const foreign = gatewayClassConflictFindings(apiGateways.className, release, objects.get('GatewayClass') ?? [])
+  const foreign = checkGatewayClassConflict(apiGateways.className, release, objects.get('GatewayClass') ?? [])
   const classNames = [
     ...(foreign.length > 0 ? [] : [apiGateways.className]),
     ...classes.map(({ metadata }) => metadata.name),
@@ -118,7 +118,7 @@ function listenerFindings(kind: string, object: ApiObject): readonly Finding[] {
 
 function attachmentFindings(kind: string, object: ApiObject): readonly Finding[] {
   const { parents, ancestors = [] } = object.status ?? {}
-  const own = (parents ?? ancestors).filter(({ controllerName }) => controllerName === CONTROLLER_NAME)
+  const own = (parents ?? ancestors).filter(({ controllerName }) => controllerName === GATEWAY_CONTROLLER_NAME)
   return findingsOf(
     `${kind} ${nameOf(object)}`,
     own.flatMap(({ conditions = [] }) => conditions),

@@ -5,17 +5,17 @@ import { foldCase, splitQualifiedName } from '#base'
 import type { CallDiagnosis } from '#client'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { GROUP } from '../definitions/custom-resources.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
+import { CONSUL_API_GROUP } from '../definitions/custom-resources.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { ANNOTATION_PREFIX } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { ALL_NAMESPACES, listIfAllowed } from './mesh-pods.ts'
+import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from './mesh-pods.ts'
 import { formatKubectlCommand, quoteShellWord } from './waiting-pods.ts'
 
 export type CallHop = CallDiagnosis['Hops'][number]
 
 /** The two ends of a call, each as a mesh service and a Kubernetes namespace. */
-export interface AdviceContext {
+export interface CallHintContext {
   readonly source: CallEnd
   readonly destination: CallEnd
   /** The datacenter that the user asked for. */
@@ -36,10 +36,10 @@ interface ServiceIntentions extends KubeObject {
   }
 }
 
-const RESOURCE = `serviceintentions.${GROUP}`
+const RESOURCE = `serviceintentions.${CONSUL_API_GROUP}`
 
 /** Replaces a hop's hint and suggested command with their Kubernetes equivalents. @throws TOOL_FAILED, TOOL_MISSING */
-export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext): Promise<CallHop> {
+export async function withKubernetesHints(hop: CallHop, context: CallHintContext): Promise<CallHop> {
   if (hop.State === 'works') return hop
   const { tools, settings, datacenter } = context
   const runs = (command: string) => hop.Command.startsWith(`hanse ${command}`)
@@ -72,14 +72,14 @@ export async function withKubernetesAdvice(hop: CallHop, context: AdviceContext)
 
 /** Returns the name and namespace that a custom resource or annotation uses for the call's source or destination. */
 function resourceName({ service, namespace }: CallEnd, settings: ControllerSettings) {
-  const { mode } = serviceNamingOf(settings)
+  const { mode } = serviceNamingFromSettings(settings)
   if (mode === 'flat') return { name: service, namespace }
   const split = splitQualifiedName(service)
   // During a migration to namespace-qualified names, an unqualified name refers to the service in the pod's namespace.
   return mode !== 'qualified' && split.name === service ? { name: service, namespace } : split
 }
 
-function upstreamHint({ destination, datacenter, settings }: AdviceContext): string {
+function upstreamHint({ destination, datacenter, settings }: CallHintContext): string {
   const { name, namespace } = resourceName(destination, settings)
   const upstream = [settings.injection.qualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()
   return `add "${upstream.join(':')}" to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams, replacing PORT with a free local port`
@@ -89,7 +89,7 @@ function upstreamHint({ destination, datacenter, settings }: AdviceContext): str
  * Suggests a command that allows the call. A service can have only one ServiceIntentions resource, so if that resource
  * exists, the command edits it.
  */
-async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Partial<CallHop>> {
+async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<Partial<CallHop>> {
   const { settings, tools } = context
   const isQualified = settings.injection.qualifiedNames
   // A resolver may have redirected the call, and the intention must be for the redirect target.
@@ -99,7 +99,7 @@ async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Pa
   const names = (given: { readonly name?: string; readonly namespace?: string }, owner: KubeObject, end: typeof to) =>
     foldCase(given.name ?? '') === foldCase(end.name) &&
     (!isQualified || (given.namespace || owner.metadata.namespace) === end.namespace)
-  const all = await listIfAllowed<ServiceIntentions>(tools, RESOURCE, ...ALL_NAMESPACES)
+  const all = await listObjectsIfAllowed<ServiceIntentions>(tools, RESOURCE, ...ALL_NAMESPACES_ARGS)
   const existing = all.find((each) => names(each.spec?.destination ?? {}, each, to))
   const source = { name: from.name, ...(isQualified ? { namespace: from.namespace } : {}), action: 'allow' }
   if (existing !== undefined) {
@@ -119,7 +119,7 @@ async function intentionAdvice(hop: CallHop, context: AdviceContext): Promise<Pa
   // The entry exists, but belongs to a resource in another cluster or was written through the API.
   if (hop.Text.includes(` to "${service}"`)) return {}
   const resource = {
-    ...{ apiVersion: `${GROUP}/v1alpha1`, kind: 'ServiceIntentions', metadata: to },
+    ...{ apiVersion: `${CONSUL_API_GROUP}/v1alpha1`, kind: 'ServiceIntentions', metadata: to },
     spec: { destination: { name: to.name }, sources: [source] },
   }
   return {

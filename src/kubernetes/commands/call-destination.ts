@@ -1,19 +1,19 @@
 /**
  * Resolves the name that a pod dials to the mesh services that can receive the call, using the controller's
- * `ClusterModel`. No I/O.
+ * `DesiredCatalogModel`. No I/O.
  */
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { meshServiceName, serviceNamingOf } from '../definitions/naming.ts'
-import type { ClusterModel } from '../registration/cluster-model.ts'
-import type { PodPlan } from '../registration/pod-plan.ts'
+import { meshServiceName, serviceNamingFromSettings } from '../definitions/naming.ts'
+import type { DesiredCatalogModel } from '../registration/cluster-model.ts'
+import type { PodRegistrationPlan } from '../registration/pod-plan.ts'
 import { isHeadless, isServiceIgnored } from '../registration/service-index.ts'
 import { tcpPortsOf } from '../registration/service-ports.ts'
-import { namespacedNameOf, type SelectingService } from '../registration/trimmed-objects.ts'
+import { namespacedNameOf, type TrimmedKubeService } from '../registration/trimmed-objects.ts'
 import type { CallHop } from './call-advice.ts'
 
 /** One possible interpretation of a host name that a pod dials. */
-export interface DialedName {
+export interface HostNameInterpretation {
   readonly namespace: string
   readonly name: string
   /** A pod of a headless Service; empty for the whole Service. */
@@ -29,7 +29,7 @@ export interface DialedAddress {
    * Possible interpretations of the address, in the order of a pod's DNS search path: `a.b` is the pod `a` of the
    * Service `b`, or else `a` in namespace `b`.
    */
-  readonly readings: readonly DialedName[]
+  readonly readings: readonly HostNameInterpretation[]
 }
 
 /** Parses `[namespace/]name[:port]` and `[pod.]name[.namespace[.svc[.domain]]][:port]`. */
@@ -46,7 +46,7 @@ export function parseDialedAddress(address: string, ownNamespace: string): Diale
   return { text, port, readings: [...(suffix ? [] : [reading(ownNamespace, b, a)]), reading(b, a)] }
 }
 
-export interface Destination {
+export interface CallDestination {
   /** The Kubernetes namespace in which the service's resources belong. */
   readonly namespace: string
   /**
@@ -61,19 +61,22 @@ export interface Destination {
   readonly appProtocol?: string
 }
 
-export interface DestinationContext {
+export interface CallDestinationContext {
   readonly settings: ControllerSettings
-  readonly model: ClusterModel
+  readonly model: DesiredCatalogModel
   /** Registration plans of the pods in every namespace that the dialed address might refer to. */
-  readonly plans: readonly PodPlan[]
+  readonly plans: readonly PodRegistrationPlan[]
 }
 
 const hop = (State: string, Text: string, Hint = ''): CallHop => ({ Name: 'service', State, Text, Hint, Command: '' })
 
 /** Derives the mesh service from the dialed name alone. Used when no Service in this cluster matches the name. */
-export function destinationByName({ text, readings }: DialedAddress, settings: ControllerSettings): Destination {
+export function inferDestinationFromHostName(
+  { text, readings }: DialedAddress,
+  settings: ControllerSettings,
+): CallDestination {
   const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
-  const naming = serviceNamingOf(settings)
+  const naming = serviceNamingFromSettings(settings)
   const isFlat = naming.mode === 'flat' || naming.mode === 'prepare'
   // Use the text verbatim if it is already namespace-qualified, or if naming is flat, where a name may contain dots.
   if (text.includes(NAMESPACE_SEPARATOR) || (naming.mode === 'flat' && !text.includes('/')))
@@ -82,29 +85,29 @@ export function destinationByName({ text, readings }: DialedAddress, settings: C
 }
 
 /** Resolves a dialed address to mesh services, using the cluster's Kubernetes Services. */
-export function resolveCallDestination(address: DialedAddress, context: DestinationContext): Destination {
+export function resolveCallDestination(address: DialedAddress, context: CallDestinationContext): CallDestination {
   for (const reading of address.readings) {
     const service = context.model.services.get(`${reading.namespace}/${reading.name}`)
     if (service !== undefined && (reading.host === '' || isHeadless(service)))
       return throughService(service, reading.host, address, context)
   }
-  return destinationByName(address, context.settings)
+  return inferDestinationFromHostName(address, context.settings)
 }
 
 function throughService(
-  service: SelectingService,
+  service: TrimmedKubeService,
   host: string,
   address: DialedAddress,
-  { settings, model, plans }: DestinationContext,
-): Destination {
+  { settings, model, plans }: CallDestinationContext,
+): CallDestination {
   const { namespace = '', name } = service.metadata
   const key = namespacedNameOf(service)
-  const ends = (last: CallHop): Destination => ({ namespace, services: [], hops: [last] })
+  const ends = (last: CallHop): CallDestination => ({ namespace, services: [], hops: [last] })
   const { records, isServedOutside } = model.outcomeOf(key)
-  const isOwn = (each: { readonly service: SelectingService }) => namespacedNameOf(each.service) === key
+  const isOwn = (each: { readonly service: TrimmedKubeService }) => namespacedNameOf(each.service) === key
   const members = plans.filter(({ instances }) => instances.some(({ memberships }) => memberships.some(isOwn)))
   if (isServiceIgnored(service) || isServedOutside) {
-    const byName = destinationByName(address, settings)
+    const byName = inferDestinationFromHostName(address, settings)
     // Pods without transparent proxy belong to no Service in the mesh, but upstreams reach them by name.
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
@@ -127,7 +130,7 @@ function throughService(
       ),
     )
   }
-  if (record === undefined) return { ...destinationByName(address, settings), namespace }
+  if (record === undefined) return { ...inferDestinationFromHostName(address, settings), namespace }
 
   const dialed = members.filter(
     ({ pod: { spec } }) => host === '' || (spec.hostname === host && spec.subdomain === name),

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   addServerBlock,
-  forwardDomain,
-  forwardingProblem,
-  isForwarded,
+  configureDomainForwarding,
+  diagnoseDnsForwarding,
+  isDomainForwardingConfigured,
   removeDomainForwarding,
   removeServerBlock,
 } from './cluster-dns.ts'
-import { nodeLocalDnsNotes } from './node-local-dns.ts'
+import { nodeLocalDnsManualSteps } from './node-local-dns.ts'
 
 const COREFILE = `.:53 {
     errors
@@ -107,7 +107,7 @@ test('nothing is written if the domain has another owner, or if the result would
   ]
   for (const [code, maps, domain = 'consul'] of cases) {
     const tools = cluster(structuredClone(maps), mounts)
-    await assert.rejects(forwardDomain({ ...HERE, domain }, tools), { code }, JSON.stringify(maps))
+    await assert.rejects(configureDomainForwarding({ ...HERE, domain }, tools), { code }, JSON.stringify(maps))
     assert.equal(await removeDomainForwarding(domain, tools, HERE.address), false)
     assert.deepEqual(tools.maps, maps)
   }
@@ -121,11 +121,14 @@ test('with each of the three DNS setups, the domain is written once, follows the
   ]
   for (const maps of ways) {
     const tools = cluster(structuredClone(maps))
-    assert.deepEqual([await forwardDomain(HERE, tools), await forwardDomain(HERE, tools)], [true, false])
+    assert.deepEqual(
+      [await configureDomainForwarding(HERE, tools), await configureDomainForwarding(HERE, tools)],
+      [true, false],
+    )
     const moved = { ...HERE, address: '10.0.0.10' }
-    assert.equal(await isForwarded(moved, tools), false)
-    await forwardDomain(moved, tools)
-    assert.equal(await isForwarded(moved, tools), true)
+    assert.equal(await isDomainForwardingConfigured(moved, tools), false)
+    await configureDomainForwarding(moved, tools)
+    assert.equal(await isDomainForwardingConfigured(moved, tools), true)
     assert.equal(await removeDomainForwarding('consul', tools), true)
     assert.deepEqual(tools.maps, maps)
   }
@@ -139,21 +142,21 @@ test('access to the ConfigMap coredns is enough, unless the Corefile imports cor
     return { ...tools, get }
   }
   const tools = restricted(COREFILE)
-  assert.equal(await forwardDomain(HERE, tools), true)
+  assert.equal(await configureDomainForwarding(HERE, tools), true)
   assert.equal(await removeDomainForwarding('consul', tools), true)
   assert.deepEqual(tools.maps, { coredns: { Corefile: COREFILE } })
-  await assert.rejects(forwardDomain(HERE, restricted(MANAGED)), /Forbidden/)
+  await assert.rejects(configureDomainForwarding(HERE, restricted(MANAGED)), /Forbidden/)
   await assert.rejects(removeDomainForwarding('consul', restricted(MANAGED)), /Forbidden/)
 })
 
 test('the block of an earlier release is reported, updated and removed', async () => {
   const plain = cluster({ coredns: { Corefile: COREFILE + EARLIER } })
-  assert.match((await forwardingProblem(HERE, plain))?.text ?? '', /outdated/)
-  await forwardDomain(HERE, plain)
+  assert.match((await diagnoseDnsForwarding(HERE, plain))?.text ?? '', /outdated/)
+  await configureDomainForwarding(HERE, plain)
   assert.equal(plain.maps['coredns']?.['Corefile'], addServerBlock(COREFILE, HERE))
   // The import was added later. Two blocks for the zone would stop CoreDNS.
   const managed = cluster({ coredns: { Corefile: MANAGED + EARLIER } })
-  await forwardDomain(HERE, managed)
+  await configureDomainForwarding(HERE, managed)
   assert.deepEqual(managed.maps, {
     coredns: { Corefile: MANAGED },
     'coredns-custom': { 'hanse-consul.server': addServerBlock('', HERE) },
@@ -178,7 +181,7 @@ test('a CoreDNS that cannot verify stale answers serves none', async () => {
       { coredns: { Corefile: COREFILE } },
       { containers: [{ image: `registry:5000/coredns:v${version}` }] },
     )
-    await forwardDomain(HERE, tools)
+    await configureDomainForwarding(HERE, tools)
     assert.equal(/serve_stale.*/.exec(tools.maps['coredns']?.['Corefile'] ?? '')?.[0], stale)
   }
 })
@@ -188,8 +191,8 @@ test('a NodeLocal DNSCache that bypasses the forwarding and has no bind address 
   const cache = (more: string) => ({ Corefile: block('cluster.local', '10.0.0.10') + more })
   const usual = block('.', '__PILLAR__UPSTREAM__SERVERS__')
   const bypassed = cluster({ coredns: { Corefile: COREFILE }, 'node-local-dns': cache(usual) })
-  await assert.rejects(forwardDomain(HERE, bypassed), { code: 'DNS_NODE_LOCAL' })
-  assert.match((await forwardingProblem(HERE, bypassed))?.text ?? '', /NodeLocal DNSCache/)
+  await assert.rejects(configureDomainForwarding(HERE, bypassed), { code: 'DNS_NODE_LOCAL' })
+  assert.match((await diagnoseDnsForwarding(HERE, bypassed))?.text ?? '', /NodeLocal DNSCache/)
   for (const more of [
     usual + block('consul', HERE.address),
     usual + block('consul', '192.0.2.1:8600'),
@@ -199,11 +202,11 @@ test('a NodeLocal DNSCache that bypasses the forwarding and has no bind address 
     block('.', '10.96.0.10'),
   ]) {
     bypassed.maps['node-local-dns'] = cache(more)
-    assert.equal(await isForwarded(HERE, bypassed), true, more)
+    assert.equal(await isDomainForwardingConfigured(HERE, bypassed), true, more)
   }
   bypassed.maps['node-local-dns'] = cache(block('.', '10.96.0.10 192.0.2.53'))
-  assert.equal(await isForwarded(HERE, bypassed), false)
-  assert.equal(await forwardDomain(HERE, cluster({ 'kube-dns': {}, 'node-local-dns': cache(usual) })), true)
+  assert.equal(await isDomainForwardingConfigured(HERE, bypassed), false)
+  assert.equal(await configureDomainForwarding(HERE, cluster({ 'kube-dns': {}, 'node-local-dns': cache(usual) })), true)
 })
 
 const CACHE = `cluster.local:53 {
@@ -221,20 +224,26 @@ test('NodeLocal DNSCache gets a block on its own addresses, which follows the Se
   const maps = { coredns: { Corefile: COREFILE }, 'node-local-dns': { Corefile: CACHE } }
   const tools = cluster(structuredClone(maps))
   const cached = () => tools.maps['node-local-dns']?.['Corefile'] ?? ''
-  assert.deepEqual([await forwardDomain(HERE, tools), await forwardDomain(HERE, tools)], [true, false])
+  assert.deepEqual(
+    [await configureDomainForwarding(HERE, tools), await configureDomainForwarding(HERE, tools)],
+    [true, false],
+  )
   assert.match(cached(), /^consul:53 \{\n.*\n {4}bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n/m)
-  await forwardDomain({ ...HERE, address: '10.0.0.10' }, tools)
+  await configureDomainForwarding({ ...HERE, address: '10.0.0.10' }, tools)
   assert.deepEqual(cached().match(/10\.0\.0\.\d+/g), ['10.0.0.10'])
-  assert.deepEqual(nodeLocalDnsNotes('cache', cached(), {}, HERE), [])
+  assert.deepEqual(nodeLocalDnsManualSteps('cache', cached(), {}, HERE), [])
   const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
-  assert.match(nodeLocalDnsNotes('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
-  assert.match(nodeLocalDnsNotes('cache', cached().replace('reload', ''), {}, HERE).join(), /restart its DaemonSet/)
+  assert.match(nodeLocalDnsManualSteps('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
+  assert.match(
+    nodeLocalDnsManualSteps('cache', cached().replace('reload', ''), {}, HERE).join(),
+    /restart its DaemonSet/,
+  )
   assert.equal(await removeDomainForwarding('consul', tools), true)
   assert.deepEqual(tools.maps, maps)
 
-  await forwardDomain(HERE, tools)
+  await configureDomainForwarding(HERE, tools)
   tools.maps['node-local-dns'] = { Corefile: CACHE }
-  assert.match((await forwardingProblem(HERE, tools))?.hint ?? '', /^hanse k8s dns; if an add-on manager reverts/)
+  assert.match((await diagnoseDnsForwarding(HERE, tools))?.hint ?? '', /^hanse k8s dns; if an add-on manager reverts/)
 })
 
 test('NodeLocal DNSCache is not edited if it might then load the zone twice', async () => {
@@ -244,7 +253,7 @@ test('NodeLocal DNSCache is not edited if it might then load the zone twice', as
   ]
   for (const maps of cases) {
     const tools = cluster({ coredns: { Corefile: COREFILE }, ...structuredClone(maps) })
-    await assert.rejects(forwardDomain(HERE, tools), { code: 'DNS_NODE_LOCAL' })
+    await assert.rejects(configureDomainForwarding(HERE, tools), { code: 'DNS_NODE_LOCAL' })
     assert.deepEqual(tools.maps['node-local-dns'], maps['node-local-dns'])
   }
 })

@@ -6,16 +6,16 @@
  * Corefile; and kube-dns stub domains. NodeLocal DNSCache gets a block too. Every pod depends on cluster DNS, so any
  * change that might break it is rejected.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { CLUSTER_SET_DOMAIN } from '#mesh'
 import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
-import { matchesFile, normalizeZone, parseCorefile } from './corefile.ts'
-import { buildNodeLocalCorefile, NODE_LOCAL_CONFIG_MAPS, nodeLocalDnsNotes } from './node-local-dns.ts'
-import { installedRelease } from './releases.ts'
+import { importPatternMatchesFile, normalizeZone, parseCorefile } from './corefile.ts'
+import { buildNodeLocalCorefile, NODE_LOCAL_CONFIG_MAPS, nodeLocalDnsManualSteps } from './node-local-dns.ts'
+import { readReleaseSettings } from './releases.ts'
 
 export { addServerBlock, type ForwardedDomain, removeServerBlock }
 
@@ -76,7 +76,7 @@ async function fileOf(configMap: string, key: string, tools: Tools): Promise<Fil
  */
 function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<File> {
   return fileOf(configMap, key, tools).catch((error: unknown) => {
-    if (!/\bforbidden\b/i.test(messageOf(error))) throw error
+    if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
     return { configMap, key, read: undefined }
   })
 }
@@ -127,7 +127,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileIfAllowed(name, '', tools))))]
   const imported = maps
     .flatMap((map) => Object.keys(map.read?.data ?? {}).map((key) => ({ ...map, key })))
-    .filter(({ key }) => key !== main.key && imports.some((pattern) => matchesFile(pattern, key)))
+    .filter(({ key }) => key !== main.key && imports.some((pattern) => importPatternMatchesFile(pattern, key)))
   const isSame = (left: File, right: File) => left.configMap === right.configMap && left.key === right.key
   const removal = withoutBlock(other, domain)
   const otherBlocks = [main, ...imported].flatMap((file) => {
@@ -241,7 +241,7 @@ async function cacheEdits(forwarded: ForwardedDomain, tools: Tools): Promise<rea
  * @returns whether anything had to be changed
  * @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE, TOOL_FAILED, TOOL_MISSING; DNS_NODE_LOCAL after the change
  */
-export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
+export async function configureDomainForwarding(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
   const isChanged = await apply(await editsFor(forwarded, tools), tools)
   // Ignore failed reads: forwarding is already configured, and the user may have access only to the CoreDNS ConfigMaps.
   const edits = await cacheEdits(forwarded, tools).catch((error: unknown) => {
@@ -286,9 +286,9 @@ async function removeFromClusterDns(domain: string, tools: Tools, address: strin
 
 /**
  * Explains why pods get no DNS answers, or wrong ones, for a domain; undefined if forwarding works.
- * @throws the same errors as forwardDomain()
+ * @throws the same errors as configureDomainForwarding()
  */
-export async function forwardingProblem(
+export async function diagnoseDnsForwarding(
   forwarded: ForwardedDomain,
   tools: Tools,
 ): Promise<{ readonly text: string; readonly hint: string } | undefined> {
@@ -322,11 +322,11 @@ export async function forwardingProblem(
 }
 
 /**
- * Whether cluster DNS is already configured for the domain exactly as forwardDomain() would configure it.
- * @throws the same errors as forwardDomain()
+ * Whether cluster DNS is already configured for the domain exactly as configureDomainForwarding() would configure it.
+ * @throws the same errors as configureDomainForwarding()
  */
-export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
-  return (await forwardingProblem(forwarded, tools)) === undefined
+export async function isDomainForwardingConfigured(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
+  return (await diagnoseDnsForwarding(forwarded, tools)) === undefined
 }
 
 /**
@@ -334,21 +334,23 @@ export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Pro
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @returns the domains, and what the operator still has to do
- * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()
+ * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of configureDomainForwarding()
  */
 export async function configureClusterDns(
   release: string | undefined,
   tools: ClusterTools,
 ): Promise<ForwardedDomain & Readonly<Record<'furtherDomains' | 'notes', readonly string[]>>> {
-  const settings = await installedRelease(release, tools)
+  const settings = await readReleaseSettings(release, tools)
   const forwarded = await readDnsForwardingTarget(settings, tools)
-  await forwardDomain(forwarded, tools)
+  await configureDomainForwarding(forwarded, tools)
   const furtherDomains = additionalDnsDomains(settings)
-  for (const domain of furtherDomains) await forwardDomain({ ...forwarded, domain }, tools)
-  const removed = settings.multiClusterServices.enabled ? [] : await stopClusterSetForwarding(forwarded.address, tools)
+  for (const domain of furtherDomains) await configureDomainForwarding({ ...forwarded, domain }, tools)
+  const removed = settings.multiClusterServices.enabled
+    ? []
+    : await removeClusterSetDnsForwarding(forwarded.address, tools)
   const notes = (await cacheFiles(tools).catch(() => [])).flatMap((file) =>
     [forwarded.domain, ...furtherDomains].flatMap((domain) =>
-      nodeLocalDnsNotes(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, {
+      nodeLocalDnsManualSteps(file.configMap, textOf(file) ?? '', file.read?.metadata?.labels ?? {}, {
         ...forwarded,
         domain,
       }),
@@ -364,7 +366,7 @@ export async function configureClusterDns(
  * @returns the lines to print
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function stopClusterSetForwarding(address: string, tools: Tools): Promise<readonly string[]> {
+export async function removeClusterSetDnsForwarding(address: string, tools: Tools): Promise<readonly string[]> {
   const domain = CLUSTER_SET_DOMAIN
   // The domain may belong to another release or another implementation.
   const edits = await editsFor({ domain, address }, tools).catch(() => undefined)

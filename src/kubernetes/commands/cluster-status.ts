@@ -2,24 +2,24 @@
  * Implements `hanse k8s status`: pod health, controller leadership and reconcile errors, config entries not synced to
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { FederationStatus } from '#client'
-import { isReady, type Lease, type Pod } from '../api/resources.ts'
+import { isPodReady, type Lease, type Pod } from '../api/resources.ts'
 import { parseEventMessage } from '../controller/events.ts'
-import { LEASE_SECONDS } from '../controller/leader.ts'
-import { REPEAT_AFTER_MS } from '../controller/repeat-filter.ts'
+import { LEASE_DURATION_SECONDS } from '../controller/leader.ts'
+import { MESSAGE_DEDUP_WINDOW_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
-import { apiGatewayFindings } from './api-gateway-status.ts'
-import { additionalDnsDomains, forwardingProblem, readDnsForwardingTarget } from './cluster-dns.ts'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { checkApiGatewayStatus } from './api-gateway-status.ts'
+import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { gatewayFindings } from './gateway-status.ts'
-import { migrationFindings } from './migration-checks.ts'
-import { podChecks } from './pod-checks.ts'
-import { type EventObject, podFindings, type Workload } from './pod-status.ts'
-import { installedReleases } from './releases.ts'
-import { execInServer } from './server-exec.ts'
+import { checkGatewayServices } from './gateway-status.ts'
+import { checkQualifiedNameMigration } from './migration-checks.ts'
+import { checkMeshPods } from './pod-checks.ts'
+import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
+import { listReleaseSettings } from './releases.ts'
+import { execInServerPod } from './server-exec.ts'
 
 interface List<T> {
   readonly items: readonly T[]
@@ -29,7 +29,7 @@ interface List<T> {
  * Kubernetes Events older than this are ignored. The controller repeats an Event while its problem persists, so an old
  * Event is out of date.
  */
-const RECENT_MS = 2 * REPEAT_AFTER_MS
+const RECENT_MS = 2 * MESSAGE_DEDUP_WINDOW_MS
 
 /**
  * Checks all components of a datacenter in a cluster and returns the findings.
@@ -37,7 +37,7 @@ const RECENT_MS = 2 * REPEAT_AFTER_MS
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @param options.pods - whether to check application pods too
  */
-export async function clusterStatus(
+export async function checkClusterStatus(
   tools: ClusterTools,
   release: string | undefined,
   nowMs: number,
@@ -46,11 +46,11 @@ export async function clusterStatus(
   const list = async <T>(...args: readonly string[]) => (await tools.get<List<T>>(args))?.items ?? []
   let installed: readonly ControllerSettings[]
   try {
-    installed = await installedReleases(tools, 'here')
+    installed = await listReleaseSettings(tools, 'here')
   } catch (error) {
     // Stop here: all other checks need the Kubernetes API too.
     const hint = 'check that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
-    return [{ level: 'problem', what: `cluster of ${tools.name}`, text: messageOf(error), hint }]
+    return [{ level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error), hint }]
   }
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings === undefined || more.length > 0) {
@@ -65,23 +65,23 @@ export async function clusterStatus(
   const [workloads, pods, events] = await Promise.all([
     list<Workload>('deployments,statefulsets,daemonsets', '--selector', `app=consul,release=${settings.release}`),
     list<Pod>('pods', '--selector', `app=consul,release=${settings.release}`),
-    list<EventObject>('events'),
+    list<KubeEvent>('events'),
   ])
-  const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isReady(pod))
+  const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isPodReady(pod))
   const parts = [federationFindings(settings, server, tools), controllerFindings(settings, events, tools, nowMs)]
   if (settings.customResources) parts.push(configEntryFindings(tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools))
-  if (settings.apiGateways.enabled) parts.push(apiGatewayFindings(settings, tools))
+  if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
   if (server) {
-    parts.push(gatewayFindings({ settings, server }, tools))
-    if (options.pods) parts.push(migrationFindings({ settings, server }, tools))
-    if (options.pods) parts.push(podChecks({ settings, server }, tools, nowMs))
+    parts.push(checkGatewayServices({ settings, server }, tools))
+    if (options.pods) parts.push(checkQualifiedNameMigration({ settings, server }, tools))
+    if (options.pods) parts.push(checkMeshPods({ settings, server }, tools, nowMs))
   }
   const failed = (error: unknown): readonly Finding[] => [
-    { level: 'problem', what: `cluster of ${tools.name}`, text: messageOf(error) },
+    { level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error) },
   ]
   const found = await Promise.all(parts.map((part) => part.catch(failed)))
-  return merged([...podFindings(workloads, pods, events), ...found.flat()])
+  return merged([...checkPodsAndWorkloads(workloads, pods, events), ...found.flat()])
 }
 
 /** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
@@ -90,7 +90,7 @@ async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): P
   if (forwarded === undefined) return []
   const problems = await Promise.all(
     [forwarded.domain, ...additionalDnsDomains(settings)].map((domain) =>
-      forwardingProblem({ ...forwarded, domain }, tools).catch(() => undefined),
+      diagnoseDnsForwarding({ ...forwarded, domain }, tools).catch(() => undefined),
     ),
   )
   return problems.flatMap((problem) => (problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]))
@@ -110,14 +110,15 @@ function merged(findings: readonly Finding[]): readonly Finding[] {
 /** Checks that the controller has a leader, and collects the latest error of each reconcile task. */
 async function controllerFindings(
   { name }: ControllerSettings,
-  events: readonly EventObject[],
+  events: readonly KubeEvent[],
   tools: ClusterTools,
   nowMs: number,
 ): Promise<readonly Finding[]> {
   const what = 'controller'
   const lease = (await tools.get<Lease>(['lease', `${name}-controller`]))?.spec
   const since = lease?.renewTime
-  const hasLeader = (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_SECONDS * 1_000
+  const hasLeader =
+    (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_DURATION_SECONDS * 1_000
   const own = events.filter(
     ({ source, involvedObject }) =>
       source?.component === 'hanse-controller' && involvedObject.name === `${name}-server`,
@@ -135,8 +136,8 @@ async function controllerFindings(
 }
 
 async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
-  const kinds = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`).join(',')
-  const objects = (await tools.get<List<CustomObject>>([kinds, '--all-namespaces']))?.items ?? []
+  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
+  const objects = (await tools.get<List<CustomResourceObject>>([kinds, '--all-namespaces']))?.items ?? []
   const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
     const synced = status?.conditions?.find(({ type }) => type === 'Synced')
     if (synced?.status === 'True' && metadata.deletionTimestamp === undefined) return []
@@ -166,7 +167,7 @@ async function federationFindings(
       },
     ]
   }
-  const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
+  const answer = await execInServerPod('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
   const { Problems, Datacenters } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({

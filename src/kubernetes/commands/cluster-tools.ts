@@ -22,7 +22,7 @@ export interface ClusterOptions {
   readonly signal: AbortSignal
 }
 
-export interface RunOptions {
+export interface ToolRunOptions {
   readonly input?: string
   readonly timeoutMs?: number
 }
@@ -54,7 +54,7 @@ export class ClusterTools {
    * Runs kubectl in the namespace and returns its stdout.
    * @throws TOOL_FAILED, TOOL_MISSING
    */
-  kubectl(args: readonly string[], options?: RunOptions): Promise<string> {
+  kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
     return this.#run('kubectl', [...this.flags, ...args], options)
   }
 
@@ -62,7 +62,7 @@ export class ClusterTools {
    * Runs helm in the namespace and returns its stdout.
    * @throws TOOL_FAILED, TOOL_MISSING
    */
-  helm(args: readonly string[], options?: RunOptions): Promise<string> {
+  helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
     const context = this.context === undefined ? [] : ['--kube-context', this.context]
     return this.#run('helm', [...args, ...context, '--namespace', this.namespace], options)
   }
@@ -79,7 +79,7 @@ export class ClusterTools {
   #run(
     program: string,
     args: readonly string[],
-    { input = '', timeoutMs = TIMEOUT_MS }: RunOptions = {},
+    { input = '', timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
   ): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>()
     const timeout = AbortSignal.timeout(timeoutMs)

@@ -84,7 +84,7 @@ export const pluginArguments = (plugin: string, block: ServerBlock | undefined):
   block?.directives.find(([name]) => name === plugin)?.slice(1)
 
 /** Whether an `import` pattern matches a file name, ignoring the directory. */
-export function matchesFile(pattern: string, file: string): boolean {
+export function importPatternMatchesFile(pattern: string, file: string): boolean {
   const name = pattern.slice(pattern.lastIndexOf('/') + 1).replace(/[.+^${}()|[\]\\]/g, '\\$&')
   return new RegExp(`^${name.replaceAll('*', '.*').replaceAll('?', '.')}$`).test(file)
 }

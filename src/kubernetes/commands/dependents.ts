@@ -2,14 +2,14 @@
  * Finds the pods and secondary datacenters that depend on a Helm release, so that the user can be warned before
  * uninstalling the release or disabling sidecar injection.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { FederationStatus } from '#client'
-import { isReady, type Pod } from '../api/resources.ts'
-import { type ControllerSettings, isInvited, isSecondary } from '../controller/settings.ts'
+import { isPodReady, type Pod } from '../api/resources.ts'
+import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation } from '../controller/settings.ts'
 import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { injectedPods, listObjects } from './mesh-pods.ts'
-import { execInServer } from './server-exec.ts'
+import { listInjectedPods, listObjects } from './mesh-pods.ts'
+import { execInServerPod } from './server-exec.ts'
 
 const MAX_NAMED_PODS = 20
 
@@ -22,7 +22,7 @@ export const RECREATE_PODS_HINT =
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function injectedPodsSummary(settings: ControllerSettings, tools: ClusterTools) {
-  const all = (await injectedPods(settings, tools)).map(namespacedNameOf).sort()
+  const all = (await listInjectedPods(settings, tools)).map(namespacedNameOf).sort()
   if (all.length === 0) return undefined
   const more = all.length > MAX_NAMED_PODS ? [`and ${all.length - MAX_NAMED_PODS} more`] : []
   const count = all.length === 1 ? '1 pod has a sidecar' : `${all.length} pods have a sidecar`
@@ -34,7 +34,7 @@ export async function injectedPodsSummary(settings: ControllerSettings, tools: C
  * and not thrown, because a broken release must remain removable.
  */
 export async function uninstallWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
-  const failed = (what: string) => (error: unknown) => [`Failed to check for ${what}: ${messageOf(error)}`]
+  const failed = (what: string) => (error: unknown) => [`Failed to check for ${what}: ${errorMessageOf(error)}`]
   const warnings = await Promise.all([
     podWarnings(settings, tools).catch(failed('pods with a sidecar')),
     secondaryWarnings(settings, tools).catch(failed('secondary datacenters')),
@@ -54,20 +54,20 @@ async function podWarnings(settings: ControllerSettings, tools: ClusterTools): P
 
 async function secondaryWarnings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
   const selector = `app=consul,component=server,release=${settings.release}`
-  const server = (await listObjects<Pod>(tools, 'pods', '--selector', selector)).find(isReady)
+  const server = (await listObjects<Pod>(tools, 'pods', '--selector', selector)).find(isPodReady)
   const unknown = (reason: string) =>
-    settings.meshGateway.enabled && !isSecondary(settings)
+    settings.meshGateway.enabled && !isInstalledAsSecondary(settings)
       ? [`Failed to check for secondary datacenters: ${reason}`]
       : []
   if (server === undefined) return unknown('no server pod is ready')
-  const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
+  const answer = await execInServerPod('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return unknown(answer.text)
   const { Datacenters, PrimaryDatacenter } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
   // Use the primary that the servers report: after a secondary has been promoted, the Helm values are out of date.
   if (![settings.datacenter, ''].includes(PrimaryDatacenter)) {
     const evict = `hanse federation evict ${settings.datacenter}`
     const text = `${settings.datacenter} stays a member of the federation, so CA and key rotations will wait for it. Unless you plan to reinstall it with its data, run this in the primary: ${evict}`
-    return isInvited(settings) ? [text] : []
+    return joinsByInvitation(settings) ? [text] : []
   }
   const others = Datacenters.map(({ Name }) => Name).filter((name) => name !== settings.datacenter)
   if (others.length === 0) return []

@@ -1,11 +1,11 @@
 /**
  * The steps of `hanse k8s federate` that list the federation's member datacenters and invite a secondary.
  */
-import { secretData } from '../api/resources.ts'
+import { encodeSecretData } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { FederationMembersReply } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { execInServer } from './server-exec.ts'
+import { execInServerPod } from './server-exec.ts'
 
 const INVITATION = /^hanse-invite-\S+$/m
 
@@ -20,7 +20,12 @@ const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`
 /** Runs `hanse federation` in a server of the release. @throws unless the output matches `expected` */
 async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledRelease): Promise<string> {
   const server = { metadata: { name: `${settings.name}-server-0` } }
-  const output = await execInServer(`hanse federation ${words.map(quoted).join(' ')}`, { settings, server }, tools, '')
+  const output = await execInServerPod(
+    `hanse federation ${words.map(quoted).join(' ')}`,
+    { settings, server },
+    tools,
+    '',
+  )
   if (typeof output !== 'string') throw new Error(output.text)
   const [match] = expected.exec(output) ?? []
   if (match === undefined) throw new Error(output.trim())
@@ -52,7 +57,7 @@ export const createInvitationInPrimary = (
 ): Promise<string> => run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
 
 /** Replaces the service name prefixes for which an already joined datacenter may write config entries. */
-export const grantConfigWrite = (
+export const setConfigWritePrefixes = (
   datacenter: string,
   prefixes: readonly string[],
   primary: InstalledRelease,
@@ -68,14 +73,14 @@ export async function storeInvitation(
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { name },
-    data: secretData({ [secretKey]: invitation }),
+    data: encodeSecretData({ [secretKey]: invitation }),
   }
   const input = JSON.stringify(manifest)
   await tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input })
 }
 
 /** Whether a cluster has PersistentVolumeClaims for the release's servers. The claims survive `helm uninstall`. */
-export async function hasServerData(release: string, tools: ClusterTools): Promise<boolean> {
+export async function hasServerVolumeClaims(release: string, tools: ClusterTools): Promise<boolean> {
   const selector = `app=consul,component=server,release=${release}`
   return (await tools.kubectl(['get', 'persistentvolumeclaims', '--selector', selector, '--output', 'name'])) !== ''
 }

@@ -4,11 +4,11 @@
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { type InvitedJoinOptions, invitationSecretKey } from './federation-values.ts'
+import { type InvitationJoinOptions, invitationSecretRef } from './federation-values.ts'
 import type { HelmValues } from './releases.ts'
 
 /** One of the two clusters to federate. */
-export interface FederationSide {
+export interface ClusterToFederate {
   readonly tools: ClusterTools
   readonly datacenter: string
   /** Additional values files. They override both the release's values and the generated ones. */
@@ -19,8 +19,8 @@ export interface FederationSide {
 
 /** The two clusters and the chart to install in both. */
 export interface FederateOptions {
-  readonly primary: FederationSide
-  readonly secondary: FederationSide
+  readonly primary: ClusterToFederate
+  readonly secondary: ClusterToFederate
   readonly release: string
   readonly chart: string
   /** Enables `global.enableConsulNamespaces` in both clusters. Without it, each release keeps its setting. */
@@ -34,14 +34,14 @@ export interface FederateOptions {
   readonly configWrite?: readonly string[]
 }
 
-export function invitedJoinOptions(
+export function buildInvitationJoinOptions(
   datacenter: string,
   primary: ControllerSettings,
   present: HelmValues | undefined,
-): InvitedJoinOptions {
+): InvitationJoinOptions {
   return {
     datacenter,
-    invitation: invitationSecretKey(present) ?? { secretName: `${primary.name}-invitation`, secretKey: 'invitation' },
+    invitation: invitationSecretRef(present) ?? { secretName: `${primary.name}-invitation`, secretKey: 'invitation' },
     acls: primary.acls.manage,
     encryptsGossip: secretNames(primary).gossipKey.secretName !== '',
   }

@@ -1,27 +1,27 @@
 /**
  * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
  */
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import {
+  buildInvitationJoinOptions,
+  type ClusterToFederate,
   type FederateOptions,
-  type FederationSide,
-  invitedJoinOptions,
   shouldEnableSecondaryNamespaces,
 } from './federate-options.ts'
 import {
-  hasNamespaces,
-  invitedSecondaryValues,
-  primaryValues,
-  secondaryValues,
-  withNamespaces,
+  hasConsulNamespacesEnabled,
+  invitedSecondaryHelmValues,
+  primaryHelmValues,
+  secondaryHelmValues,
+  withConsulNamespaces,
 } from './federation-values.ts'
-import { clusterFindings, renderedChart } from './preflight.ts'
-import { type HelmValues, valuesOfRelease } from './releases.ts'
+import { renderChart, runClusterPreflightChecks } from './preflight.ts'
+import { type HelmValues, readHelmValues } from './releases.ts'
 
 /** Counts the injected pods in a cluster. */
 async function injectedPodCount(tools: ClusterTools): Promise<number> {
@@ -45,30 +45,31 @@ export async function preflightBothClusters(
   const { primary, secondary, release, chart, enableNamespaces = false } = given
   const problems: string[] = []
   const check = async (
-    side: FederationSide,
+    side: ClusterToFederate,
     valuesOver: (present: HelmValues | undefined) => HelmValues,
   ): Promise<ControllerSettings | undefined> => {
     let present: HelmValues | undefined
     let values: HelmValues
     try {
-      present = await valuesOfRelease(release, side.tools)
+      present = await readHelmValues(release, side.tools)
       values = valuesOver(present)
     } catch (error) {
       side.tools.signal.throwIfAborted()
       const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
-      problems.push(`${side.tools.name}: values of release "${release}": ${messageOf(error)}${hint}`)
+      problems.push(`${side.tools.name}: values of release "${release}": ${errorMessageOf(error)}${hint}`)
       return undefined
     }
     const options = { release, chart, valuesFiles: side.valuesFiles, values, set: side.set }
-    const rendered = await renderedChart(options, side.tools)
-    const found = 'level' in rendered ? [rendered] : await clusterFindings(options, rendered, side.tools)
+    const rendered = await renderChart(options, side.tools)
+    const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools)
     for (const { level, what, text, hint } of found) {
       if (level !== 'problem') continue
       problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
     }
     if ('level' in rendered) return undefined
     const { qualifiedNames, nameMigration } = rendered.settings.injection
-    const skipsMigration = present !== undefined && !hasNamespaces(present) && qualifiedNames && nameMigration === ''
+    const skipsMigration =
+      present !== undefined && !hasConsulNamespacesEnabled(present) && qualifiedNames && nameMigration === ''
     const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
     if (pods > 0) {
       const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls from these pods can fail until the pods are restarted`
@@ -83,7 +84,7 @@ export async function preflightBothClusters(
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
   const settings = await check(primary, (present) =>
-    withNamespaces(primaryValues(present, primary.datacenter, invites), enableNamespaces),
+    withConsulNamespaces(primaryHelmValues(present, primary.datacenter, invites), enableNamespaces),
   )
   if (settings !== undefined) {
     const { datacenter, acls } = settings
@@ -100,9 +101,9 @@ export async function preflightBothClusters(
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
     const other = await check(secondary, (present) => {
       const values = invites
-        ? invitedSecondaryValues(present, invitedJoinOptions(secondary.datacenter, settings, present))
-        : secondaryValues(present, joining)
-      return withNamespaces(values, shouldEnableSecondaryNamespaces(given, settings, present))
+        ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
+        : secondaryHelmValues(present, joining)
+      return withConsulNamespaces(values, shouldEnableSecondaryNamespaces(given, settings, present))
     })
     if (invites && other?.datacenter === datacenter) {
       const hint = 'give each datacenter a unique name'

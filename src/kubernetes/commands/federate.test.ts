@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { messageOf, systemClock, systemRandom } from '#base'
+import { errorMessageOf, systemClock, systemRandom } from '#base'
 import { renderFederationSecret } from '#federation'
-import { ClusterTools, type RunOptions } from './cluster-tools.ts'
-import { federate } from './federate.ts'
-import { preflight } from './preflight.ts'
+import { ClusterTools, type ToolRunOptions } from './cluster-tools.ts'
+import { federateClusters } from './federate.ts'
+import { runPreflightChecks } from './preflight.ts'
 
 const pem = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`
 const SECRET = renderFederationSecret({
@@ -53,7 +53,7 @@ class Cluster extends ClusterTools {
     this.#values = values
   }
 
-  override async helm(args: readonly string[], { input = '' }: RunOptions = {}): Promise<string> {
+  override async helm(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
     this.calls.push({ args, input })
     if (args[0] === 'template') return manifests(this.next)
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
@@ -63,7 +63,7 @@ class Cluster extends ClusterTools {
     return this.#values
   }
 
-  override async kubectl(args: readonly string[], { input = '' }: RunOptions = {}): Promise<string> {
+  override async kubectl(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
     const [verb, what, name] = args
     const [, command] = /hanse federation (.*) 2>&1/.exec(args.at(-1) ?? '') ?? []
     if (command !== undefined) return this.#federation(command)
@@ -108,7 +108,7 @@ async function federated(
 ): Promise<string> {
   const lines: string[] = []
   const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
-  await federate(
+  await federateClusters(
     {
       primary: side(primary, 'dc1'),
       secondary: side(secondary, 'dc2'),
@@ -194,8 +194,8 @@ test("if a release's values cannot be read, nothing is installed and no value is
   for (const answer of [new Error('secrets is forbidden'), new Error('context "x" not found'), '{"a": hush', '']) {
     const primary = new Cluster()
     await assert.rejects(federated(primary, new Cluster(answer)), (error) => {
-      assert.match(messageOf(error), /^Nothing was installed:\nstand-in: values of release "consul": /)
-      assert.doesNotMatch(messageOf(error), /hush/)
+      assert.match(errorMessageOf(error), /^Nothing was installed:\nstand-in: values of release "consul": /)
+      assert.doesNotMatch(errorMessageOf(error), /hush/)
       return true
     })
     assert.equal(primary.given('--install'), undefined)
@@ -207,7 +207,7 @@ test('preflight warns about features that an upgrade disables, and about ignored
   tools.next = NAMESPACED
   const warnings = async () => {
     const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
-    const findings = await preflight(options, { tools, clock: systemClock }, false)
+    const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
     return findings.flatMap(({ level, text }) => (level === 'warning' ? [text] : [])).join('\n')
   }
   assert.equal(await warnings(), '')

@@ -4,7 +4,7 @@
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.
  */
-import { Backoff, type Clock, messageOf, type Random, sleep } from '#base'
+import { Backoff, type Clock, errorMessageOf, type Random, sleep } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -13,28 +13,28 @@ import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import {
   createInvitationInPrimary,
-  grantConfigWrite,
-  hasServerData,
+  hasServerVolumeClaims,
   readJoinMethod,
+  setConfigWritePrefixes,
   storeInvitation,
 } from './federate-invitation.ts'
 import {
+  buildInvitationJoinOptions,
+  type ClusterToFederate,
   type FederateOptions,
-  type FederationSide,
-  invitedJoinOptions,
   shouldEnableSecondaryNamespaces,
 } from './federate-options.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import {
   hasOwnCaOrGossipKey,
-  invitationSecretKey,
-  invitedSecondaryValues,
-  primaryValues,
-  secondaryValues,
-  withNamespaces,
+  invitationSecretRef,
+  invitedSecondaryHelmValues,
+  primaryHelmValues,
+  secondaryHelmValues,
+  withConsulNamespaces,
 } from './federation-values.ts'
-import { helmValuesInput } from './preflight.ts'
-import { type HelmValues, installedReleases, valuesOfRelease } from './releases.ts'
+import { toHelmArgsAndStdin } from './preflight.ts'
+import { type HelmValues, listReleaseSettings, readHelmValues } from './releases.ts'
 
 const STEP_TIMEOUT_SECONDS = 300
 /**
@@ -60,7 +60,7 @@ export interface FederateDependencies {
  *
  * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
-export async function federate(options: FederateOptions, dependencies: FederateDependencies): Promise<void> {
+export async function federateClusters(options: FederateOptions, dependencies: FederateDependencies): Promise<void> {
   const { primary, secondary } = options
   const { print } = dependencies
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
@@ -68,16 +68,16 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print('Running preflight checks on both clusters')
   // A secondary that has joined by invitation never gets the federation secret. A failure to read the Helm values is
   // ignored here, because the preflight checks report it.
-  const before = await valuesOfRelease(options.release, secondary.tools).catch(() => undefined)
-  const invites = options.invite === true || invitationSecretKey(before) !== undefined
+  const before = await readHelmValues(options.release, secondary.tools).catch(() => undefined)
+  const invites = options.invite === true || invitationSecretRef(before) !== undefined
   if (!invites && options.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
   const apiUrl = await preflightBothClusters(options, invites, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
-  const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter, invites)
+  const ofPrimary = primaryHelmValues(await readHelmValues(options.release, primary.tools), primary.datacenter, invites)
   const primarySettings = await install(
     primary,
     options,
-    withNamespaces(ofPrimary, options.enableNamespaces === true),
+    withConsulNamespaces(ofPrimary, options.enableNamespaces === true),
     dependencies,
   )
   const secondarySettings = invites
@@ -95,14 +95,14 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   for (const { tools } of [primary, secondary]) {
     // Not fatal: upstreams that do not use DNS still work.
     const { notes } = await configureClusterDns(options.release, tools).catch((error: unknown) => ({
-      notes: [messageOf(error)],
+      notes: [errorMessageOf(error)],
     }))
     for (const note of notes) print(`   ${tools.name}: ${note}`)
   }
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
-async function routeThroughGateways({ tools }: FederationSide, dependencies: FederateDependencies): Promise<void> {
+async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: FederateDependencies): Promise<void> {
   dependencies.print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
   await waitFor('ProxyDefaults to be accepted', () => applyProxyDefaults(tools), dependencies)
 }
@@ -118,7 +118,7 @@ async function joinWithSecret(
   const { print } = dependencies
   const secretName = secretNames(primarySettings).federation
   print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
-  const read = async ({ tools }: FederationSide) =>
+  const read = async ({ tools }: ClusterToFederate) =>
     parseFederationSecret(
       await tools.kubectl(['get', 'secret', secretName, '--output', 'yaml']),
       `Secret ${secretName}`,
@@ -137,7 +137,7 @@ async function joinWithSecret(
       readJoinMethod(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
     if (
       (await waitFor('the list of members', lookUp, dependencies)) &&
-      (await hasServerData(options.release, secondary.tools))
+      (await hasServerVolumeClaims(options.release, secondary.tools))
     ) {
       secret = { ...secret, caCert: held.caCert, caKey: held.caKey }
     }
@@ -146,14 +146,14 @@ async function joinWithSecret(
   await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
   // Read the Helm release's values again, since minutes may have passed. Read them before calling install(), which may
   // delete the only Helm release Secret that records the values.
-  const present = await valuesOfRelease(options.release, secondary.tools)
+  const present = await readHelmValues(options.release, secondary.tools)
   print(
     `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
   )
   if (hasOwnCaOrGossipKey(present))
     print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
-  const values = withNamespaces(
-    secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
+  const values = withConsulNamespaces(
+    secondaryHelmValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
     shouldEnableSecondaryNamespaces(options, primarySettings, present),
   )
   return await install(secondary, options, values, dependencies)
@@ -176,15 +176,15 @@ async function joinByInvitation(
   await routeThroughGateways(primary, dependencies)
 
   await makeNamespace(secondary.tools)
-  const present = await valuesOfRelease(release, secondary.tools)
-  const joining = invitedJoinOptions(datacenter, settings, present)
+  const present = await readHelmValues(release, secondary.tools)
+  const joining = buildInvitationJoinOptions(datacenter, settings, present)
   const hasJoined = async () => (await readJoinMethod(datacenter, inPrimary)) === 'invitation'
   if (
     (await waitFor('the list of members', hasJoined, dependencies)) &&
-    (await hasServerData(release, secondary.tools))
+    (await hasServerVolumeClaims(release, secondary.tools))
   ) {
     print(`4. "${datacenter}" has already joined, and needs no invitation`)
-    if (configWrite.length > 0) await grantConfigWrite(datacenter, configWrite, inPrimary)
+    if (configWrite.length > 0) await setConfigWritePrefixes(datacenter, configWrite, inPrimary)
   } else {
     print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
     const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary)
@@ -192,8 +192,8 @@ async function joinByInvitation(
     await storeInvitation(invitation, joining.invitation, secondary.tools)
   }
   print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
-  const values = withNamespaces(
-    invitedSecondaryValues(present, joining),
+  const values = withConsulNamespaces(
+    invitedSecondaryHelmValues(present, joining),
     shouldEnableSecondaryNamespaces(options, settings, present),
   )
   const installed = await install(secondary, options, values, dependencies)
@@ -219,18 +219,18 @@ const HELM_BUSY_TIMEOUT_SECONDS = 30
  * @returns the installed release's settings, since the user's additional values may have overridden `global.name`
  */
 async function install(
-  { tools, valuesFiles, set }: FederationSide,
+  { tools, valuesFiles, set }: ClusterToFederate,
   { release, chart }: FederateOptions,
   values: HelmValues,
   { clock, signal, print }: FederateDependencies,
 ): Promise<ControllerSettings> {
-  const given = helmValuesInput({ valuesFiles, values, set })
+  const given = toHelmArgsAndStdin({ valuesFiles, values, set })
   const args = ['upgrade', '--install', release, chart, '--create-namespace', ...given.args]
   const run = () => tools.helm(args, { input: given.input })
   try {
     await run()
   } catch (error) {
-    if (signal.aborted || !HELM_BUSY_PATTERN.test(messageOf(error))) throw error
+    if (signal.aborted || !HELM_BUSY_PATTERN.test(errorMessageOf(error))) throw error
     print(
       `   Release "${release}" is locked by a running or killed helm process; waiting up to ${HELM_BUSY_TIMEOUT_SECONDS} s`,
     )
@@ -244,7 +244,7 @@ async function install(
     await tools.kubectl(['delete', ...record])
     await run()
   }
-  const settings = (await installedReleases(tools, 'here')).find((each) => each.release === release)
+  const settings = (await listReleaseSettings(tools, 'here')).find((each) => each.release === release)
   if (settings === undefined) throw kubernetesError('CHART_UNKNOWN', { release, chart })
   return settings
 }
@@ -295,7 +295,7 @@ async function waitFor<T>(
     } catch (error) {
       signal.throwIfAborted()
       if (clock.nowMs() > deadlineMs) {
-        throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason: messageOf(error) }, error)
+        throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason: errorMessageOf(error) }, error)
       }
       await backoff.pause(signal)
     }

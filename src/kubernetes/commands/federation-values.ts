@@ -5,7 +5,7 @@
  * release's existing values.
  */
 import type { FederationSecret } from '#federation'
-import type { SecretKey } from '../controller/settings.ts'
+import type { SecretKeyRef } from '../controller/settings.ts'
 import { type HelmValues, isHelmValues } from './releases.ts'
 
 /** The inputs that a secondary needs to join a federation. */
@@ -58,7 +58,7 @@ function baseOf(present: HelmValues | undefined, datacenter: string): HelmValues
  * @param present - the release's current values; undefined if it is not installed
  * @param invites - whether the secondary joins by invitation, which needs no federation secret
  */
-export function primaryValues(present: HelmValues | undefined, datacenter: string, invites = false): HelmValues {
+export function primaryHelmValues(present: HelmValues | undefined, datacenter: string, invites = false): HelmValues {
   const needed = invites ? {} : { federation: { createFederationSecret: true }, acls: { createReplicationToken: true } }
   const hasKey = Boolean(at(present, 'global.gossipEncryption.secretName'))
   const protection = {
@@ -100,7 +100,7 @@ const isFederationVolume = (volume: unknown): boolean =>
  *
  * @param present - the release's current values; undefined if it is not installed
  */
-export function secondaryValues(present: HelmValues | undefined, joining: SecondaryJoinOptions): HelmValues {
+export function secondaryHelmValues(present: HelmValues | undefined, joining: SecondaryJoinOptions): HelmValues {
   const { datacenter, secret, secretName, apiUrl } = joining
   const volumes = listAt(present, 'server.extraVolumes')
   const replaced = volumes.filter((volume) => isFederationVolume(volume) || at(volume, 'name') === secretName)
@@ -142,7 +142,7 @@ export function secondaryValues(present: HelmValues | undefined, joining: Second
 }
 
 /** The Secret key in which a release expects its invitation; undefined if the release does not join by invitation. */
-export function invitationSecretKey(present: HelmValues | undefined): SecretKey | undefined {
+export function invitationSecretRef(present: HelmValues | undefined): SecretKeyRef | undefined {
   const text = (name: string) => String(at(present, `global.federation.invitation.${name}`) ?? '')
   return text('secretName') === ''
     ? undefined
@@ -150,9 +150,9 @@ export function invitationSecretKey(present: HelmValues | undefined): SecretKey 
 }
 
 /** The inputs that a secondary needs to join by invitation. */
-export interface InvitedJoinOptions {
+export interface InvitationJoinOptions {
   readonly datacenter: string
-  readonly invitation: SecretKey
+  readonly invitation: SecretKeyRef
   /** Whether the primary has ACLs enabled. */
   readonly acls: boolean
   readonly encryptsGossip: boolean
@@ -164,7 +164,10 @@ export interface InvitedJoinOptions {
  *
  * @param present - the release's current values; undefined if it is not installed
  */
-export function invitedSecondaryValues(present: HelmValues | undefined, joining: InvitedJoinOptions): HelmValues {
+export function invitedSecondaryHelmValues(
+  present: HelmValues | undefined,
+  joining: InvitationJoinOptions,
+): HelmValues {
   const { datacenter, invitation, acls, encryptsGossip } = joining
   const needsKey = encryptsGossip && !at(present, 'global.gossipEncryption.secretName')
   const global = {
@@ -176,9 +179,9 @@ export function invitedSecondaryValues(present: HelmValues | undefined, joining:
 }
 
 /** Whether a release's values enable namespaces. */
-export const hasNamespaces = (present: HelmValues | undefined): boolean =>
+export const hasConsulNamespacesEnabled = (present: HelmValues | undefined): boolean =>
   isOn(present, 'global.enableConsulNamespaces')
 
 /** Enables namespaces if `enable` is set. It never disables them. */
-export const withNamespaces = (values: HelmValues, enable: boolean): HelmValues =>
+export const withConsulNamespaces = (values: HelmValues, enable: boolean): HelmValues =>
   enable ? merged(values, { global: { enableConsulNamespaces: true } }) : values

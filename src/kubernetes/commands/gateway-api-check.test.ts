@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { kubernetesError } from '../errors.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 
 async function linesFor(controllerName: string | undefined, enabled = true, release = 'consul'): Promise<string> {
@@ -23,7 +23,7 @@ async function linesFor(controllerName: string | undefined, enabled = true, rele
 test("missing CRDs and another product's GatewayClass are warnings, if API gateways are enabled", async () => {
   assert.match(await linesFor(undefined), /^warning: the CRDs are not installed/)
   assert.match(await linesFor('example.com/other'), /^warning: GatewayClass "consul" belongs to .* example.com\/other/)
-  assert.equal(await linesFor(CONTROLLER_NAME), '')
-  assert.match(await linesFor(CONTROLLER_NAME, true, 'second'), /belongs to the release "second"/)
+  assert.equal(await linesFor(GATEWAY_CONTROLLER_NAME), '')
+  assert.match(await linesFor(GATEWAY_CONTROLLER_NAME, true, 'second'), /belongs to the release "second"/)
   assert.equal(await linesFor(undefined, false), '')
 })

@@ -2,14 +2,14 @@
  * Checks the prerequisites of API gateways: the Gateway API CRDs are installed, and the GatewayClass name is not taken.
  * The chart installs even if these checks fail, so the findings are warnings.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { type GatewayClassObject, otherOwningRelease } from '../gateway-api/class-owner.ts'
+import { findOtherOwningHelmRelease, type GatewayClassObject } from '../gateway-api/class-owner.ts'
 import type { GatewayClass } from '../gateway-api/objects.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { listGatewayApi } from './gateway-api-objects.ts'
+import { listGatewayApiObjects } from './gateway-api-objects.ts'
 
 type Settings = {
   readonly release: string
@@ -24,27 +24,30 @@ export async function checkGatewayApi(
 ): Promise<readonly Finding[]> {
   if (!settings.apiGateways.enabled) return []
   try {
-    const classes = await listGatewayApi<GatewayClass>(tools, 'gatewayclasses')
+    const classes = await listGatewayApiObjects<GatewayClass>(tools, 'gatewayclasses')
     if (classes !== undefined)
-      return gatewayClassConflictFindings(settings.apiGateways.className, settings.release, classes)
+      return checkGatewayClassConflict(settings.apiGateways.className, settings.release, classes)
     const hint = 'install the Gateway API CRDs, before or after the chart: https://gateway-api.sigs.k8s.io/guides/'
     return [{ level: 'warning', what, text: 'the CRDs are not installed, so API gateways cannot be created yet', hint }]
   } catch (error) {
-    return [{ level: 'warning', what, text: `cannot list the GatewayClasses: ${messageOf(error)}` }]
+    return [{ level: 'warning', what, text: `cannot list the GatewayClasses: ${errorMessageOf(error)}` }]
   }
 }
 
 /** Warns if the configured GatewayClass already exists and belongs to another controller or Helm release. */
-export function gatewayClassConflictFindings(
+export function checkGatewayClassConflict(
   className: string,
   release: string,
   classes: readonly GatewayClassObject[],
 ): readonly Finding[] {
   const found = classes.find(({ metadata }) => metadata.name === className)
   if (found === undefined) return []
-  const [controller = CONTROLLER_NAME, other] = [found.spec?.controllerName, otherOwningRelease(found, release)]
-  if (controller === CONTROLLER_NAME && other === undefined) return []
-  const owner = controller === CONTROLLER_NAME ? `the release "${other}"` : `the controller ${controller}`
+  const [controller = GATEWAY_CONTROLLER_NAME, other] = [
+    found.spec?.controllerName,
+    findOtherOwningHelmRelease(found, release),
+  ]
+  if (controller === GATEWAY_CONTROLLER_NAME && other === undefined) return []
+  const owner = controller === GATEWAY_CONTROLLER_NAME ? `the release "${other}"` : `the controller ${controller}`
   const text = `GatewayClass "${className}" belongs to ${owner}, which continues to manage the Gateways of that class`
   return [{ level: 'warning', what, text, hint: 'choose another name with connectInject.apiGateway.className' }]
 }

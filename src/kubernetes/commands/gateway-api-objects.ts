@@ -2,19 +2,22 @@
  * Lists Gateway API objects with kubectl. Any of their CRDs may be missing.
  */
 import { kubernetesError } from '../errors.ts'
-import { GATEWAY_GROUP } from '../gateway-api/objects.ts'
+import { GATEWAY_API_GROUP } from '../gateway-api/objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
 /**
  * Lists the objects of all namespaces; undefined if the CRD is not installed.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function listGatewayApi<T>(
+export async function listGatewayApiObjects<T>(
   tools: Pick<ClusterTools, 'get'>,
   plural: string,
 ): Promise<readonly T[] | undefined> {
   try {
-    const list = await tools.get<{ readonly items: readonly T[] }>([`${plural}.${GATEWAY_GROUP}`, '--all-namespaces'])
+    const list = await tools.get<{ readonly items: readonly T[] }>([
+      `${plural}.${GATEWAY_API_GROUP}`,
+      '--all-namespaces',
+    ])
     return list?.items ?? []
   } catch (error) {
     // kubectl prints "could not find the requested resource" while its discovery cache still has a deleted CRD.

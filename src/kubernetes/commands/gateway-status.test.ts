@@ -3,15 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkGatewayEntry } from './gateway-status.ts'
+import { checkGatewayConfigEntry } from './gateway-status.ts'
 
-test("checkGatewayEntry() reports an ingress gateway's listeners that its Service does not expose", () => {
+test("checkGatewayConfigEntry() reports an ingress gateway's listeners that its Service does not expose", () => {
   const gateway = { kind: 'ingress-gateway', name: 'edge', ports: [8080, 8443] }
   const said = (...ports: readonly number[]) =>
-    checkGatewayEntry(gateway, { Listeners: ports.map((Port) => ({ Port })), Services: [] }).map(({ level, text }) => [
-      level,
-      text,
-    ])
+    checkGatewayConfigEntry(gateway, { Listeners: ports.map((Port) => ({ Port })), Services: [] }).map(
+      ({ level, text }) => [level, text],
+    )
   assert.deepEqual(said(8080), [['ok', 'listening on 8080']])
   assert.deepEqual(said(8080, 9090), [
     ['problem', 'the listener on port 9090 is unreachable: the Service only exposes 8080, 8443'],

@@ -7,7 +7,7 @@ import { int, string, struct } from '#codec'
 import type { EdgeGateway } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { execInServer, type ServerExecTarget } from './server-exec.ts'
+import { execInServerPod, type ServerExecTarget } from './server-exec.ts'
 
 /** The fields read from ingress and terminating gateway config entries. */
 const GatewayEntry = struct('GatewayEntry', {
@@ -22,15 +22,15 @@ const RESOURCES: Readonly<Record<string, string>> = {
 }
 
 /** Reports the services that each ingress or terminating gateway routes to, or why the gateway routes to none. */
-export async function gatewayFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
+export async function checkGatewayServices(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
   const found = target.settings.gateways.map(async (gateway): Promise<readonly Finding[]> => {
     const { kind, name } = gateway
     const what = `gateway ${name}`
     // No quoting is needed: the chart only accepts names made of lower-case letters, digits and hyphens.
-    const result = await execInServer(`hanse config read -kind ${kind} -name ${name}`, target, tools)
+    const result = await execInServerPod(`hanse config read -kind ${kind} -name ${name}`, target, tools)
     if (typeof result === 'string') {
       const entry = GatewayEntry.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
-      return checkGatewayEntry(gateway, entry).map((finding) => ({ ...finding, what }))
+      return checkGatewayConfigEntry(gateway, entry).map((finding) => ({ ...finding, what }))
     }
     if (!result.text.includes('Config entry not found')) return [{ ...result, what }]
     const hint = `apply a resource of kind ${RESOURCES[kind]} named "${name}"`
@@ -40,7 +40,7 @@ export async function gatewayFindings(target: ServerExecTarget, tools: ClusterTo
 }
 
 /** Checks a gateway against its config entry. No I/O. */
-export function checkGatewayEntry(
+export function checkGatewayConfigEntry(
   { kind, ports }: EdgeGateway,
   { Listeners, Services }: ReturnType<typeof GatewayEntry.of>,
 ): readonly Omit<Finding, 'what'>[] {

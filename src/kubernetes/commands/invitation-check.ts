@@ -4,11 +4,11 @@
 import type { Clock } from '#base'
 import { parseInvitation } from '#federation'
 import { secretNames } from '../api/object-names.ts'
-import { type Secret, secretValue } from '../api/resources.ts'
+import { decodeSecretValue, type Secret } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { installedReleases } from './releases.ts'
+import { listReleaseSettings } from './releases.ts'
 
 const what = 'invitation'
 
@@ -22,7 +22,7 @@ export async function checkInvitation(
   const { secretName, secretKey } = secretNames(settings).invitation
   const problem = (text: string, hint: string): Finding => ({ level: 'problem', what, text, hint })
   const renew = `run "hanse federation invite -dc ${datacenter}" in the primary, and store the output in the key "${secretKey}" of Secret "${secretName}"`
-  const text = secretValue(await tools.get<Secret>(['secret', secretName]), secretKey)
+  const text = decodeSecretValue(await tools.get<Secret>(['secret', secretName]), secretKey)
   if (text === undefined) {
     return [problem(`key "${secretKey}" of Secret "${secretName}" not found in namespace "${tools.namespace}"`, renew)]
   }
@@ -48,7 +48,7 @@ export async function checkInvitation(
   if (invitation.expiresAtMs > clock.wallMs())
     return [{ level: 'ok', what, text: `from primary "${invitation.primary}"` }]
   // An invitation is used only once, to join, so expiry is harmless if the release was already installed with one.
-  const installed = (await installedReleases(tools, 'here')).find(({ release }) => release === settings.release)
+  const installed = (await listReleaseSettings(tools, 'here')).find(({ release }) => release === settings.release)
   const expired = `it expired at ${new Date(invitation.expiresAtMs).toISOString()}`
   if (!installed?.invitation.secretName) return [problem(expired, renew)]
   return [{ level: 'ok', what, text: `${expired}, which does not matter once the datacenter has joined` }]

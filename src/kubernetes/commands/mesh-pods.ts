@@ -2,20 +2,20 @@
  * Reads a Helm release's injected pods and their Services, and runs the controller's own model on them, so that the
  * commands and the controller cannot disagree about names, ports or rejections.
  */
-import { messageOf, splitQualifiedName } from '#base'
+import { errorMessageOf, splitQualifiedName } from '#base'
 import type { ProxyStatus } from '#codec'
-import { DEFAULT_NAMESPACE, POD_NODE_SUFFIX } from '#mesh'
+import { DEFAULT_NAMESPACE, VIRTUAL_NODE_NAME_SUFFIX } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { reservedServiceNames } from '../controller/pod-release.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
-import { ClusterModel } from '../registration/cluster-model.ts'
-import { belongsToOtherRelease, DEFAULT_RELEASE } from '../registration/pod-authorization.ts'
-import { planPod } from '../registration/pod-plan.ts'
-import type { EndpointSlice, MeshPod, SelectingService } from '../registration/trimmed-objects.ts'
+import { INJECTED_METADATA_KEYS, INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
+import { DesiredCatalogModel } from '../registration/cluster-model.ts'
+import { belongsToOtherRelease, DEFAULT_REGISTRATION_SETTINGS } from '../registration/pod-authorization.ts'
+import { planPodRegistration } from '../registration/pod-plan.ts'
+import type { EndpointSlice, MeshPod, TrimmedKubeService } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
-export const ALL_NAMESPACES = ['--all-namespaces'] as const
+export const ALL_NAMESPACES_ARGS = ['--all-namespaces'] as const
 
 export const listObjects = async <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
   (await tools.get<{ readonly items: readonly T[] }>(args))?.items ?? []
@@ -24,9 +24,9 @@ export const listObjects = async <T>(tools: ClusterTools, ...args: readonly stri
  * Like listObjects(), but returns an empty list if RBAC forbids the request. Use it for optional inputs, so that a user
  * with limited permissions still gets a result.
  */
-export const listIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
+export const listObjectsIfAllowed = <T>(tools: ClusterTools, ...args: readonly string[]): Promise<readonly T[]> =>
   listObjects<T>(tools, ...args).catch((error: unknown) => {
-    if (!/\bforbidden\b/i.test(messageOf(error))) throw error
+    if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
     return []
   })
 
@@ -35,22 +35,24 @@ export const isPodActive = ({ metadata, status }: MeshPod): boolean =>
   metadata.deletionTimestamp === undefined && status?.phase !== 'Succeeded' && status?.phase !== 'Failed'
 
 export const hasQualifiedServiceNames = ({ metadata }: KubeObject): boolean =>
-  metadata.annotations?.[INJECTION_KEYS.namespacesStatus] === 'enabled'
+  metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === 'enabled'
 
 /**
  * The active pods that were injected for a Helm release.
  *
- * @param list - listObjects() or listIfAllowed()
+ * @param list - listObjects() or listObjectsIfAllowed()
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function injectedPods(
+export async function listInjectedPods(
   { name, namespace }: Pick<ControllerSettings, 'name' | 'namespace'>,
   tools: ClusterTools,
-  scope: readonly string[] = ALL_NAMESPACES,
+  scope: readonly string[] = ALL_NAMESPACES_ARGS,
   list = listObjects,
 ): Promise<readonly MeshPod[]> {
   const pods = await list<MeshPod>(tools, 'pods', ...scope, '--selector', INJECTED_PODS_SELECTOR)
-  return pods.filter((pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_RELEASE, name, namespace }))
+  return pods.filter(
+    (pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_REGISTRATION_SETTINGS, name, namespace }),
+  )
 }
 
 /**
@@ -60,27 +62,27 @@ export async function injectedPods(
 const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
 
 /**
- * Builds the controller's `ClusterModel`, which computes how each pod is registered in the catalog.
+ * Builds the controller's `DesiredCatalogModel`, which computes how each pod is registered in the catalog.
  *
  * @param scopes - for each read, the kubectl flags that select its namespaces
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function loadClusterModel(
+export async function loadDesiredCatalogModel(
   pods: readonly MeshPod[],
   settings: ControllerSettings,
   tools: ClusterTools,
-  scopes: readonly (readonly string[])[] = [ALL_NAMESPACES],
-): Promise<ClusterModel> {
+  scopes: readonly (readonly string[])[] = [ALL_NAMESPACES_ARGS],
+): Promise<DesiredCatalogModel> {
   const { name, namespace, injection, acls } = settings
   const read = async <T>(kind: string) =>
-    (await Promise.all(scopes.map((scope) => listIfAllowed<T>(tools, kind, ...scope)))).flat()
+    (await Promise.all(scopes.map((scope) => listObjectsIfAllowed<T>(tools, kind, ...scope)))).flat()
   const [services, slices, accounts] = await Promise.all([
-    read<SelectingService>('services'),
+    read<TrimmedKubeService>('services'),
     read<EndpointSlice>('endpointslices'),
     acls.manage ? read<KubeObject>('serviceaccounts') : [],
   ])
   const reservedNames = reservedServiceNames(settings)
-  const model = new ClusterModel(injection, { name, namespace, reservedNames, login: undefined })
+  const model = new DesiredCatalogModel(injection, { name, namespace, reservedNames, login: undefined })
   for (const service of services) model.onService(service, undefined)
   for (const slice of slices) model.onSlice(slice, undefined)
   for (const account of accounts) model.onAccount(account, undefined)
@@ -92,7 +94,7 @@ export async function loadClusterModel(
     const pod = byUid.get(uid)
     if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || hasQualifiedServiceNames(pod)) return []
     const context = { settings: { ...injection, qualifiedNames: false }, services: model.services }
-    return planPod(pod, context).instances.map((instance) => instance.name)
+    return planPodRegistration(pod, context).instances.map((instance) => instance.name)
   }
   model.update({ rights: acls.manage ? ANY_LOGIN : undefined, flatNamesOf, recordsOf: () => [] })
   return model
@@ -107,7 +109,7 @@ export function findPodProxies(
   pods: readonly MeshPod[],
   proxies: readonly ProxyStatus[],
 ): readonly ProxyStatus[] {
-  const onNode = proxies.filter(({ Node }) => Node === `${spec.nodeName}${POD_NODE_SUFFIX}`)
+  const onNode = proxies.filter(({ Node }) => Node === `${spec.nodeName}${VIRTUAL_NODE_NAME_SUFFIX}`)
   // If two pods on a node have the same name, the proxy IDs of the pod registered second include its namespace.
   const qualified = onNode.filter(({ ID }) => ID.startsWith(`${name}.${namespace}.`))
   if (qualified.length > 0) return qualified

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ControllerSettings } from '../controller/settings.ts'
-import { INJECTION_KEYS } from '../injection/annotations.ts'
+import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import { ClusterTools } from './cluster-tools.ts'
-import { migrationFindings } from './migration-checks.ts'
+import { checkQualifiedNameMigration } from './migration-checks.ts'
 
 test('the check lists flat pods first, and then resources whose service is in another namespace of any cluster', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-migration-'))
@@ -35,11 +35,14 @@ test('the check lists flat pods first, and then resources whose service is in an
     unknownKeys: 'refuse',
   })
   const found = async () => {
-    const findings = await migrationFindings({ settings, server: { metadata: { name: 'server' } } }, tools)
+    const findings = await checkQualifiedNameMigration({ settings, server: { metadata: { name: 'server' } } }, tools)
     return findings.map(({ level, text }) => `${level}: ${text}`).join('\n')
   }
-  assert.match(await found(), /^problem: 1 pods have no namespace-qualified service name yet\. They run in these namespaces: shop$/)
-  annotations[INJECTION_KEYS.namespacesStatus] = 'enabled'
+  assert.match(
+    await found(),
+    /^problem: 1 pods have no namespace-qualified service name yet\. They run in these namespaces: shop$/,
+  )
+  annotations[INJECTED_METADATA_KEYS.namespacesStatus] = 'enabled'
   inSecondary('echo "No path to datacenter" >&2; exit 1')
   assert.equal(await found(), 'problem: No path to datacenter')
   inSecondary('echo api; echo shop_api')

@@ -5,19 +5,19 @@ import { foldCase } from '#base'
 import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
-import { findRequiredMigrationEdits, type MigrationObjects } from '../definitions/migration-edits.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { findRequiredMigrationEdits, type NameMigrationInputs } from '../definitions/migration-edits.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
-import { gatewayPlacement } from '../gateway-api/gateway-names.ts'
+import { deriveGatewayWorkloadNames } from '../gateway-api/gateway-names.ts'
 import type { Gateway, GatewayClass } from '../gateway-api/objects.ts'
 import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
-import { INJECTED_PODS_SELECTOR, INJECTION_KEYS } from '../injection/annotations.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { INJECTED_METADATA_KEYS, INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { listGatewayApi } from './gateway-api-objects.ts'
-import { execInServer, type ServerExecTarget } from './server-exec.ts'
+import { listGatewayApiObjects } from './gateway-api-objects.ts'
+import { execInServerPod, type ServerExecTarget } from './server-exec.ts'
 
 const WHAT = 'namespace migration'
 const HEADING = 'services:'
@@ -29,14 +29,17 @@ type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string }
 const list = async <T>(tools: ClusterTools, ...args: readonly string[]) =>
   (await tools.get<{ readonly items: readonly T[] }>([...args, '--all-namespaces']))?.items ?? []
 
-export async function migrationFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
+export async function checkQualifiedNameMigration(
+  target: ServerExecTarget,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
   const { settings } = target
-  const naming = serviceNamingOf(settings)
+  const naming = serviceNamingFromSettings(settings)
   if (naming.mode !== 'prepare' && naming.mode !== 'switch') return []
   const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
   const flat = pods.filter(
     ({ metadata, status }) =>
-      metadata.annotations?.[INJECTION_KEYS.namespacesStatus] === undefined &&
+      metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === undefined &&
       !['Succeeded', 'Failed'].includes(status?.phase ?? ''),
   )
   // The catalog shows the namespace of a service only once its pods have qualified names, so stop here.
@@ -45,11 +48,11 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
     const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
     return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
   }
-  const output = await execInServer(LIST_SERVICES, target, tools, HEADING)
+  const output = await execInServerPod(LIST_SERVICES, target, tools, HEADING)
   if (typeof output !== 'string') return [output]
-  const kinds = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`).join(',')
-  const resources = (settings.customResources ? await list<CustomObject>(tools, kinds) : []).flatMap((object) =>
-    CUSTOM_RESOURCES.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
+  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
+  const resources = (settings.customResources ? await list<CustomResourceObject>(tools, kinds) : []).flatMap((object) =>
+    CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
   )
   const objects = {
     resources,
@@ -71,7 +74,7 @@ export async function migrationFindings(target: ServerExecTarget, tools: Cluster
  * Maps each unqualified service name in the catalog to its namespaces. If the name also occurs in qualified form, the
  * flat name is only an alias, and the namespaces come from the qualified names. Otherwise the namespace is `default`.
  */
-function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNamespaces'] {
+function namespacesInCatalog(names: readonly string[]): NameMigrationInputs['podNamespaces'] {
   const folded = names.map(foldCase)
   const qualified = folded.map(splitQualifiedName).filter(({ namespace }) => namespace !== DEFAULT_NAMESPACE)
   const found = new Map(folded.map((name) => [name, new Set([DEFAULT_NAMESPACE])]))
@@ -84,15 +87,15 @@ function namespacesInCatalog(names: readonly string[]): MigrationObjects['podNam
 async function gatewayApiObjects(
   { name: prefix, namespace, release, apiGateways }: ControllerSettings,
   tools: ClusterTools,
-): Promise<Partial<MigrationObjects>> {
+): Promise<Partial<NameMigrationInputs>> {
   const [classes = [], gateways = [], routes] = await Promise.all([
-    listGatewayApi<GatewayClass>(tools, 'gatewayclasses'),
-    listGatewayApi<Gateway>(tools, 'gateways'),
-    Promise.all(ROUTE_KINDS.map((kind) => listGatewayApi<Route>(tools, routeResource(kind).plural))),
+    listGatewayApiObjects<GatewayClass>(tools, 'gatewayclasses'),
+    listGatewayApiObjects<Gateway>(tools, 'gateways'),
+    Promise.all(ROUTE_KINDS.map((kind) => listGatewayApiObjects<Route>(tools, routeResource(kind).plural))),
   ])
   const own = (kind: string, routes: readonly Route[]) =>
     routes
-      .filter(({ status }) => status?.parents?.some(({ controllerName }) => controllerName === CONTROLLER_NAME))
+      .filter(({ status }) => status?.parents?.some(({ controllerName }) => controllerName === GATEWAY_CONTROLLER_NAME))
       .map((route) => ({ kind, route }))
   const isServed = ({ spec: { gatewayClassName: name } }: Gateway) => {
     const found = classes.find(({ metadata }) => metadata.name === name)
@@ -101,7 +104,7 @@ async function gatewayApiObjects(
   const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
   return {
     // A gateway that runs in its own namespace already has a qualified name.
-    gateways: gateways.filter((each) => isServed(each) && !gatewayPlacement(each, placement).isNamespaced),
+    gateways: gateways.filter((each) => isServed(each) && !deriveGatewayWorkloadNames(each, placement).isNamespaced),
     routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
   }
 }

@@ -58,7 +58,7 @@ export function buildNodeLocalCorefile(
 }
 
 /** Returns any manual steps needed to make NodeLocal DNSCache load the new server block and to prevent a revert. */
-export function nodeLocalDnsNotes(
+export function nodeLocalDnsManualSteps(
   configMap: string,
   corefile: string,
   labels: Readonly<Record<string, string>>,

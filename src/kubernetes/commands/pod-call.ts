@@ -2,34 +2,45 @@
  * Diagnoses why a pod can or cannot call a service: first from the pod's state, then from the Kubernetes Service, and
  * then from the servers' state.
  */
-import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
+import { CALL_DIAGNOSIS_RESOURCE, type CallDiagnosis } from '#client'
 import { ProxiesReply } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
-import { podOptions } from '../injection/pod-options.ts'
-import type { PodPlan } from '../registration/pod-plan.ts'
+import { INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../injection/annotations.ts'
+import { resolvePodMeshOptions } from '../injection/pod-options.ts'
+import type { PodRegistrationPlan } from '../registration/pod-plan.ts'
 import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
-import { type CallHop, withKubernetesAdvice } from './call-advice.ts'
-import { type Destination, destinationByName, parseDialedAddress, resolveCallDestination } from './call-destination.ts'
-import type { ClusterTools } from './cluster-tools.ts'
-import { findPodProxies, injectedPods, isPodActive, listIfAllowed, loadClusterModel } from './mesh-pods.ts'
-import type { EventObject } from './pod-status.ts'
-import { installedRelease } from './releases.ts'
-import { createServerCommandRunner } from './server-shell.ts'
-import { RESTART_HINT, uninjectedFindings } from './uninjected-pods.ts'
+import { type CallHop, withKubernetesHints } from './call-advice.ts'
 import {
-  type Explanation,
+  type CallDestination,
+  inferDestinationFromHostName,
+  parseDialedAddress,
+  resolveCallDestination,
+} from './call-destination.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import {
+  findPodProxies,
+  isPodActive,
+  listInjectedPods,
+  listObjectsIfAllowed,
+  loadDesiredCatalogModel,
+} from './mesh-pods.ts'
+import type { KubeEvent } from './pod-status.ts'
+import { readReleaseSettings } from './releases.ts'
+import { createServerCommandRunner } from './server-shell.ts'
+import { diagnoseMissingSidecar, RESTART_HINT } from './uninjected-pods.ts'
+import {
+  diagnosePodStuckInInit,
   explainPodRejection,
   isBlockedOnMeshContainer,
-  podWarningEvents,
+  listPodWarningEvents,
+  type PodDiagnosis,
   quoteShellWord,
-  waitingReason,
 } from './waiting-pods.ts'
 
 /** Identifies a call from a pod to a service. */
-export interface PodCall {
+export interface PodToServiceCall {
   /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
   /** The address that the pod dials, in a format that parseDialedAddress() accepts. */
@@ -48,19 +59,19 @@ const MAX_DESTINATIONS = 4
  * Checks each hop of a call from a pod to a service, for `hanse k8s troubleshoot`.
  * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
  */
-export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): Promise<CallDiagnosis> {
-  const settings = await installedRelease(call.release, tools)
+export async function troubleshootPodCall(call: PodToServiceCall, tools: ClusterTools): Promise<CallDiagnosis> {
+  const settings = await readReleaseSettings(call.release, tools)
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
   const pod = name === '' ? undefined : await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
   const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
   if (pod === undefined) throw unknownPod()
   const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
     diagnosisOf({ Source, Destination, Datacenter: settings.datacenter, Hops })
-  const stopped = ({ text, hint = '' }: Explanation) =>
+  const stopped = ({ text, hint = '' }: PodDiagnosis) =>
     concluded(namespacedNameOf(pod), call.service, [
       { Name: 'pod', State: 'broken', Text: text, Hint: hint, Command: '' },
     ])
-  if (pod.metadata.annotations?.[INJECTION_KEYS.status] !== INJECTED_STATUS)
+  if (pod.metadata.annotations?.[INJECTED_METADATA_KEYS.status] !== INJECTED_STATUS)
     return stopped(await missingSidecar(pod, settings, tools))
   if (!isPodActive(pod))
     return stopped({ text: 'the pod has finished or is terminating', hint: 'specify a running pod' })
@@ -68,12 +79,14 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
   const address = parseDialedAddress(call.service, namespace)
   const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
   const scopes = [...namespaces].map((each) => ['--namespace', each])
-  const listed = await Promise.all(scopes.map((scope) => injectedPods(settings, tools, scope, listIfAllowed)))
+  const listed = await Promise.all(
+    scopes.map((scope) => listInjectedPods(settings, tools, scope, listObjectsIfAllowed)),
+  )
   const pods = [pod, ...listed.flat().filter((each) => namespacedNameOf(each) !== namespacedNameOf(pod))]
-  const model = await loadClusterModel(pods, settings, tools, scopes)
+  const model = await loadDesiredCatalogModel(pods, settings, tools, scopes)
   const plans = pods.flatMap(({ metadata }) => model.planOf(metadata.uid ?? '') ?? [])
   const plan = model.planOf(pod.metadata.uid ?? '')
-  const events = await podWarningEvents(tools, ['--namespace', namespace])
+  const events = await listPodWarningEvents(tools, ['--namespace', namespace])
   const obstacle = await obstacleOf(pod, plan, events, tools)
   if (obstacle !== undefined) return stopped(obstacle)
   const planned = plan?.instances[0]?.name
@@ -93,8 +106,8 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
   // here, because it depends on ACL rules that only the servers have.
   const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
 
-  const { upstreams, transparentProxy } = podOptions(pod, {}, settings.injection)
-  const byName = destinationByName(address, settings)
+  const { upstreams, transparentProxy } = resolvePodMeshOptions(pod, {}, settings.injection)
+  const byName = inferDestinationFromHostName(address, settings)
   const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
   const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
   const destination =
@@ -105,10 +118,10 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
     const answer = await run(
       `hanse troubleshoot call -format json ${target} -- ${quoteShellWord(source)} ${quoteShellWord(service)}`,
     )
-    const found = CALL_DIAGNOSIS.kind.fromJson(answer, '', { unknownKeys: 'skip' })
+    const found = CALL_DIAGNOSIS_RESOURCE.kind.fromJson(answer, '', { unknownKeys: 'skip' })
     const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
     const context = { ...ends, datacenter: call.datacenter, settings, tools }
-    const hops = found.Hops.map((hop) => withKubernetesAdvice(onPort(hop, service, destination), context))
+    const hops = found.Hops.map((hop) => withKubernetesHints(onPort(hop, service, destination), context))
     const diagnosis = concluded(source, service, [...destination.hops, ...(await Promise.all(hops))])
     if (diagnosis.Verdict === 'works') return diagnosis
     first ??= diagnosis
@@ -120,7 +133,7 @@ export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): P
  * Corrects the intention hop for the dialed port. The servers diagnose only the service's main port, using the protocol
  * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
  */
-function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: Destination): CallHop {
+function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDestination): CallHop {
   if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
   if (appProtocol !== undefined && hop.Text.endsWith('uses protocol tcp')) {
     const Text = `the intention to "${service}" has L7 permissions, which allow or deny each ${appProtocol} request`
@@ -150,10 +163,10 @@ function diagnosisOf(call: Omit<CallDiagnosis, 'Verdict' | 'Text'>): CallDiagnos
   }
 }
 
-async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<Explanation> {
+async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<PodDiagnosis> {
   const selector = ['--field-selector', `metadata.name=${pod.metadata.namespace}`]
-  const [namespace] = await listIfAllowed<KubeObject>(tools, 'namespaces', ...selector)
-  const [finding] = uninjectedFindings(pod, namespace?.metadata.labels ?? {}, settings)
+  const [namespace] = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', ...selector)
+  const [finding] = diagnoseMissingSidecar(pod, namespace?.metadata.labels ?? {}, settings)
   const hint = 'give the pod the annotation consul.hashicorp.com/connect-inject: "true", and recreate it'
   return finding ?? { text: 'the pod has no sidecar, so it is not in the mesh', hint }
 }
@@ -161,15 +174,15 @@ async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools:
 /** Explains why an injected pod cannot make any calls yet; undefined if nothing prevents it. */
 async function obstacleOf(
   pod: MeshPod,
-  plan: PodPlan | undefined,
-  events: readonly EventObject[],
+  plan: PodRegistrationPlan | undefined,
+  events: readonly KubeEvent[],
   tools: ClusterTools,
-): Promise<Explanation | undefined> {
+): Promise<PodDiagnosis | undefined> {
   const { name, namespace = '' } = pod.metadata
   // An Event can outlive its problem, so ignore Events once the pod has started.
   const rejection = explainPodRejection(pod, plan, isBlockedOnMeshContainer(pod) ? events : [])
   if (isBlockedOnMeshContainer(pod)) {
-    const reason = rejection ?? (await waitingReason(pod, events, tools))
+    const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools))
     return { ...reason, text: `the pod is stuck in Init: ${reason.text}` }
   }
   if (rejection !== undefined || pod.status?.podIP !== undefined) return rejection

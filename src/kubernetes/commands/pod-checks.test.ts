@@ -4,18 +4,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ControllerSettings } from '../controller/settings.ts'
-import { INJECT_KEY } from '../injection/annotations.ts'
+import { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 import { testService } from '../registration/testing/cluster-fixture.ts'
 import type { MeshPod } from '../registration/trimmed-objects.ts'
-import { podChecks } from './pod-checks.ts'
+import { checkMeshPods } from './pod-checks.ts'
 import { FakeCluster, podIn, SERVER } from './testing/fake-cluster.ts'
-import { uninstall } from './uninstall.ts'
+import { uninstallRelease } from './uninstall.ts'
 
 const NOW = '2026-01-01T00:00:00Z'
 
 async function check(cluster: FakeCluster): Promise<string> {
   const settings = ControllerSettings.fromJson(cluster.settings, '', { unknownKeys: 'refuse' })
-  const findings = await podChecks({ settings, server: SERVER }, cluster, Date.parse(NOW))
+  const findings = await checkMeshPods({ settings, server: SERVER }, cluster, Date.parse(NOW))
   return findings
     .map(({ level, what, text, hint }) => `${level} ${what}: ${text}${hint ? ` => ${hint}` : ''}`)
     .join('\n')
@@ -69,9 +69,9 @@ test('a restart is advised only for the pods that the webhook would inject', asy
   const cluster = new FakeCluster({ namespaceLabel: true, denyNamespaces: ['denied'] })
   const plain = (key: string, inject?: string, hostNetwork = false) =>
     changed(podIn('Running', key, { spec: { hostNetwork } }), {
-      ...{ labels: undefined, annotations: inject && { [INJECT_KEY]: inject } },
+      ...{ labels: undefined, annotations: inject && { [CONNECT_INJECT_KEY]: inject } },
     })
-  cluster.objects['namespaces'] = [{ metadata: { name: 'shop', labels: { [INJECT_KEY]: 'true' } } }]
+  cluster.objects['namespaces'] = [{ metadata: { name: 'shop', labels: { [CONNECT_INJECT_KEY]: 'true' } } }]
   cluster.pods = [
     ...[plain('shop/old'), plain('shop/agent', undefined, true), plain('a/late', 'True'), plain('denied/web', 'true')],
     ...[plain('shop/out', 'false'), plain('a/other'), changed(plain('shop/ending'), { deletionTimestamp: NOW })],
@@ -92,7 +92,7 @@ test('uninstall names pods and secondaries, and changes nothing before it has th
   const run = async (answer: boolean) => {
     const lines: string[] = []
     const print = (line: string) => void lines.push(line)
-    const isDone = await uninstall(
+    const isDone = await uninstallRelease(
       { release: 'consul', deleteData: false, print, confirm: async () => answer },
       cluster,
     )

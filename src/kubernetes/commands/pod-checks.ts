@@ -10,27 +10,27 @@ import { DEFAULT_NAMESPACE } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { annotationWarnings } from '../injection/annotation-warnings.ts'
-import type { ClusterModel } from '../registration/cluster-model.ts'
+import type { DesiredCatalogModel } from '../registration/cluster-model.ts'
 import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import {
-  ALL_NAMESPACES,
+  ALL_NAMESPACES_ARGS,
   findPodProxies,
   hasQualifiedServiceNames,
-  injectedPods,
   isPodActive,
+  listInjectedPods,
   listObjects,
-  loadClusterModel,
+  loadDesiredCatalogModel,
 } from './mesh-pods.ts'
-import { execInServer, type ServerExecTarget } from './server-exec.ts'
-import { RESTART_HINT, uninjectedPods } from './uninjected-pods.ts'
+import { execInServerPod, type ServerExecTarget } from './server-exec.ts'
+import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
 import {
-  explainError,
+  diagnosePodStuckInInit,
+  errorToPodDiagnosis,
   explainPodRejection,
   isBlockedOnMeshContainer,
-  podWarningEvents,
-  waitingReason,
+  listPodWarningEvents,
 } from './waiting-pods.ts'
 
 /** Grace period for a new pod to start, and for its Envoy to receive its first configuration. */
@@ -49,7 +49,7 @@ const isYoung = ({ metadata }: MeshPod, nowMs: number): boolean =>
  * Checks three groups of pods: the Helm release's injected pods, pods that should have been injected but were not, and
  * the release's gateway pods.
  */
-export async function podChecks(
+export async function checkMeshPods(
   target: ServerExecTarget,
   tools: ClusterTools,
   nowMs: number,
@@ -58,11 +58,11 @@ export async function podChecks(
   const isInjecting = settings.injection.enabled
   // Read the pods before the proxies. A pod that starts in between would otherwise seem to have no Envoy.
   const [injected, gateways, uninjected] = await Promise.all([
-    isInjecting ? injectedPods(settings, tools) : NO_PODS,
+    isInjecting ? listInjectedPods(settings, tools) : NO_PODS,
     listObjects<MeshPod>(tools, 'pods', '--selector', `${GATEWAY_SELECTOR},release=${settings.release}`),
-    isInjecting ? uninjectedPods(settings, tools) : [],
+    isInjecting ? checkUninjectedPods(settings, tools) : [],
   ])
-  const result = await execInServer('hanse connect status -format json', target, tools)
+  const result = await execInServerPod('hanse connect status -format json', target, tools)
   if (typeof result !== 'string') return [result]
   const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
   // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
@@ -109,8 +109,8 @@ async function registrationFindings(
 ): Promise<readonly Finding[]> {
   if (pods.length === 0) return []
   const [model, events] = await Promise.all([
-    loadClusterModel(pods, settings, tools),
-    podWarningEvents(tools, ALL_NAMESPACES),
+    loadDesiredCatalogModel(pods, settings, tools),
+    listPodWarningEvents(tools, ALL_NAMESPACES_ARGS),
   ])
   let logs = 0
   const ofPods = pods.map(async (pod): Promise<readonly Finding[]> => {
@@ -120,12 +120,12 @@ async function registrationFindings(
     // fixed.
     const rejection = explainPodRejection(pod, plan, isConnected(pod) ? [] : events)
     if (isBlockedOnMeshContainer(pod) && (rejection !== undefined || !isYoung(pod, nowMs))) {
-      const reason = rejection ?? (await waitingReason(pod, events, tools, logs++ < MAX_LOGS))
+      const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools, logs++ < MAX_LOGS))
       const since = pod.metadata.creationTimestamp ?? ''
       return [{ level: 'problem', what, ...reason, text: `stuck in Init: ${reason.text}`, since }]
     }
     if (rejection !== undefined) return [{ level: 'problem', what, ...rejection }]
-    return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...explainError(plan.warning) }]
+    return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...errorToPodDiagnosis(plan.warning) }]
   })
   return [...(await Promise.all(ofPods)).flat(), ...serviceFindings(model)]
 }
@@ -134,7 +134,7 @@ async function registrationFindings(
  * Reports name clashes and Service errors. A service name used in several namespaces is only a warning, because one
  * service may span namespaces on purpose.
  */
-function serviceFindings(model: ClusterModel): readonly Finding[] {
+function serviceFindings(model: DesiredCatalogModel): readonly Finding[] {
   const clashes = [...model.namespaces.keys()].sort().flatMap((name): readonly Finding[] => {
     const namespaces = [...(model.namespaces.get(name) ?? [])].sort()
     if (namespaces.length < 2) return []
@@ -145,14 +145,14 @@ function serviceFindings(model: ClusterModel): readonly Finding[] {
   const others = [...model.services.keys()].flatMap((key): readonly Finding[] => {
     const { problem } = model.outcomeOf(key)
     if (problem === undefined || kubernetesError.is(problem, 'SERVICE_NAME_CLASH')) return []
-    return [{ level: 'warning', what: `Service ${key}`, ...explainError(problem) }]
+    return [{ level: 'warning', what: `Service ${key}`, ...errorToPodDiagnosis(problem) }]
   })
   return [...clashes, ...others]
 }
 
 /**
  * Reports pods that still have flat service names although namespaces are enabled. Returns nothing during a name
- * migration, when migrationFindings() reports them.
+ * migration, when checkQualifiedNameMigration() reports them.
  */
 function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSettings): readonly Finding[] {
   if (!injection.qualifiedNames || injection.nameMigration !== '') return []

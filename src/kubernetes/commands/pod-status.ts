@@ -3,11 +3,11 @@
  * gives.
  */
 
-import { isReady, type Pod } from '../api/resources.ts'
+import { isPodReady, type Pod } from '../api/resources.ts'
 import type { Finding } from './finding.ts'
 
 /** A Kubernetes Event. */
-export interface EventObject {
+export interface KubeEvent {
   readonly type: string
   readonly reason?: string
   readonly message: string
@@ -32,10 +32,10 @@ const MOUNT_FAILURE_PREFIX = 'MountVolume'
 type Labels = Readonly<Record<string, string>>
 
 /** Returns one finding per pod, plus one per workload that has too few pods. */
-export function podFindings(
+export function checkPodsAndWorkloads(
   workloads: readonly Workload[],
   pods: readonly Pod[],
-  events: readonly EventObject[],
+  events: readonly KubeEvent[],
 ): readonly Finding[] {
   const missing = workloads.flatMap(({ kind, metadata: { name }, spec, status }): readonly Finding[] => {
     const { replicas = status?.desiredNumberScheduled ?? 1, selector } = spec
@@ -53,10 +53,10 @@ export function podFindings(
   return [...missing, ...pods.map((pod) => podFinding(pod, events))]
 }
 
-function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
+function podFinding(pod: Pod, events: readonly KubeEvent[]): Finding {
   const { name, namespace = '', creationTimestamp, deletionTimestamp } = pod.metadata
   const what = `pod ${name}`
-  if (isReady(pod)) return { level: 'ok', what, text: 'ready' }
+  if (isPodReady(pod)) return { level: 'ok', what, text: 'ready' }
   if (deletionTimestamp !== undefined) return { level: 'ok', what, text: 'terminating' }
   const since = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? creationTimestamp
   const why = reasonOf(pod) ?? lastWarning(name, events)
@@ -82,7 +82,7 @@ function reasonOf({ status }: Pod): string | undefined {
   return undefined
 }
 
-function lastWarning(name: string, events: readonly EventObject[]): string | undefined {
+function lastWarning(name: string, events: readonly KubeEvent[]): string | undefined {
   const own = events.filter(
     ({ type, involvedObject }) => type === 'Warning' && involvedObject.kind === 'Pod' && involvedObject.name === name,
   )

@@ -8,25 +8,30 @@ import { isIP } from 'node:net'
 import { connect } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { type Clock, codeOf, HanseError, messageOf } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, HanseError } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Secret } from '../api/resources.ts'
 import {
-  probePrimary,
-  readReceivedSecret,
-  secretExpectationsOf,
-  secretProblems,
+  expectedFederationSettings,
+  findReceivedSecretProblems,
+  parseFederationKubeSecret,
+  probePrimaryTls,
 } from '../controller/received-secret.ts'
-import { type ControllerSettings, isInvited, isSecondary, parseConfigMapSettings } from '../controller/settings.ts'
-import { hasIssuedServerCA } from '../controller/trust-api.ts'
+import {
+  type ControllerSettings,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  parseConfigMapSettings,
+} from '../controller/settings.ts'
+import { hasFederationManagedServerCA } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from './dependents.ts'
 import { listFederationMembers } from './federate-invitation.ts'
 import type { Finding } from './finding.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
-import { isInstalled, isSameRelease, owningHelmRelease, type Release } from './releases.ts'
-import { protectionsLostByUpgrade, upgradeEffects } from './upgrade-effects.ts'
+import { type HelmReleaseRef, isReleaseInstalled, isSameRelease, owningHelmRelease } from './releases.ts'
+import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
 export interface PreflightOptions {
@@ -65,24 +70,26 @@ const warning = (what: string, text: string, hint: string): Finding => ({ level:
  *
  * @param offline - skip the checks that need a cluster
  */
-export async function preflight(
+export async function runPreflightChecks(
   options: PreflightOptions,
   { tools, clock }: { readonly tools: ClusterTools; readonly clock: Clock },
   offline: boolean,
 ): Promise<readonly Finding[]> {
-  const rendered = await renderedChart(options, tools)
+  const rendered = await renderChart(options, tools)
   if ('level' in rendered) return [rendered]
   const findings: Finding[] = [ok('values', 'accepted by the chart')]
   if (offline) return findings
   const { settings } = rendered
-  findings.push(...(await clusterFindings(options, rendered, tools)))
-  if (isInvited(settings)) findings.push(...(await checkInvitation(settings, tools, clock).catch(failed(tools))))
-  else if (isSecondary(settings)) findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
+  findings.push(...(await runClusterPreflightChecks(options, rendered, tools)))
+  if (joinsByInvitation(settings))
+    findings.push(...(await checkInvitation(settings, tools, clock).catch(failed(tools))))
+  else if (isInstalledAsSecondary(settings))
+    findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
   return findings
 }
 
 /** Runs the checks that query the cluster, for an installation or an upgrade. */
-export async function clusterFindings(
+export async function runClusterPreflightChecks(
   options: PreflightOptions,
   rendered: RenderedChart,
   tools: ClusterTools,
@@ -102,16 +109,16 @@ export async function clusterFindings(
 const failed =
   (tools: ClusterTools) =>
   (error: unknown): readonly Finding[] => [
-    problem(`cluster of ${tools.name}`, messageOf(error), error instanceof HanseError ? error.hint : undefined),
+    problem(`cluster of ${tools.name}`, errorMessageOf(error), error instanceof HanseError ? error.hint : undefined),
   ]
 
 /** Extracts the chart's validation message from Helm's error output. */
 const CHART_ERROR_PATTERN = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
 
 /** Renders the chart with `helm template`, without contacting a cluster. */
-export async function renderedChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
+export async function renderChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
   const { release, chart } = options
-  const { args, input } = helmValuesInput(options)
+  const { args, input } = toHelmArgsAndStdin(options)
   try {
     const text = await tools.helm(['template', release, chart, `--kube-version=1.${MIN_KUBERNETES_MINOR}`, ...args], {
       input,
@@ -121,13 +128,13 @@ export async function renderedChart(options: PreflightOptions, tools: ClusterToo
       problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')
     )
   } catch (error) {
-    const message = messageOf(error)
+    const message = errorMessageOf(error)
     return problem('values', CHART_ERROR_PATTERN.exec(message)?.[1] ?? message)
   }
 }
 
 /** Converts values to Helm arguments and stdin. */
-export function helmValuesInput({
+export function toHelmArgsAndStdin({
   valuesFiles,
   values,
   set = [],
@@ -214,7 +221,7 @@ async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTo
     const where = CLUSTER_SCOPED_KINDS.test(kind) ? ['--all-namespaces'] : []
     const answer = await tools
       .kubectl(['auth', 'can-i', 'create', kind.toLowerCase(), ...where])
-      .catch((error) => messageOf(error))
+      .catch((error) => errorMessageOf(error))
     if (!answer.trim().startsWith('yes')) refused.push(kind)
   }
   if (refused.length === 0) return [ok('permissions', `allowed to create all ${kinds.size} object kinds`)]
@@ -226,7 +233,7 @@ async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTo
  */
 async function checkOwners(
   objects: readonly KubeObject[],
-  own: Release,
+  own: HelmReleaseRef,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   const input = JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects })
@@ -254,14 +261,14 @@ async function checkUpgrade(
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   const { release, chart } = options
-  if (!(await isInstalled(release, tools))) return []
-  const { args, input } = helmValuesInput(options)
+  if (!(await isReleaseInstalled(release, tools))) return []
+  const { args, input } = toHelmArgsAndStdin(options)
   let notes = ''
   try {
     // Use a server-side dry run, because the chart's cluster lookups do not work in `helm template`.
     notes = await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
   } catch (error) {
-    const refused = CHART_ERROR_PATTERN.exec(messageOf(error))?.[1]
+    const refused = CHART_ERROR_PATTERN.exec(errorMessageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
   }
   // Helm applies the difference between the previous manifest and the new one.
@@ -269,13 +276,15 @@ async function checkUpgrade(
   const [there, changed] = [before?.objects.find(isStatefulSet), next.objects.find(isStatefulSet)]
   if (before === undefined || there === undefined || changed === undefined) return []
   const restarts = !isDeepStrictEqual(there.spec.template, changed.spec.template)
-  const text = upgradeEffects(
+  const text = describeUpgradeEffects(
     { settings: before.settings, servers: there.spec.replicas },
     { settings: next.settings, servers: changed.spec.replicas },
     restarts,
   )
   const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current values'
-  const losses = protectionsLostByUpgrade(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
+  const losses = securityFeaturesLostByUpgrade(before.settings, next.settings).map((loss) =>
+    warning('upgrade', loss, hint),
+  )
   if (before.settings.injection.enabled && !next.settings.injection.enabled) {
     const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
     const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
@@ -311,16 +320,18 @@ async function checkSecondary(
     return [problem(what, `Secret "${name}" not found in namespace "${tools.namespace}"`, hint)]
   }
   const findings: Finding[] = []
-  const expected = secretExpectationsOf(settings)
-  const secret = readReceivedSecret(found)
-  const wrong = secretProblems(secret, expected, clock.wallMs())
+  const expected = expectedFederationSettings(settings)
+  const secret = parseFederationKubeSecret(found)
+  const wrong = findReceivedSecretProblems(secret, expected, clock.wallMs())
   for (const { text, hint } of wrong) findings.push(problem(what, text, hint))
   if (wrong.length === 0) {
     findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
-    const answer = await probePrimary(secret, expected, { clock, signal: tools.signal })
+    const answer = await probePrimaryTls(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'untrusted') {
-      const isCaLocal = hasIssuedServerCA(await listFederationMembers({ settings, tools }).catch(() => undefined))
+      const isCaLocal = hasFederationManagedServerCA(
+        await listFederationMembers({ settings, tools }).catch(() => undefined),
+      )
       const rotated = ok(
         what,
         'the CA in the secret has been rotated out of the federation, and is now used only inside this datacenter',
@@ -371,8 +382,8 @@ async function checkApiUrl(host: string, tools: ClusterTools): Promise<Finding> 
     )
   } catch (error) {
     const hint = "run kubectl config view to see the API server's URL; it must be reachable from the primary"
-    const isAnother = /CERT|SIGNATURE|ALTNAME/.test(codeOf(error) ?? '')
-    const reason = isAnother ? 'its certificate was issued by another CA or for another name' : messageOf(error)
+    const isAnother = /CERT|SIGNATURE|ALTNAME/.test(errorCodeOf(error) ?? '')
+    const reason = isAnother ? 'its certificate was issued by another CA or for another name' : errorMessageOf(error)
     return problem(what, `failed to verify ${host} as this cluster's API server: ${reason}`, hint)
   } finally {
     socket.destroy()

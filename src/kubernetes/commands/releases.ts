@@ -2,19 +2,19 @@
  * Finds the chart's Helm releases in a cluster. There may be several, in the same or in different namespaces.
  */
 
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type ConfigMap, type ControllerSettings, parseConfigMapSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
 /** Identifies a Helm release. */
-export interface Release {
+export interface HelmReleaseRef {
   readonly release: string
   readonly namespace: string
 }
 
-export const isSameRelease = (one: Release, other: Release): boolean =>
+export const isSameRelease = (one: HelmReleaseRef, other: HelmReleaseRef): boolean =>
   one.release === other.release && one.namespace === other.namespace
 
 /**
@@ -22,7 +22,7 @@ export const isSameRelease = (one: Release, other: Release): boolean =>
  * `tools`.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function installedReleases(
+export async function listReleaseSettings(
   tools: ClusterTools,
   where: 'everywhere' | 'here' = 'everywhere',
 ): Promise<readonly ControllerSettings[]> {
@@ -38,8 +38,11 @@ export async function installedReleases(
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
-export async function installedRelease(release: string | undefined, tools: ClusterTools): Promise<ControllerSettings> {
-  const installed = await installedReleases(tools, 'here')
+export async function readReleaseSettings(
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<ControllerSettings> {
+  const installed = await listReleaseSettings(tools, 'here')
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings !== undefined && more.length === 0) return settings
   const names = installed.map((each) => each.release)
@@ -53,7 +56,7 @@ const STATES = ['--deployed', '--failed', '--pending', '--uninstalled', '--unins
  * Whether a Helm release exists in the namespace of `tools`.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function isInstalled(release: string, tools: ClusterTools): Promise<boolean> {
+export async function isReleaseInstalled(release: string, tools: ClusterTools): Promise<boolean> {
   return (await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--short'])).trim() !== ''
 }
 
@@ -70,12 +73,12 @@ export const isHelmValues = (value: unknown): value is HelmValues =>
  * @returns undefined only if Helm reports that the release does not exist
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function valuesOfRelease(release: string, tools: ClusterTools): Promise<HelmValues | undefined> {
+export async function readHelmValues(release: string, tools: ClusterTools): Promise<HelmValues | undefined> {
   let text: string
   try {
     text = await tools.helm(['get', 'values', release, '--output', 'json'])
   } catch (error) {
-    if (/\brelease: not found$/m.test(messageOf(error))) return undefined
+    if (/\brelease: not found$/m.test(errorMessageOf(error))) return undefined
     throw error
   }
   try {
@@ -90,7 +93,7 @@ export async function valuesOfRelease(release: string, tools: ClusterTools): Pro
 }
 
 /** The release that owns an object according to Helm's annotations; undefined if Helm did not create it. */
-export function owningHelmRelease({ metadata }: KubeObject): Release | undefined {
+export function owningHelmRelease({ metadata }: KubeObject): HelmReleaseRef | undefined {
   const { 'meta.helm.sh/release-name': release, 'meta.helm.sh/release-namespace': namespace } =
     metadata.annotations ?? {}
   return release === undefined || namespace === undefined ? undefined : { release, namespace }

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ControllerSettings } from '../controller/settings.ts'
 import { ClusterTools } from './cluster-tools.ts'
-import { execInServer } from './server-exec.ts'
+import { execInServerPod } from './server-exec.ts'
 
 test('if the primary was replaced, the hint is a command for this context and namespace', async () => {
   class Refusing extends ClusterTools {
@@ -18,7 +18,7 @@ test('if the primary was replaced, the hint is a command for this context and na
   }
   const tools = new Refusing({ context: 'second', namespace: 'mesh', signal: new AbortController().signal })
   const server = { metadata: { name: 'consul-server-0' } }
-  const answer = await execInServer('hanse federation status', { settings: ControllerSettings.of(), server }, tools)
+  const answer = await execInServerPod('hanse federation status', { settings: ControllerSettings.of(), server }, tools)
   assert.ok(typeof answer !== 'string')
   assert.match(
     answer.hint ?? '',

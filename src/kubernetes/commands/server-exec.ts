@@ -1,9 +1,14 @@
 /**
  * Runs CLI commands in a server pod through `kubectl exec`, with the datacenter's management token.
  */
-import { managementTokenKey } from '../api/object-names.ts'
-import { type Pod, type Secret, secretValue } from '../api/resources.ts'
-import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from '../controller/settings.ts'
+import { managementTokenSecretRef } from '../api/object-names.ts'
+import { decodeSecretValue, type Pod, type Secret } from '../api/resources.ts'
+import {
+  type ControllerSettings,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  type SecretKeyRef,
+} from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 
@@ -24,15 +29,15 @@ export interface ServerExecTarget {
  * @param outputStart - how the command's output begins on success; by default it is a JSON object
  * @returns the command's output, or a finding if the command failed
  */
-export async function execInServer(
+export async function execInServerPod(
   command: string,
   { settings, server }: ServerExecTarget,
   tools: ClusterTools,
   outputStart = '{',
 ): Promise<string | Finding> {
-  const key = managementTokenKey(settings)
+  const key = managementTokenSecretRef(settings)
   const token = settings.acls.manage
-    ? secretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)
+    ? decodeSecretValue(await tools.get<Secret>(['secret', key.secretName]), key.secretKey)
     : ''
   if (token === undefined)
     return unusableToken(settings, key, `key "${key.secretKey}" not found in Secret "${key.secretName}"`)
@@ -53,8 +58,8 @@ export async function execInServer(
   return unusableToken(settings, key, `the servers do not recognize the token in Secret "${key.secretName}"`)
 }
 
-function unusableToken(settings: ControllerSettings, { secretName, secretKey }: SecretKey, text: string): Finding {
-  if (isInvited(settings)) {
+function unusableToken(settings: ControllerSettings, { secretName, secretKey }: SecretKeyRef, text: string): Finding {
+  if (joinsByInvitation(settings)) {
     return {
       level: 'problem',
       what: 'ACLs',
@@ -62,7 +67,7 @@ function unusableToken(settings: ControllerSettings, { secretName, secretKey }: 
       hint: 'restart the servers, so that they create the token from that Secret',
     }
   }
-  const hint = isSecondary(settings)
+  const hint = isInstalledAsSecondary(settings)
     ? "copy the token from the primary's federation secret; a new secondary must connect to the primary before it can accept the token"
     : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`
   return { level: 'problem', what: 'ACLs', text, hint }

@@ -2,13 +2,13 @@
  * Runs the `hanse` commands that print JSON in a ready server pod of a release.
  */
 import { parseGoJson } from '#codec'
-import { isReady, type Pod } from '../api/resources.ts'
+import { isPodReady, type Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { listObjects } from './mesh-pods.ts'
-import { installedRelease } from './releases.ts'
-import { execInServer } from './server-exec.ts'
+import { readReleaseSettings } from './releases.ts'
+import { execInServerPod } from './server-exec.ts'
 import { quoteShellWord } from './waiting-pods.ts'
 
 /** Matches the CLI's error for an unknown command. The second alternative is the wording of version 0.1.0. */
@@ -16,7 +16,7 @@ const UNKNOWN_COMMAND = /^(?:Unknown command |Run ".*": there is no such command
 
 async function readyServer(settings: ControllerSettings, tools: ClusterTools): Promise<Pod> {
   const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
-  const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isReady)
+  const server = (await listObjects<Pod>(tools, 'pods', ...selector)).find(isPodReady)
   if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
   return server
 }
@@ -25,7 +25,7 @@ async function readyServer(settings: ControllerSettings, tools: ClusterTools): P
 export async function createServerCommandRunner(settings: ControllerSettings, tools: ClusterTools) {
   const server = await readyServer(settings, tools)
   return async (command: string): Promise<unknown> => {
-    const answer = await execInServer(command, { settings, server }, tools)
+    const answer = await execInServerPod(command, { settings, server }, tools)
     if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
     return JSON.parse(answer)
   }
@@ -37,15 +37,15 @@ export async function createServerCommandRunner(settings: ControllerSettings, to
  * @param release - may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, SERVERS_NOT_READY, SERVER_COMMAND_FAILED, TOOL_FAILED, TOOL_MISSING
  */
-export async function runInServer(
+export async function runHanseInServerPod(
   words: readonly string[],
   release: string | undefined,
   tools: ClusterTools,
 ): Promise<unknown> {
-  const settings = await installedRelease(release, tools)
+  const settings = await readReleaseSettings(release, tools)
   const server = await readyServer(settings, tools)
   const command = ['hanse', ...words.map(quoteShellWord)].join(' ')
-  const answer = await execInServer(command, { settings, server }, tools)
+  const answer = await execInServerPod(command, { settings, server }, tools)
   // The hash of a config entry has 64 bits, which JSON.parse would round.
   if (typeof answer === 'string') return parseGoJson(answer, Number.POSITIVE_INFINITY)
   const cause = UNKNOWN_COMMAND.test(answer.text)

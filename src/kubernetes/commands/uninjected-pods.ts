@@ -1,16 +1,16 @@
 /**
  * Finds pods that should have a sidecar but have none, by the rules of the admission webhook.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { isSelectedForInjection } from '../injection/admission.ts'
-import { INJECT_KEY, INJECTION_KEYS, isTrue } from '../injection/annotations.ts'
+import { CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS, isTrueString } from '../injection/annotations.ts'
 import { uninjectedPodWarnings } from '../injection/pod-warnings.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { listIfAllowed } from './mesh-pods.ts'
+import { listObjectsIfAllowed } from './mesh-pods.ts'
 
 export const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
 const UNPROTECTED = 'intentions do not apply to its inbound or outbound traffic'
@@ -27,14 +27,17 @@ const FIELDS = [
 type Labels = Readonly<Record<string, string>>
 
 /** Reports all pods in the cluster that should have a sidecar but have none. @throws TOOL_FAILED, TOOL_MISSING */
-export async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+export async function checkUninjectedPods(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
   const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
   const [text, namespaces] = await Promise.all([
     tools.kubectl([
-      ...['get', 'pods', '--all-namespaces', '--selector', `!${INJECTION_KEYS.status}`],
+      ...['get', 'pods', '--all-namespaces', '--selector', `!${INJECTED_METADATA_KEYS.status}`],
       ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
     ]),
-    listIfAllowed<KubeObject>(tools, 'namespaces'),
+    listObjectsIfAllowed<KubeObject>(tools, 'namespaces'),
   ])
   const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
   return text.split('\n').flatMap((line) => {
@@ -45,14 +48,14 @@ export async function uninjectedPods(settings: ControllerSettings, tools: Cluste
       metadata: { namespace, name, ...maps },
       spec: { containers: [], hostNetwork: hostNetwork === 'true' },
     }
-    return uninjectedFindings(pod, labelsOf.get(namespace) ?? {}, settings)
+    return diagnoseMissingSidecar(pod, labelsOf.get(namespace) ?? {}, settings)
   })
 }
 
 /**
  * Explains why a pod has no sidecar; empty if injection was not requested. A restart is advised only if it would help.
  */
-export function uninjectedFindings(
+export function diagnoseMissingSidecar(
   pod: InjectablePod,
   namespaceLabels: Labels,
   { injection: settings, namespace: releaseNamespace }: ControllerSettings,
@@ -60,9 +63,9 @@ export function uninjectedFindings(
   const { namespace = '', name, annotations = {} } = pod.metadata
   const what = `pod ${namespace}/${name}`
   const context = { settings, releaseNamespace, labelsOf: () => namespaceLabels }
-  const isAnnotated = isTrue(annotations[INJECT_KEY]?.trim() ?? '')
-  if (annotations[INJECTION_KEYS.status]) {
-    const text = `has no sidecar, because it was created with the annotation "${INJECTION_KEYS.status}"`
+  const isAnnotated = isTrueString(annotations[CONNECT_INJECT_KEY]?.trim() ?? '')
+  if (annotations[INJECTED_METADATA_KEYS.status]) {
+    const text = `has no sidecar, because it was created with the annotation "${INJECTED_METADATA_KEYS.status}"`
     return isAnnotated ? [{ level: 'problem', what, text, hint: "remove the annotation from the pod's template" }] : []
   }
   try {
@@ -71,7 +74,9 @@ export function uninjectedFindings(
       return uninjectedPodWarnings(pod, namespaceLabels, context).map((text) => ({ level, what, text }))
     }
   } catch (error) {
-    return [{ level: 'warning', what, text: `has no sidecar, and a new pod would be rejected: ${messageOf(error)}` }]
+    return [
+      { level: 'warning', what, text: `has no sidecar, and a new pod would be rejected: ${errorMessageOf(error)}` },
+    ]
   }
   const finding = (level: Finding['level'], text: string) => [
     { level, what, text: `${text}: ${UNPROTECTED}`, hint: RESTART_HINT },

@@ -2,11 +2,11 @@
  * Cleans up Multi-Cluster Services after a Helm release is uninstalled: deletes the release's ServiceImports and
  * removes DNS forwarding for `clusterset.local`.
  */
-import { messageOf } from '#base'
-import { CLUSTER_SET_DOMAIN, clusterIdOf } from '#mesh'
+import { errorMessageOf } from '#base'
+import { CLUSTER_SET_DOMAIN, datacenterToClusterId } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { IMPORTED_BY_LABEL, SERVICE_IMPORTS } from '../multi-cluster/objects.ts'
-import { removeDomainForwarding, stopClusterSetForwarding } from './cluster-dns.ts'
+import { removeClusterSetDnsForwarding, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
 /**
@@ -30,20 +30,20 @@ export async function removeMultiClusterServices(
     if (enabled && serving.length === 0) {
       if (await removeDomainForwarding(CLUSTER_SET_DOMAIN, tools, address))
         lines.push(`Cluster DNS no longer forwards "${CLUSTER_SET_DOMAIN}"`)
-    } else if (address !== undefined) lines.push(...(await stopClusterSetForwarding(address, tools)))
+    } else if (address !== undefined) lines.push(...(await removeClusterSetDnsForwarding(address, tools)))
   } catch (error) {
-    lines.push(`Failed to check whether cluster DNS forwards "${CLUSTER_SET_DOMAIN}": ${messageOf(error)}`)
+    lines.push(`Failed to check whether cluster DNS forwards "${CLUSTER_SET_DOMAIN}": ${errorMessageOf(error)}`)
   }
   const crd = `${SERVICE_IMPORTS.plural}.${SERVICE_IMPORTS.group}`
   try {
     if (serving.some((other) => other.datacenter === datacenter)) return lines
     if ((await tools.get(['customresourcedefinition', crd])) === undefined) return lines
     // Kubernetes deletes the EndpointSlices with their ServiceImports.
-    const selector = `${IMPORTED_BY_LABEL}=${clusterIdOf(datacenter)}`
+    const selector = `${IMPORTED_BY_LABEL}=${datacenterToClusterId(datacenter)}`
     const all = ['--all-namespaces', '--selector', selector]
     const deleted = await tools.kubectl(['delete', crd, ...all, '--wait=false', '--output=name'])
     return deleted.trim() === '' ? lines : [...lines, 'Deleted the ServiceImports']
   } catch (error) {
-    return enabled ? [...lines, `Failed to delete the ServiceImports: ${messageOf(error)}`] : lines
+    return enabled ? [...lines, `Failed to delete the ServiceImports: ${errorMessageOf(error)}`] : lines
   }
 }

@@ -2,19 +2,25 @@
  * Uninstalls a Helm release and reports which objects remain. Data and keys are deleted only on request.
  */
 
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
-import { EXCLUDE_HELM_SECRETS } from '../api/resources.ts'
+import { NON_HELM_SECRETS_SELECTOR } from '../api/resources.ts'
 import { FINALIZER } from '../controller/entry-claims.ts'
-import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from '../controller/secret-ownership.ts'
-import { MANAGED_BY } from '../controller/secrets.ts'
+import { isLegacyGeneratedSecret, isManagedByRelease, releaseFieldManager } from '../controller/secret-ownership.ts'
+import { MANAGED_BY_LABELS } from '../controller/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { CUSTOM_RESOURCES, GROUP } from '../definitions/custom-resources.ts'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { uninstallWarnings } from './dependents.ts'
-import { installedReleases, isInstalled, isSameRelease, owningHelmRelease, type Release } from './releases.ts'
+import {
+  type HelmReleaseRef,
+  isReleaseInstalled,
+  isSameRelease,
+  listReleaseSettings,
+  owningHelmRelease,
+} from './releases.ts'
 import { removeMultiClusterServices } from './uninstall-imports.ts'
 
 interface List {
@@ -39,9 +45,9 @@ const TERMINATION_TIMEOUT_SECONDS = 60
  * @returns false if the user declined
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function uninstall(options: UninstallOptions, tools: ClusterTools): Promise<boolean> {
+export async function uninstallRelease(options: UninstallOptions, tools: ClusterTools): Promise<boolean> {
   const own = { release: options.release, namespace: tools.namespace }
-  const settings = (await installedReleases(tools, 'here')).find((each) => isSameRelease(each, own))
+  const settings = (await listReleaseSettings(tools, 'here')).find((each) => isSameRelease(each, own))
   const warnings = settings === undefined ? [] : await uninstallWarnings(settings, tools)
   for (const line of warnings) options.print(line)
   if (warnings.length > 0 && !(await options.confirm())) return false
@@ -50,9 +56,9 @@ export async function uninstall(options: UninstallOptions, tools: ClusterTools):
 }
 
 async function remove({ release, deleteData, print }: UninstallOptions, tools: ClusterTools): Promise<void> {
-  const byHelm = await isInstalled(release, tools)
+  const byHelm = await isReleaseInstalled(release, tools)
   const own = { release, namespace: tools.namespace }
-  const releases = await installedReleases(tools)
+  const releases = await listReleaseSettings(tools)
   const others = releases.filter((each) => !isSameRelease(each, own))
   // Read the controller settings first. They identify the Helm release's objects, and are deleted with the release.
   const settings = releases.find((each) => isSameRelease(each, own))
@@ -72,7 +78,7 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
   }
   if (settings !== undefined && !others.some(({ domain }) => domain === settings.domain)) {
     const changed = await removeDomainForwarding(settings.domain, tools, dns?.address).catch((error: unknown) =>
-      messageOf(error),
+      errorMessageOf(error),
     )
     if (changed === true) print(`Cluster DNS no longer forwards "${settings.domain}"`)
     // A failed check is not fatal: a user who cannot read the cluster DNS configuration has usually not set up DNS
@@ -113,12 +119,13 @@ async function secretsOf(
   tools: ClusterTools,
 ): Promise<{ readonly made: readonly string[]; readonly others: readonly string[] }> {
   const found =
-    (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', EXCLUDE_HELM_SECRETS]))?.items ?? []
+    (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', NON_HELM_SECRETS_SELECTOR]))
+      ?.items ?? []
   const ofNeighbours = new Set(others.filter(({ namespace }) => namespace === tools.namespace).flatMap(allSecretNames))
   const named = new Set(settings === undefined ? [] : allSecretNames(settings))
   const candidates = found.filter(
     ({ metadata: { name, labels } }) =>
-      !ofNeighbours.has(name) && (named.has(name) || labels?.['managed-by'] === MANAGED_BY['managed-by']),
+      !ofNeighbours.has(name) && (named.has(name) || labels?.['managed-by'] === MANAGED_BY_LABELS['managed-by']),
   )
   const unnoted = candidates.filter(
     (secret) =>
@@ -128,7 +135,7 @@ async function secretsOf(
     // These Secrets were recognized from the controller settings, which are deleted with the Helm release. Label the
     // Secrets, so that a later run with `-delete-data` can still identify them.
     const names = unnoted.map(({ metadata }) => metadata.name)
-    const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${fieldManagerOf(release)}`]
+    const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${releaseFieldManager(release)}`]
     await tools.kubectl(['label', 'secret', ...names, ...note])
   }
   const isMade = (secret: KubeObject) => unnoted.includes(secret) || isManagedByRelease(release, secret)
@@ -147,15 +154,16 @@ async function secretsOf(
  * @param isFromManifests - whether the release was applied as plain manifests, which have no ownership annotations
  */
 async function definitionsOf(
-  own: Release,
+  own: HelmReleaseRef,
   isFromManifests: boolean,
   others: readonly ControllerSettings[],
   tools: ClusterTools,
 ): Promise<readonly string[]> {
   if (others.some(({ customResources }) => customResources)) return []
-  const names = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`)
+  const names = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
-  const isOwn = (owner: Release | undefined) => (owner === undefined ? isFromManifests : isSameRelease(owner, own))
+  const isOwn = (owner: HelmReleaseRef | undefined) =>
+    owner === undefined ? isFromManifests : isSameRelease(owner, own)
   return all.filter((each) => isOwn(owningHelmRelease(each))).map(({ metadata }) => metadata.name)
 }
 
@@ -187,8 +195,8 @@ async function waitForPodsDeleted(selector: string, tools: ClusterTools): Promis
  * custom resource would hang forever.
  */
 async function removeFinalizers(tools: ClusterTools): Promise<void> {
-  for (const { plural } of CUSTOM_RESOURCES) {
-    const resource = `${plural}.${GROUP}`
+  for (const { plural } of CUSTOM_RESOURCE_KINDS) {
+    const resource = `${plural}.${CONSUL_API_GROUP}`
     const objects = (await tools.get<List>([resource, '--all-namespaces']).catch(() => undefined))?.items ?? []
     for (const { metadata } of objects) {
       const { name, namespace = 'default', finalizers = [] } = metadata

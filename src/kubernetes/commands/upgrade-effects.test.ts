@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ReleaseSnapshot, upgradeEffects } from './upgrade-effects.ts'
+import { describeUpgradeEffects, type ReleaseSnapshot } from './upgrade-effects.ts'
 
 const key = { secretName: '', secretKey: '' }
 
@@ -21,18 +21,18 @@ function installed(servers: number, secure: boolean): ReleaseSnapshot {
   return { settings: { tls, acls, servers: { port, certificates: secure, updatePartition: 0 } }, servers }
 }
 
-test("upgradeEffects() reports a single server's downtime, and what clients must change", () => {
-  const text = upgradeEffects(installed(1, false), installed(1, true), true)
+test("describeUpgradeEffects() reports a single server's downtime, and what clients must change", () => {
+  const text = describeUpgradeEffects(installed(1, false), installed(1, true), true)
   assert.match(
     text,
     /^the only server restarts, so its API is unavailable for 5 to 15 seconds; .*HTTPS on port 8501; .*an ACL token$/,
   )
 })
 
-test('upgradeEffects() reports a rolling restart for several servers, or that there is no restart', () => {
+test('describeUpgradeEffects() reports a rolling restart for several servers, or that there is no restart', () => {
   assert.match(
-    upgradeEffects(installed(3, true), installed(3, true), true),
+    describeUpgradeEffects(installed(3, true), installed(3, true), true),
     /one at a time.* the others continue to serve requests$/,
   )
-  assert.equal(upgradeEffects(installed(3, true), installed(3, true), false), 'the servers are not restarted')
+  assert.equal(describeUpgradeEffects(installed(3, true), installed(3, true), false), 'the servers are not restarted')
 })

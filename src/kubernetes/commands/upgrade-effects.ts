@@ -17,7 +17,7 @@ const RESTART_DURATION = '5 to 15 seconds'
  *
  * @param restarts - whether the server pod template changes
  */
-export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, restarts: boolean): string {
+export function describeUpgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, restarts: boolean): string {
   if (!restarts) return 'the servers are not restarted'
   const effects = [
     before.servers === 1
@@ -38,14 +38,17 @@ export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, 
  * The security settings of a Helm release (TLS, ACLs, gossip encryption and namespaces), plus its name prefix, which determines the
  * volumes that its servers use.
  */
-export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip' | 'injection'>
+export type ReleaseSecuritySettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip' | 'injection'>
 
 /**
  * Lists what a Helm upgrade would lose, such as TLS, ACLs or gossip encryption. The usual cause is an omitted Helm
  * value.
  */
-export function protectionsLostByUpgrade(before: ProtectionSettings, after: ProtectionSettings): readonly string[] {
-  const encrypts = ({ gossip }: ProtectionSettings) => gossip.autoGenerate || gossip.key.secretName !== ''
+export function securityFeaturesLostByUpgrade(
+  before: ReleaseSecuritySettings,
+  after: ReleaseSecuritySettings,
+): readonly string[] {
+  const encrypts = ({ gossip }: ReleaseSecuritySettings) => gossip.autoGenerate || gossip.key.secretName !== ''
   const losses: string[] = []
   if (before.acls.manage && !after.acls.manage) losses.push('disables ACLs (global.acls.manageSystemACLs)')
   if (before.tls.enabled && !after.tls.enabled) losses.push('disables TLS (global.tls.enabled)')

@@ -1,25 +1,25 @@
 /**
  * Explains why an injected pod does not get past the mesh's init containers.
  */
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { parseEventMessage } from '../controller/events.ts'
-import { INIT_CONTAINER } from '../injection/injected-pod.ts'
-import type { PodPlan } from '../registration/pod-plan.ts'
+import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
+import type { PodRegistrationPlan } from '../registration/pod-plan.ts'
 import type { MeshPod } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { listIfAllowed } from './mesh-pods.ts'
-import type { EventObject } from './pod-status.ts'
+import { listObjectsIfAllowed } from './mesh-pods.ts'
+import type { KubeEvent } from './pod-status.ts'
 
 const MAX_LOG_CHARACTERS = 400
 
 /** What is wrong with a pod, and the fix. */
-export interface Explanation {
+export interface PodDiagnosis {
   readonly text: string
   readonly hint?: string
 }
 
-export const explainError = (error: unknown): Explanation => ({
-  text: messageOf(error),
+export const errorToPodDiagnosis = (error: unknown): PodDiagnosis => ({
+  text: errorMessageOf(error),
   ...(error instanceof HanseError && error.hint ? { hint: error.hint } : {}),
 })
 
@@ -27,7 +27,7 @@ export const explainError = (error: unknown): Explanation => ({
  * The status of the init container that a pending pod waits for. A native sidecar blocks the pod until it has started;
  * other init containers block until they exit successfully.
  */
-export function blockingContainer({ spec, status }: MeshPod) {
+export function findBlockingInitContainer({ spec, status }: MeshPod) {
   if (status?.phase !== 'Pending') return undefined
   const isSidecar = (name: string) => spec.initContainers?.some((each) => each.name === name && each.restartPolicy)
   return status.initContainerStatuses?.find(({ name, state, started }) =>
@@ -37,15 +37,15 @@ export function blockingContainer({ spec, status }: MeshPod) {
 
 /** Whether a pod waits for an injected container, and not for the scheduler or an init container of its own. */
 export function isBlockedOnMeshContainer(pod: MeshPod): boolean {
-  const name = blockingContainer(pod)?.name ?? ''
-  return name === INIT_CONTAINER || name.startsWith('envoy-sidecar')
+  const name = findBlockingInitContainer(pod)?.name ?? ''
+  return name === INIT_CONTAINER_NAME || name.startsWith('envoy-sidecar')
 }
 
 /** The Warning Events of pods. @throws TOOL_FAILED, TOOL_MISSING */
-export const podWarningEvents = (tools: ClusterTools, scope: readonly string[]): Promise<readonly EventObject[]> =>
-  listIfAllowed(tools, 'events', ...scope, '--field-selector', 'type=Warning,involvedObject.kind=Pod')
+export const listPodWarningEvents = (tools: ClusterTools, scope: readonly string[]): Promise<readonly KubeEvent[]> =>
+  listObjectsIfAllowed(tools, 'events', ...scope, '--field-selector', 'type=Warning,involvedObject.kind=Pod')
 
-const eventsOf = ({ metadata }: MeshPod, events: readonly EventObject[]) =>
+const eventsOf = ({ metadata }: MeshPod, events: readonly KubeEvent[]) =>
   events.filter(({ involvedObject }) => involvedObject.uid === metadata.uid)
 
 /**
@@ -54,9 +54,9 @@ const eventsOf = ({ metadata }: MeshPod, events: readonly EventObject[]) =>
  */
 export function explainPodRejection(
   pod: MeshPod,
-  plan: PodPlan | undefined,
-  events: readonly EventObject[],
-): Explanation | undefined {
+  plan: PodRegistrationPlan | undefined,
+  events: readonly KubeEvent[],
+): PodDiagnosis | undefined {
   const event = eventsOf(pod, events).find(
     ({ source, reason }) => source?.component === 'hanse-controller' && reason !== 'PodServicesLeftOut',
   )
@@ -64,7 +64,7 @@ export function explainPodRejection(
     const { task: _task, ...explanation } = parseEventMessage(event.message)
     return explanation
   }
-  return plan?.instances.length === 0 && plan.warning !== undefined ? explainError(plan.warning) : undefined
+  return plan?.instances.length === 0 && plan.warning !== undefined ? errorToPodDiagnosis(plan.warning) : undefined
 }
 
 /**
@@ -72,14 +72,14 @@ export function explainPodRejection(
  *
  * @param readsLog - whether to read the log, which needs an extra kubectl call
  */
-export async function waitingReason(
+export async function diagnosePodStuckInInit(
   pod: MeshPod,
-  events: readonly EventObject[],
+  events: readonly KubeEvent[],
   tools: ClusterTools,
   readsLog = true,
-): Promise<Explanation> {
+): Promise<PodDiagnosis> {
   const { name, namespace = '' } = pod.metadata
-  const { name: container = INIT_CONTAINER, state, lastState } = blockingContainer(pod) ?? {}
+  const { name: container = INIT_CONTAINER_NAME, state, lastState } = findBlockingInitContainer(pod) ?? {}
   const logs = ['logs', name, '--namespace', namespace, '--container', container]
   const hasRun = state?.waiting === undefined || lastState?.terminated !== undefined
   const log = hasRun && readsLog ? await tools.kubectl([...logs, '--tail=1']).catch(() => '') : ''

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseRules } from '#acl'
+import { parsePolicyRules } from '#acl'
 import { compileFilter } from '#codec'
-import { desiredAcl, globalAuthMethodName } from './acl-objects.ts'
+import { buildDesiredAclObjects, globalAuthMethodName } from './acl-objects.ts'
 import { ControllerSettings } from './settings.ts'
 
 const primary = ControllerSettings.fromJson(
@@ -25,8 +25,8 @@ const secondary = {
   federation: { ...primary.federation, k8sAuthMethodHost: 'https://api.dc2.example:6443' },
 }
 
-test('desiredAcl() gives each component of the primary a policy, a role and a login in its own namespace', () => {
-  const { policies, roles, here, inPrimary, anonymous } = desiredAcl(primary)
+test('buildDesiredAclObjects() gives each component of the primary a policy, a role and a login in its own namespace', () => {
+  const { policies, roles, here, inPrimary, anonymous } = buildDesiredAclObjects(primary)
   assert.deepEqual(
     policies.map(({ Name }) => Name),
     ['controller-policy', 'mesh-gateway-policy'],
@@ -48,7 +48,7 @@ test('desiredAcl() gives each component of the primary a policy, a role and a lo
 test('a ServiceAccount gets the identity of the service with its name, but never of a server or gateway', () => {
   const fields = { serviceaccount: { namespace: 'string', name: 'string', uid: 'string' } } as const
   const may = (bindingRuleSelector: string, name: string) => {
-    const { here } = desiredAcl({ ...primary, acls: { ...primary.acls, bindingRuleSelector } })
+    const { here } = buildDesiredAclObjects({ ...primary, acls: { ...primary.acls, bindingRuleSelector } })
     const rule = here.rules.find(({ BindType }) => BindType === 'service')
     return compileFilter(rule?.Selector ?? '', fields)({ serviceaccount: { namespace: 'mine', name, uid: '1' } })
   }
@@ -61,7 +61,7 @@ test('a ServiceAccount gets the identity of the service with its name, but never
 })
 
 test('the anonymous token can read nodes and services if federation or DNS needs it', () => {
-  const rules = parseRules(desiredAcl(primary).anonymous?.Rules ?? '')
+  const rules = parsePolicyRules(buildDesiredAclObjects(primary).anonymous?.Rules ?? '')
   assert.equal(rules.scalars.size, 0)
   assert.deepEqual(
     rules.named.map(({ resource, policy }) => [resource, policy]),
@@ -70,11 +70,14 @@ test('the anonymous token can read nodes and services if federation or DNS needs
       ['service', 'read'],
     ],
   )
-  assert.equal(desiredAcl({ ...primary, acls: { ...primary.acls, anonymousReads: false } }).anonymous, undefined)
+  assert.equal(
+    buildDesiredAclObjects({ ...primary, acls: { ...primary.acls, anonymousReads: false } }).anonymous,
+    undefined,
+  )
 })
 
-test('desiredAcl() makes the components of a secondary log in to the primary, which calls the secondary’s API server', () => {
-  const { policies, inPrimary, anonymous } = desiredAcl(secondary)
+test('buildDesiredAclObjects() makes the components of a secondary log in to the primary, which calls the secondary’s API server', () => {
+  const { policies, inPrimary, anonymous } = buildDesiredAclObjects(secondary)
   assert.deepEqual(
     policies.map(({ Name }) => Name),
     ['controller-policy-dc2', 'mesh-gateway-policy-dc2'],
@@ -92,9 +95,12 @@ test('an ingress gateway may write only its own service, a terminating gateway a
     { kind: 'ingress-gateway', name: 'edge', ports: [8080] },
     { kind: 'terminating-gateway', name: 'exit', ports: [8443] },
   ]
-  const { policies, here, inPrimary } = desiredAcl({ ...secondary, gateways }, { exit: ['billing', 'mail'] })
+  const { policies, here, inPrimary } = buildDesiredAclObjects(
+    { ...secondary, gateways },
+    { exit: ['billing', 'mail'] },
+  )
   const mayWrite = (policy: string) => {
-    const rules = parseRules(policies.find(({ Name }) => Name === policy)?.Rules ?? '')
+    const rules = parsePolicyRules(policies.find(({ Name }) => Name === policy)?.Rules ?? '')
     return rules.named
       .filter(({ policy: right }) => right === 'write')
       .map(({ resource, name }) => `${resource} ${name}`)
@@ -116,7 +122,7 @@ test('with qualified names, pods are bound by a rule of their own, and account n
     bindingRuleSelector = 'serviceaccount.name!=default',
   ) => {
     const injection = { ...primary.injection, qualifiedNames, nameMigration }
-    const { here } = desiredAcl({ ...secondary, injection, acls: { ...primary.acls, bindingRuleSelector } })
+    const { here } = buildDesiredAclObjects({ ...secondary, injection, acls: { ...primary.acls, bindingRuleSelector } })
     const rules = here.rules.filter(({ AuthMethod }) => AuthMethod === 'consul-k8s-auth-method')
     const types = (some: typeof here.rules = []) => some.map(({ BindType }) => BindType)
     return { types: [types(rules), types(here.obsoleteRules)], selector: rules.at(-1)?.Selector }

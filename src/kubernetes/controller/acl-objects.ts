@@ -7,10 +7,16 @@
  * secret. The controller recognizes the objects that it owns by their description. Names are not enough for that,
  * because some are derived from Gateway names, which users choose.
  */
-import { gatewayKeysAclResource, POD_POLICY_NAME, SERVICE_ACCOUNT_BIND_NAME } from '#acl'
-import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
-import type { LinkedServices } from './linked-services.ts'
-import { type ControllerSettings, type EdgeGateway, isInvited, isSecondary, mayFederate } from './settings.ts'
+import { gatewayKeysAclResource, POD_BINDING_POLICY_NAME, SERVICE_ACCOUNT_BIND_NAME } from '#acl'
+import { SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
+import type { LinkedServicesByGateway } from './linked-services.ts'
+import {
+  type ControllerSettings,
+  type EdgeGateway,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  meetsFederationPrerequisites,
+} from './settings.ts'
 
 /** A policy or a role. */
 export interface AclPolicyOrRole {
@@ -25,7 +31,7 @@ export interface AclPolicyOrRole {
   readonly fallbackName?: string
 }
 
-export interface PolicyObject extends AclPolicyOrRole {
+export interface DesiredAclPolicy extends AclPolicyOrRole {
   readonly Rules: string
   /** The rules that go with `earlierDescription`, if they differ from `Rules`. */
   readonly earlierRules?: string
@@ -33,13 +39,13 @@ export interface PolicyObject extends AclPolicyOrRole {
   readonly Datacenters?: readonly string[]
 }
 
-export interface RoleObject extends AclPolicyOrRole {
+export interface DesiredAclRole extends AclPolicyOrRole {
   /** Names of the policies that the role links to. */
   readonly Policies: readonly string[]
 }
 
 /** An auth method without its TokenReview credentials, which are passed separately as `TokenReviewCredentials`. */
-export interface AuthMethodObject {
+export interface DesiredAuthMethod {
   readonly Name: string
   readonly Type: 'kubernetes'
   readonly Description: string
@@ -51,7 +57,7 @@ export interface AuthMethodObject {
   readonly host: string
 }
 
-export interface BindingRuleObject {
+export interface DesiredBindingRule {
   readonly AuthMethod: string
   readonly Description: string
   readonly Selector: string
@@ -60,26 +66,26 @@ export interface BindingRuleObject {
 }
 
 /** The auth methods and binding rules of one datacenter. */
-export interface AclObjects {
-  readonly methods: readonly AuthMethodObject[]
-  readonly rules: readonly BindingRuleObject[]
+export interface AuthMethodsAndBindingRules {
+  readonly methods: readonly DesiredAuthMethod[]
+  readonly rules: readonly DesiredBindingRule[]
   /** Binding rules to delete: earlier settings may have required them, but the current settings do not. */
-  readonly obsoleteRules?: readonly BindingRuleObject[]
+  readonly obsoleteRules?: readonly DesiredBindingRule[]
 }
 
 /** All ACL objects that a datacenter on Kubernetes needs. */
-export interface DesiredAcl {
+export interface DesiredAclObjects {
   /** Policies and roles are global, regardless of the datacenter that writes them. */
-  readonly policies: readonly PolicyObject[]
-  readonly roles: readonly RoleObject[]
-  readonly here: AclObjects
+  readonly policies: readonly DesiredAclPolicy[]
+  readonly roles: readonly DesiredAclRole[]
+  readonly here: AuthMethodsAndBindingRules
   /**
    * The ACL objects that a secondary needs in the primary, where the secondary's components log in to get global
    * tokens.
    */
-  readonly inPrimary: AclObjects
+  readonly inPrimary: AuthMethodsAndBindingRules
   /** The anonymous token's policy; undefined if the controller does not manage it. */
-  readonly anonymous: PolicyObject | undefined
+  readonly anonymous: DesiredAclPolicy | undefined
 }
 
 export const COMPONENT_AUTH_METHOD = 'consul-k8s-component-auth-method'
@@ -124,7 +130,7 @@ service_prefix "" { policy = "read" }`
  * config entries, and publish its mesh gateways to the primary. The policy also lets the secondary's controller check
  * that the gossip key in the Secret matches the key that the servers use.
  */
-export const REPLICATION_POLICY: PolicyObject = {
+export const REPLICATION_POLICY: DesiredAclPolicy = {
   Name: 'acl-replication-token',
   Description: 'acl-replication-token Token Policy',
   Rules: `acl = "write"
@@ -137,23 +143,23 @@ service_prefix "" { policy = "read" intentions = "read" }`,
 
 /** Name of the auth method that issues global tokens to this datacenter's components. */
 export function globalAuthMethodName(settings: ControllerSettings): string {
-  return isSecondary(settings) ? `${COMPONENT_AUTH_METHOD}-${settings.datacenter}` : COMPONENT_AUTH_METHOD
+  return isInstalledAsSecondary(settings) ? `${COMPONENT_AUTH_METHOD}-${settings.datacenter}` : COMPONENT_AUTH_METHOD
 }
 
 /** The ACL objects that one component needs to log in. */
-export interface ComponentAcl {
-  readonly policy: PolicyObject
-  readonly role: RoleObject
-  readonly rule: BindingRuleObject
+export interface ComponentAclObjects {
+  readonly policy: DesiredAclPolicy
+  readonly role: DesiredAclRole
+  readonly rule: DesiredBindingRule
 }
 
-function componentAcl(settings: ControllerSettings, component: string, Rules: string): ComponentAcl {
+function componentAcl(settings: ControllerSettings, component: string, Rules: string): ComponentAclObjects {
   const { name, namespace, datacenter } = settings
-  const suffix = isSecondary(settings) ? `-${datacenter}` : ''
+  const suffix = isInstalledAsSecondary(settings) ? `-${datacenter}` : ''
   const account = `${name}-${component}`
   const policy = `${component}-policy${suffix}`
   const role = `${account}-acl-role${suffix}`
-  const objects = isInvited(settings)
+  const objects = joinsByInvitation(settings)
     ? scopedObjects(datacenter, account, component, Rules)
     : {
         policy: { Name: policy, Description: `${policy} Token Policy`, Rules },
@@ -190,11 +196,11 @@ function scopedObjects(datacenter: string, account: string, component: string, R
  * Returns the ACL objects of an ingress, terminating or API gateway.
  * @param linked - the services behind a terminating gateway
  */
-export function gatewayAcl(
+export function buildGatewayAclObjects(
   settings: ControllerSettings,
   gateway: Pick<EdgeGateway, 'kind' | 'name'>,
   linked: readonly string[] = [],
-): ComponentAcl {
+): ComponentAclObjects {
   const acl = componentAcl(settings, gateway.name, edgeGatewayRules(gateway.name, linked))
   if (gateway.kind !== 'api-gateway') return acl
   const marked = <T extends AclPolicyOrRole>(object: T): T => ({
@@ -211,7 +217,7 @@ export function gatewayAcl(
 /** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */
 export function gatewayNameOfBindingRule(
   settings: ControllerSettings,
-  { Description, Selector }: Pick<BindingRuleObject, 'Description' | 'Selector'>,
+  { Description, Selector }: Pick<DesiredBindingRule, 'Description' | 'Selector'>,
 ): string | undefined {
   const name = Description.slice(`${RULE_DESCRIPTION}${settings.name}-`.length)
   const { rule } = componentAcl(settings, name, '')
@@ -220,7 +226,7 @@ export function gatewayNameOfBindingRule(
 }
 
 /** The binding rule that gives a pod the service identity named by its ServiceAccount. */
-export function applicationBindingRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
+export function serviceAccountBindingRule({ acls, gateways }: ControllerSettings): DesiredBindingRule {
   // Leave API gateway names out of the reserved names: creating a Gateway must not prevent a service of the same name
   // from logging in.
   const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
@@ -241,14 +247,14 @@ const DEFAULT_SELECTOR = 'serviceaccount.name!=default'
  * selector is dropped here. Its only purpose is to stop pods with the `default` ServiceAccount from sharing a service
  * named `default`, and this rule does not use ServiceAccount names as service names.
  */
-export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSettings): BindingRuleObject {
+export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSettings): DesiredBindingRule {
   const selector = bindingRuleSelector.trim()
   return {
     AuthMethod: APPLICATION_AUTH_METHOD,
     Description: 'Kubernetes pod binding rule',
     Selector: selector === DEFAULT_SELECTOR ? '' : selector,
     BindType: 'policy',
-    BindName: POD_POLICY_NAME,
+    BindName: POD_BINDING_POLICY_NAME,
   }
 }
 
@@ -256,27 +262,33 @@ export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSett
  * Whether a ServiceAccount can act as the service of the same name. True with flat service names, and during a
  * migration to qualified names.
  */
-export const bindsAccountNames = ({ injection }: ControllerSettings): boolean =>
+export const usesServiceAccountIdentity = ({ injection }: ControllerSettings): boolean =>
   !injection.qualifiedNames || injection.nameMigration !== ''
 
 /**
  * Computes all ACL objects that the datacenter needs.
  * @param linked - the services currently linked to terminating gateways
  */
-export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
+export function buildDesiredAclObjects(
+  settings: ControllerSettings,
+  linked: LinkedServicesByGateway = {},
+): DesiredAclObjects {
   const { acls, federation, gateways } = settings
-  const secondary = isSecondary(settings)
+  const secondary = isInstalledAsSecondary(settings)
   const everywhere = Object.entries(GLOBAL_COMPONENT_RULES).map(([component, rules]) =>
     componentAcl(settings, component, rules),
   )
   const linkedTo = new Map(Object.entries(linked))
-  const components = [...everywhere, ...gateways.map((each) => gatewayAcl(settings, each, linkedTo.get(each.name)))]
+  const components = [
+    ...everywhere,
+    ...gateways.map((each) => buildGatewayAclObjects(settings, each, linkedTo.get(each.name))),
+  ]
   const forPods = [
-    { rule: applicationBindingRule(settings), isWanted: bindsAccountNames(settings) },
+    { rule: serviceAccountBindingRule(settings), isWanted: usesServiceAccountIdentity(settings) },
     { rule: podBindingRule(settings), isWanted: settings.injection.qualifiedNames },
   ]
-  const recovery = mayFederate(settings) ? [recoveryAcl(settings)] : []
-  const here: AclObjects = {
+  const recovery = meetsFederationPrerequisites(settings) ? [recoveryAcl(settings)] : []
+  const here: AuthMethodsAndBindingRules = {
     methods: [
       componentMethod(COMPONENT_AUTH_METHOD, 'local', LOCAL_API),
       applicationMethod(),
@@ -286,7 +298,7 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
     obsoleteRules: forPods.filter(({ isWanted }) => !isWanted).map(({ rule }) => rule),
   }
   const method = globalAuthMethodName(settings)
-  const needsPrimary = secondary && !isInvited(settings) && federation.k8sAuthMethodHost !== ''
+  const needsPrimary = secondary && !joinsByInvitation(settings) && federation.k8sAuthMethodHost !== ''
   return {
     policies: components.map(({ policy }) => policy),
     roles: components.map(({ role }) => role),
@@ -309,12 +321,12 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
  * whatever registers under these names, and anyone who can create a ServiceAccount can choose its name.
  */
 function applicationSelector(selector: string, gateways: readonly EdgeGateway[]): string {
-  const names = [...SYSTEM_SERVICES, ...gateways.map(({ name }) => name)]
+  const names = [...SYSTEM_SERVICE_NAMES, ...gateways.map(({ name }) => name)]
   const others = names.map((name) => `serviceaccount.name != "${name}"`).join(' and ')
   return selector.trim() === '' ? others : `(${selector}) and ${others}`
 }
 
-const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: string): AuthMethodObject => ({
+const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: string): DesiredAuthMethod => ({
   Name,
   Type: 'kubernetes',
   Description: 'Kubernetes Auth Method for components',
@@ -326,7 +338,7 @@ const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: 
  * Lets the controller log in as a local administrator when a rotation has revoked the management token. This is no
  * privilege escalation, because the controller's ServiceAccount can already read the Secret with that token.
  */
-function recoveryAcl(settings: ControllerSettings): { method: AuthMethodObject; rule: BindingRuleObject } {
+function recoveryAcl(settings: ControllerSettings): { method: DesiredAuthMethod; rule: DesiredBindingRule } {
   const Description = 'Kubernetes Auth Method for the controller during a rotation'
   const { rule } = componentAcl(settings, 'controller', '')
   return {
@@ -335,7 +347,7 @@ function recoveryAcl(settings: ControllerSettings): { method: AuthMethodObject; 
   }
 }
 
-const applicationMethod = (): AuthMethodObject => ({
+const applicationMethod = (): DesiredAuthMethod => ({
   Name: APPLICATION_AUTH_METHOD,
   Type: 'kubernetes',
   Description: 'Kubernetes Auth Method',
@@ -343,7 +355,7 @@ const applicationMethod = (): AuthMethodObject => ({
   host: LOCAL_API,
 })
 
-const anonymousPolicy = (): PolicyObject => ({
+const anonymousPolicy = (): DesiredAclPolicy => ({
   Name: 'anonymous-token-policy',
   Description: 'Anonymous token Policy',
   Rules: ANONYMOUS_RULES,

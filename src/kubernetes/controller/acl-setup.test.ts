@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '#base'
-import { aclPolicyResource, aclRoleResource, BINDING_RULES, HttpClient, nonNullList } from '#client'
+import { aclPolicyResource, aclRoleResource, BINDING_RULES_RESOURCE, HttpClient, nonNullList } from '#client'
 import { ACLPolicy, ACLRole, ACLToken, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { desiredAcl, gatewayAcl } from './acl-objects.ts'
+import { buildDesiredAclObjects, buildGatewayAclObjects } from './acl-objects.ts'
 import {
   reconcileAnonymousPolicy,
   reconcileApiGatewayAcl,
@@ -40,17 +40,17 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   const snapshot = async () => ({
     policies: await client.get({ path: '/v1/acl/policies', kind: nonNullList(ACLPolicy) }),
     roles: await client.get({ path: '/v1/acl/roles', kind: nonNullList(ACLRole) }),
-    rules: await client.get(BINDING_RULES),
+    rules: await client.get(BINDING_RULES_RESOURCE),
   })
   /** The policies that a login as the ServiceAccount gets. */
   const policiesOf = async (account: string) => {
-    const rule = (await client.get(BINDING_RULES)).find(({ Selector }) => Selector.includes(`=="${account}"`))
+    const rule = (await client.get(BINDING_RULES_RESOURCE)).find(({ Selector }) => Selector.includes(`=="${account}"`))
     return (await client.get(aclRoleResource(rule?.BindName ?? ''))).Policies?.map(({ Name }) => Name)
   }
   await eventually('the server is ready', () => put('policy', { Name: 'billing-policy', Rules: KEYS }))
   await put('policy', { Name: 'mesh-gateway-policy', Description: 'for machines', Rules: KEYS })
   await put('role', { Name: 'consul-billing-acl-role', Policies: [{ Name: 'billing-policy' }] })
-  const desired = desiredAcl(settings)
+  const desired = buildDesiredAclObjects(settings)
 
   await context.test("a component's policy is renamed to avoid an operator's policy", async () => {
     const reviewer = { caPem: createCertificateAuthority({}, { clock: systemClock }).certPem, jwt: 'e30.e30.x' }
@@ -69,10 +69,13 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     const AuthMethod = 'consul-k8s-auth-method'
     await put('binding-rule', { AuthMethod, Description: 'mine', BindType: 'service', BindName: 'web' })
     const rulesWith = async (qualifiedNames: boolean, nameMigration = '') => {
-      const wanted = desiredAcl({ ...settings, injection: { ...settings.injection, qualifiedNames, nameMigration } })
+      const wanted = buildDesiredAclObjects({
+        ...settings,
+        injection: { ...settings.injection, qualifiedNames, nameMigration },
+      })
       const roles = await reconcileRoles(client, wanted)
       await reconcileAuthMethods(client, withActualRoleNames(roles, wanted.here), reviewer)
-      const rules = await client.get(BINDING_RULES, { query: { authmethod: AuthMethod } })
+      const rules = await client.get(BINDING_RULES_RESOURCE, { query: { authmethod: AuthMethod } })
       return rules.map(({ Description }) => Description).sort()
     }
     const [ofAccounts, ofPods] = ['Kubernetes binding rule', 'Kubernetes pod binding rule']
@@ -106,7 +109,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   await context.test('objects of an earlier release are adopted, or deleted if their Gateway is gone', async () => {
     const before = await snapshot()
     for (const name of ['kept', 'gone']) {
-      const { policy, role, rule } = gatewayAcl(settings, gateway(name))
+      const { policy, role, rule } = buildGatewayAclObjects(settings, gateway(name))
       await put('policy', { Name: `${name}-policy`, Description: `${name}-policy Token Policy`, Rules: policy.Rules })
       await put('role', {
         Name: role.Name,
@@ -126,7 +129,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
 
   await context.test("with allNamespaces, a gateway's policy also grants its private keys", async () => {
     const before = await snapshot()
-    const { Name, Rules } = gatewayAcl(settings, gateway('old')).policy
+    const { Name, Rules } = buildGatewayAclObjects(settings, gateway('old')).policy
     assert.doesNotMatch(Rules, /private-keys/)
     await put('policy', { Name, Description: `${Name} Token Policy`, Rules })
     const everywhere = { ...settings, apiGateways: { ...settings.apiGateways, allNamespaces: true } }

@@ -2,30 +2,30 @@
  * Reconciles ACL objects through the servers' HTTP API: creates missing objects, corrects drift and leaves objects
  * owned by others unchanged.
  */
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import {
-  ACL_TOKEN_SELF,
+  ACL_TOKEN_SELF_RESOURCE,
   type ApiResource,
   aclPolicyResource,
   aclRoleResource,
   authMethodResource,
-  BINDING_RULES,
+  BINDING_RULES_RESOURCE,
   clientError,
   type HttpClient,
 } from '#client'
 import { type ACLBindingRule, type ACLRole, ACLToken } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import {
-  type AclObjects,
   type AclPolicyOrRole,
-  type AuthMethodObject,
-  type BindingRuleObject,
+  type AuthMethodsAndBindingRules,
+  buildGatewayAclObjects,
   COMPONENT_AUTH_METHOD,
-  type DesiredAcl,
-  gatewayAcl,
+  type DesiredAclObjects,
+  type DesiredAclPolicy,
+  type DesiredAclRole,
+  type DesiredAuthMethod,
+  type DesiredBindingRule,
   gatewayNameOfBindingRule,
-  type PolicyObject,
-  type RoleObject,
 } from './acl-objects.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
@@ -46,7 +46,7 @@ export interface TokenReviewCredentials {
  * @throws BOOTSTRAP_TOKEN_LOST if ACLs were already bootstrapped with a different, unknown token
  */
 export async function bootstrapAclsFromSecret(client: HttpClient, secretId: string, secretName: string): Promise<void> {
-  const known = await client.request('GET', ACL_TOKEN_SELF.path, { token: secretId })
+  const known = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token: secretId })
   if (known.status === 200) return
   const response = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret: secretId } })
   if (response.status === 200) return
@@ -90,7 +90,7 @@ async function slotOf<T extends { readonly Description: string }>(
 }
 
 const hasEarlierRules =
-  ({ Rules, earlierRules = Rules }: PolicyObject) =>
+  ({ Rules, earlierRules = Rules }: DesiredAclPolicy) =>
   (stored: { readonly Rules: string }): boolean =>
     stored.Rules === earlierRules
 
@@ -104,7 +104,7 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  * @returns the policy's name
  * @throws ACL_NAME_TAKEN
  */
-export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
+export async function reconcilePolicy(client: HttpClient, wanted: DesiredAclPolicy): Promise<string> {
   const { Description, Rules, Datacenters } = wanted
   const { stored, name } = await slotOf(client, wanted, aclPolicyResource, hasEarlierRules(wanted))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted) })
@@ -121,7 +121,7 @@ export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject):
  * @returns the role's name
  * @throws ACL_NAME_TAKEN
  */
-export async function reconcileRole(client: HttpClient, wanted: RoleObject): Promise<string> {
+export async function reconcileRole(client: HttpClient, wanted: DesiredAclRole): Promise<string> {
   const { Description, Policies } = wanted
   const { stored, name } = await slotOf(client, wanted, aclRoleResource, (role) => linksExactly(role, Policies))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted) })
@@ -134,13 +134,13 @@ export async function reconcileRole(client: HttpClient, wanted: RoleObject): Pro
 }
 
 /** Maps each role's default name to its actual name. */
-export type RoleNames = ReadonlyMap<string, string>
+export type RoleNameMapping = ReadonlyMap<string, string>
 
 /** Reconciles policies and the roles that link them. @throws ACL_NAME_TAKEN */
 export async function reconcileRoles(
   client: HttpClient,
-  { policies, roles }: Pick<DesiredAcl, 'policies' | 'roles'>,
-): Promise<RoleNames> {
+  { policies, roles }: Pick<DesiredAclObjects, 'policies' | 'roles'>,
+): Promise<RoleNameMapping> {
   const policyNames = new Map<string, string>()
   for (const policy of policies) policyNames.set(policy.Name, await reconcilePolicy(client, policy))
   const roleNames = new Map<string, string>()
@@ -152,7 +152,10 @@ export async function reconcileRoles(
 }
 
 /** Rewrites the binding rules to use the actual names of the controller's roles. */
-export const withActualRoleNames = (roles: RoleNames, { rules, ...others }: AclObjects): AclObjects => ({
+export const withActualRoleNames = (
+  roles: RoleNameMapping,
+  { rules, ...others }: AuthMethodsAndBindingRules,
+): AuthMethodsAndBindingRules => ({
   ...others,
   rules: rules.map((rule) => ({ ...rule, BindName: roles.get(rule.BindName) ?? rule.BindName })),
 })
@@ -169,9 +172,9 @@ export async function reconcileApiGatewayAcl(
   settings: ControllerSettings,
   gateways: readonly EdgeGateway[],
 ): Promise<void> {
-  const stored = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_AUTH_METHOD } })
+  const stored = await client.get(BINDING_RULES_RESOURCE, { query: { authmethod: COMPONENT_AUTH_METHOD } })
   const create = async (gateway: EdgeGateway) => {
-    const { policy, role, rule } = gatewayAcl(settings, gateway)
+    const { policy, role, rule } = buildGatewayAclObjects(settings, gateway)
     const BindName = await reconcileRole(client, { ...role, Policies: [await reconcilePolicy(client, policy)] })
     await reconcileBindingRule(client, { ...rule, BindName }, stored, {})
   }
@@ -196,7 +199,7 @@ async function deleteGatewayAcl(
   name: string,
   rule: ACLBindingRule,
 ): Promise<void> {
-  const wanted = gatewayAcl(settings, { kind: 'api-gateway', name })
+  const wanted = buildGatewayAclObjects(settings, { kind: 'api-gateway', name })
   const policy = await slotOf(client, wanted.policy, aclPolicyResource, hasEarlierRules(wanted.policy))
   const linked = policy.stored === undefined ? [] : [policy.stored.Name]
   const role = await slotOf(client, wanted.role, aclRoleResource, (stored) => linksExactly(stored, linked))
@@ -211,14 +214,14 @@ async function deleteGatewayAcl(
  */
 export async function reconcileAuthMethods(
   client: HttpClient,
-  { methods, rules, obsoleteRules = [] }: AclObjects,
+  { methods, rules, obsoleteRules = [] }: AuthMethodsAndBindingRules,
   reviewer: TokenReviewCredentials,
   datacenter = '',
 ): Promise<void> {
   const query = datacenter === '' ? {} : { dc: datacenter }
   for (const method of methods) await reconcileAuthMethod(client, method, reviewer, query)
   for (const { Name } of methods) {
-    const stored = await client.get(BINDING_RULES, { query: { ...query, authmethod: Name } })
+    const stored = await client.get(BINDING_RULES_RESOURCE, { query: { ...query, authmethod: Name } })
     for (const rule of rules) if (rule.AuthMethod === Name) await reconcileBindingRule(client, rule, stored, query)
     for (const { ID, Description } of stored) {
       const isObsolete = obsoleteRules.some((rule) => rule.AuthMethod === Name && rule.Description === Description)
@@ -229,7 +232,7 @@ export async function reconcileAuthMethods(
 
 async function reconcileAuthMethod(
   client: HttpClient,
-  { host, ...wanted }: AuthMethodObject,
+  { host, ...wanted }: DesiredAuthMethod,
   { caPem, jwt }: TokenReviewCredentials,
   query: { readonly dc?: string },
 ): Promise<void> {
@@ -252,7 +255,7 @@ async function reconcileAuthMethod(
 
 async function reconcileBindingRule(
   client: HttpClient,
-  wanted: BindingRuleObject,
+  wanted: DesiredBindingRule,
   stored: readonly ACLBindingRule[],
   query: { readonly dc?: string },
 ): Promise<void> {
@@ -264,7 +267,7 @@ async function reconcileBindingRule(
 }
 
 /** Adds a policy to the anonymous token, preserving the token's existing policies. */
-export async function reconcileAnonymousPolicy(client: HttpClient, policy: PolicyObject): Promise<void> {
+export async function reconcileAnonymousPolicy(client: HttpClient, policy: DesiredAclPolicy): Promise<void> {
   const name = await reconcilePolicy(client, policy)
   const token = await find(client, ANONYMOUS_TOKEN)
   const policies = token?.Policies ?? []
@@ -278,8 +281,8 @@ export async function reconcileAnonymousPolicy(client: HttpClient, policy: Polic
 }
 
 /** Whether an ACL token exists on the servers. @throws SERVERS_NOT_READY if the lookup fails */
-export async function isKnownToken(client: HttpClient, token: string): Promise<boolean> {
-  const { status, body } = await client.request('GET', ACL_TOKEN_SELF.path, { token })
+export async function aclTokenExists(client: HttpClient, token: string): Promise<boolean> {
+  const { status, body } = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path, { token })
   const text = body.toString('utf8').trim()
   if (status === 200) return true
   if (status === 403 && /ACL not found/.test(text)) return false
@@ -287,7 +290,7 @@ export async function isKnownToken(client: HttpClient, token: string): Promise<b
 }
 
 /** Creates a token with the given SecretID and one policy. */
-export async function createToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
+export async function createToken(client: HttpClient, secretId: string, policy: DesiredAclPolicy): Promise<void> {
   const Name = await reconcilePolicy(client, policy)
   const body = { SecretID: secretId, Description: policy.Description, Policies: [{ Name }] }
   await client.expect('PUT', '/v1/acl/token', { body })
@@ -306,7 +309,7 @@ async function find<T>(
     return await client.get(question, { query })
   } catch (error) {
     const isMissing = error instanceof HanseError && error.facts['statusCode'] === 404
-    if (isMissing || (clientError.is(error, 'API_STATUS') && /not found|cannot find/i.test(messageOf(error))))
+    if (isMissing || (clientError.is(error, 'API_STATUS') && /not found|cannot find/i.test(errorMessageOf(error))))
       return undefined
     throw error
   }

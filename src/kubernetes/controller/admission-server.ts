@@ -6,15 +6,15 @@
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
-import { PodAdmissions } from '../injection/pod-admissions.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
+import { PodAdmissionController } from '../injection/pod-admissions.ts'
 import { reconcileWebhookCertificate } from './certificates.ts'
-import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
+import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
 import { Reconciler } from './reconciler.ts'
-import type { Secrets } from './secrets.ts'
-import { serversForPods } from './servers.ts'
-import { type ControllerSettings, isSecondary } from './settings.ts'
-import { Webhook } from './webhook.ts'
+import type { KubeSecretStore } from './secrets.ts'
+import { buildPodServerConnection } from './servers.ts'
+import { type ControllerSettings, isInstalledAsSecondary } from './settings.ts'
+import { AdmissionWebhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
 
 const HOUR_MS = 3_600_000
@@ -22,14 +22,14 @@ const HOUR_MS = 3_600_000
 export interface AdmissionServerOptions {
   readonly settings: ControllerSettings
   readonly port: number
-  readonly secrets: Secrets
+  readonly secrets: KubeSecretStore
   /** The leader's reconcilers; empty while this replica is not the leader. */
   readonly leaderReconcilers: () => readonly Reconciler[]
 }
 
 export class AdmissionServer {
   readonly #options: AdmissionServerOptions
-  readonly #webhook: Webhook
+  readonly #webhook: AdmissionWebhook
   readonly #certificate: Reconciler
   readonly #configurations: Reconciler[] = []
   /** The names of the webhook configurations that have not been reconciled yet. */
@@ -46,17 +46,17 @@ export class AdmissionServer {
     this.#options = options
     // In a secondary, readiness does not wait for ACL setup, because the setup depends on the primary, which may be
     // down.
-    this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
-    const servers = () => serversForPods(settings, names, secrets)
+    this.#isBootstrapped = !settings.acls.manage || isInstalledAsSecondary(settings)
+    const servers = () => buildPodServerConnection(settings, names, secrets)
     const bindingRuleSelector = settings.acls.manage ? settings.acls.bindingRuleSelector : undefined
     const release = { settings: injection, servers, releaseNamespace: settings.namespace, bindingRuleSelector }
-    const pods = injection.enabled ? new PodAdmissions(release, dependencies) : undefined
+    const pods = injection.enabled ? new PodAdmissionController(release, dependencies) : undefined
     const admissions = { admitPod: pods?.admit, admitWorkload: pods?.admitWorkload }
     const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
-    this.#webhook = new Webhook({
+    this.#webhook = new AdmissionWebhook({
       port,
       datacenter,
-      naming: serviceNamingOf(settings),
+      naming: serviceNamingFromSettings(settings),
       log: dependencies.log,
       ...admissions,
       probes,
@@ -101,13 +101,13 @@ export class AdmissionServer {
   #reconcileConfigurations(dependencies: InformerDependencies): void {
     const { name: prefix, customResources, injection } = this.#options.settings
     const validating = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-controller` }
-    const annotations = () => (this.#hasAccess ? { [BOOTSTRAPPED_ANNOTATION]: 'true' } : {})
+    const annotations = () => (this.#hasAccess ? { [ACLS_BOOTSTRAPPED_ANNOTATION]: 'true' } : {})
     const mutating = { resource: MUTATING_WEBHOOKS, name: `${prefix}-connect-injector`, annotations }
     for (const each of [...(customResources ? [validating] : []), ...(injection.enabled ? [mutating] : [])]) {
       this.#pending.add(each.name)
       const onReconciled = (present: Readonly<Record<string, string>>) => {
         this.#pending.delete(each.name)
-        if (present[BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
+        if (present[ACLS_BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
       }
       const options = { ...each, caPem: () => this.#caPem, onReconciled }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))

@@ -9,34 +9,34 @@ import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import type { GatewayApiPlan } from '../gateway-api/plan.ts'
 import type { RoutePlan } from '../gateway-api/planned-route.ts'
-import type { RoutesPlan } from '../gateway-api/route-plan.ts'
+import type { RoutePlanningResult } from '../gateway-api/route-plan.ts'
 import { applyServerRejection, rejectUnservableParents } from '../gateway-api/route-status.ts'
-import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
-import type { EntryDatacenters } from './config-entries.ts'
-import { GatewayApiEntries } from './gateway-api-entries.ts'
+import type { NamespacesByServiceName } from '../registration/pod-registrations.ts'
+import type { LocalAndPrimaryDatacenters } from './config-entries.ts'
+import { GatewayApiConfigEntrySync } from './gateway-api-entries.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
-import { GatewayApiRecords } from './gateway-api-records.ts'
-import { GatewayApiRoutes } from './gateway-api-routes.ts'
-import { type DesiredGateway, GatewayWorkloads } from './gateway-workloads.ts'
+import { GatewayApiRecordSync } from './gateway-api-records.ts'
+import { GatewayApiRouteReconciler } from './gateway-api-routes.ts'
+import { type DesiredGateway, GatewayReconciler } from './gateway-workloads.ts'
 import type { ServiceRecordLookup } from './service-parents.ts'
-import { type ControllerSettings, isInvited } from './settings.ts'
+import { type ControllerSettings, joinsByInvitation } from './settings.ts'
 
 /** Resync interval: cached Gateway and route records older than this are read again from the servers. */
 const RESYNC_MS = 25_000
 
-interface Plan extends RoutesPlan {
+interface Plan extends RoutePlanningResult {
   readonly gateways: GatewayApiPlan['records']
   readonly foreignEntries: ReadonlySet<string>
 }
 
-export class ApiGateways {
+export class GatewayApiController {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
   readonly #informers: GatewayApiInformers
-  readonly #gateways: GatewayWorkloads
-  readonly #routes: GatewayApiRoutes
-  readonly #entries: GatewayApiEntries
-  readonly #records = new GatewayApiRecords()
+  readonly #gateways: GatewayReconciler
+  readonly #routes: GatewayApiRouteReconciler
+  readonly #entries: GatewayApiConfigEntrySync
+  readonly #records = new GatewayApiRecordSync()
   #plan: Plan | undefined
   #resyncedMs = Number.NEGATIVE_INFINITY
 
@@ -45,9 +45,9 @@ export class ApiGateways {
     this.#settings = settings
     this.#dependencies = dependencies
     this.#informers = new GatewayApiInformers(dependencies, onChange)
-    this.#gateways = new GatewayWorkloads(settings, dependencies, this.#informers)
-    this.#routes = new GatewayApiRoutes(settings, dependencies, this.#informers)
-    this.#entries = new GatewayApiEntries(onChange)
+    this.#gateways = new GatewayReconciler(settings, dependencies, this.#informers)
+    this.#routes = new GatewayApiRouteReconciler(settings, dependencies, this.#informers)
+    this.#entries = new GatewayApiConfigEntrySync(onChange)
   }
 
   /** The gateways that should exist. */
@@ -61,7 +61,7 @@ export class ApiGateways {
    * @param podNamespaces - the namespaces whose pods are registered as each service
    * @returns whether `wanted` has changed, and whether write() has new work
    */
-  async read(podNamespaces: ServiceNamespaces = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
+  async read(podNamespaces: NamespacesByServiceName = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
     await this.#informers.sync()
     const before = this.#plan && this.wanted
     const shared = { ...this.#routes.shared(), foreignEntries: this.#entries.foreign }
@@ -92,7 +92,7 @@ export class ApiGateways {
     const gaps = {
       areServersOld: !this.#records.areSupported,
       foreignEntries: this.#plan.foreignEntries,
-      writesEntries: !isInvited(this.#settings),
+      writesEntries: !joinsByInvitation(this.#settings),
     }
     const routes = this.#plan.routes.map((plan) =>
       rejectUnservableParents(applyServerRejection(plan, this.#rejectionOf(plan)), gaps),
@@ -101,7 +101,7 @@ export class ApiGateways {
   }
 
   /** Writes the planned config entries to the primary datacenter, and deletes obsolete ones. */
-  async write(client: HttpClient, place: EntryDatacenters): Promise<void> {
+  async write(client: HttpClient, place: LocalAndPrimaryDatacenters): Promise<void> {
     if (this.#plan !== undefined) await this.#entries.write(client, place)
   }
 

@@ -7,10 +7,10 @@
  */
 import { X509Certificate } from 'node:crypto'
 import type { Clock } from '#base'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import type { SecretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
-import type { Secrets } from './secrets.ts'
+import type { KubeSecretStore } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
@@ -26,7 +26,7 @@ const WEBHOOK_DAYS = 365
 const RENEW_FRACTION = 1 / 3
 
 export interface CertificatesDependencies {
-  readonly secrets: Secrets
+  readonly secrets: KubeSecretStore
   readonly clock: Clock
 }
 
@@ -66,7 +66,7 @@ async function ensureCa(
   { tls, domain }: ControllerSettings,
   { caCert, caKey }: SecretNames,
   { secrets, clock }: CertificatesDependencies,
-): Promise<PemPair> {
+): Promise<PemCertAndKey> {
   if (tls.caCert.secretName === '' && tls.caKey.secretName === '') {
     const isLost = secrets.has(caCert.secretName) && !secrets.has(caKey.secretName)
     if (isLost) throw kubernetesError('CA_KEY_LOST', { secret: caKey.secretName, certSecret: caCert.secretName })
@@ -130,7 +130,7 @@ export async function reconcileWebhookCertificate(
   { name, namespace }: ControllerSettings,
   { webhookCert }: SecretNames,
   { secrets, clock }: CertificatesDependencies,
-): Promise<(PemPair & { readonly caPem: string }) | undefined> {
+): Promise<(PemCertAndKey & { readonly caPem: string }) | undefined> {
   const host = `${name}-controller-webhook.${namespace}.svc`
   const value = (secretKey: string) => secrets.value({ secretName: webhookCert, secretKey })
   const [certPem, keyPem, caPem] = [value('tls.crt'), value('tls.key'), value('ca.crt')]

@@ -8,11 +8,11 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
-import { RepeatFilter } from './repeat-filter.ts'
+import { MessageDeduplicator } from './repeat-filter.ts'
 
 test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
   const kube = await KubeServer.start(context)
@@ -24,12 +24,12 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     client,
     clock: systemClock,
     log: silentLogger,
-    repeatFilter: new RepeatFilter(systemClock),
+    repeatFilter: new MessageDeduplicator(systemClock),
   }
 
   /** The custom resources by "Kind namespace/name". */
-  const objects = new Map<string, CustomObject>()
-  const apply = (id: string, spec: NonNullable<CustomObject['spec']>, more: object = {}) => {
+  const objects = new Map<string, CustomResourceObject>()
+  const apply = (id: string, spec: NonNullable<CustomResourceObject['spec']>, more: object = {}) => {
     const [, namespace = '', name = ''] = id.split(/[ /]/)
     const creationTimestamp = `2026-01-${10 + objects.size}T00:00:00Z`
     const metadata = {
@@ -47,7 +47,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     eventually('all kinds are reconciled', async () => {
       const naming = { mode, releaseNamespace: 'mesh', reservedNames: ['consul'] }
       const failures: unknown[] = []
-      for (const kind of CUSTOM_RESOURCES.toReversed()) {
+      for (const kind of CUSTOM_RESOURCE_KINDS.toReversed()) {
         const ofKind = [...objects].flatMap(([id, object]) => (id.startsWith(`${kind.kind} `) ? [object] : []))
         const place = { datacenter, primaryDatacenter: 'dc1' }
         await reconcileConfigEntries(kind, ofKind, place, dependencies, naming).catch((error) => failures.push(error))

@@ -5,29 +5,35 @@
  * An entry created by another datacenter or tool is never overwritten; the custom resource's status then names the
  * entry's owner. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
-import { type Clock, foldCase, HanseError, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, foldCase, HanseError, type Logger } from '#base'
 import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
-import { entryFromValue, entryHash, normalizeEntry } from '#mesh'
+import { decodeEntryValue, entryHash, normalizeEntry } from '#mesh'
 import type { KubeApi, KubeObject } from '../api/kube-api.ts'
-import { kubeTime } from '../api/resources.ts'
+import { formatKubeTimestamp } from '../api/resources.ts'
 import {
+  CONSUL_API_GROUP,
   type Condition,
-  type CustomObject,
   type CustomResourceKind,
-  DATACENTER_META,
-  entryNameOf,
-  GROUP,
-  KUBERNETES_SOURCE,
-  SOURCE_META,
+  type CustomResourceObject,
+  configEntryNameForResource,
+  EXTERNAL_SOURCE_KUBERNETES,
+  EXTERNAL_SOURCE_META_KEY,
+  SOURCE_DATACENTER_META_KEY,
 } from '../definitions/custom-resources.ts'
-import { type DesiredEntry, resourceKey } from '../definitions/desired-entries.ts'
-import { FLAT_NAMING, type ServiceNaming } from '../definitions/naming.ts'
-import { type EntryClaim, EntryClaims, FINALIZER, hasFinalizer, isDeleted } from './entry-claims.ts'
-import type { RepeatFilter } from './repeat-filter.ts'
-import { reasonToRetainFlatEntry } from './replaced-entries.ts'
+import { type DesiredConfigEntry, resourceKey } from '../definitions/desired-entries.ts'
+import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../definitions/naming.ts'
+import {
+  type ConfigEntryClaim,
+  ConfigEntryOwnership,
+  FINALIZER,
+  hasFinalizer,
+  isMarkedForDeletion,
+} from './entry-claims.ts'
+import type { MessageDeduplicator } from './repeat-filter.ts'
+import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
 
-const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
+const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
 /** Matches the primary's error when an invited datacenter writes a config entry that it has no grant for. */
 const GRANT_REFUSAL = /Permission denied.*hanse federation grant/s
@@ -39,11 +45,11 @@ export interface ConfigEntriesDependencies {
   readonly clock: Clock
   readonly log: Logger
   /** Suppresses repeated messages about objects of this kind. */
-  readonly repeatFilter: RepeatFilter
+  readonly repeatFilter: MessageDeduplicator
 }
 
 /** The local datacenter, and the primary that stores the config entries. */
-export interface EntryDatacenters {
+export interface LocalAndPrimaryDatacenters {
   readonly datacenter: string
   readonly primaryDatacenter: string
 }
@@ -74,14 +80,14 @@ class NotSyncedError extends Error {
  */
 export async function reconcileConfigEntries(
   kind: CustomResourceKind,
-  objects: readonly CustomObject[],
-  place: EntryDatacenters,
+  objects: readonly CustomResourceObject[],
+  place: LocalAndPrimaryDatacenters,
   dependencies: ConfigEntriesDependencies,
-  naming: ServiceNaming = FLAT_NAMING,
+  naming: ServiceNaming = FLAT_SERVICE_NAMING,
 ): Promise<boolean> {
   if (objects.length === 0) return false
-  const held = await readStoredEntries(kind, place, dependencies.client)
-  const claims = new EntryClaims(kind, objects, place.datacenter, naming)
+  const held = await readStoredConfigEntries(kind, place, dependencies.client)
+  const claims = new ConfigEntryOwnership(kind, objects, place.datacenter, naming)
   const stored = held instanceof HanseError ? [] : [...held.values()]
   const abandoned = claims.abandoned(stored.filter((entry) => isManagedByThisCluster(entry, place)))
   const round = { kind, place, dependencies, held, claims }
@@ -100,22 +106,22 @@ export async function reconcileConfigEntries(
 
 interface ReconcileContext {
   readonly kind: CustomResourceKind
-  readonly place: EntryDatacenters
+  readonly place: LocalAndPrimaryDatacenters
   readonly dependencies: ConfigEntriesDependencies
   readonly held: ReadonlyMap<string, ConfigEntry> | HanseError
-  readonly claims: EntryClaims
+  readonly claims: ConfigEntryOwnership
 }
 
 /** Returns the stored config entries of a kind by case-folded name, or the error that prevented reading them. */
-export async function readStoredEntries(
+export async function readStoredConfigEntries(
   { entryKind }: Pick<CustomResourceKind, 'entryKind'>,
-  { primaryDatacenter }: EntryDatacenters,
+  { primaryDatacenter }: LocalAndPrimaryDatacenters,
   client: HttpClient,
 ): Promise<ReconcileContext['held']> {
   try {
     const question = { path: `/v1/config/${entryKind}`, kind: nonNullList(any) }
     const found = await client.get(question, { query: { dc: primaryDatacenter } })
-    const entries = found.map((entry) => normalizeEntry(entryFromValue(entry)))
+    const entries = found.map((entry) => normalizeEntry(decodeEntryValue(entry)))
     return new Map(entries.map((entry) => [foldCase(nameOf(entry)), entry]))
   } catch (error) {
     if (error instanceof HanseError) return error
@@ -129,17 +135,17 @@ export async function readStoredEntries(
  * @returns whether an abandoned entry is still waiting to be deleted
  */
 async function reconcileResource(
-  claim: EntryClaim,
+  claim: ConfigEntryClaim,
   abandoned: readonly ConfigEntry[],
   round: ReconcileContext,
 ): Promise<boolean> {
   const { kind, place, dependencies, held } = round
   const { object, rejection } = claim
   try {
-    if (isDeleted(object)) {
+    if (isMarkedForDeletion(object)) {
       if (!hasFinalizer(object)) return false
       if (held instanceof HanseError) throw held
-      for (const entry of abandoned) await removeEntry(entry, place, dependencies.client)
+      for (const entry of abandoned) await deleteConfigEntry(entry, place, dependencies.client)
       await removeFinalizer(kind, object, dependencies)
       return false
     }
@@ -166,14 +172,14 @@ async function reconcileResource(
 
 /** Writes a custom resource's config entries. If one write fails, the remaining entries are still written. */
 async function writeEntries(
-  claim: EntryClaim,
+  claim: ConfigEntryClaim,
   held: ReadonlyMap<string, ConfigEntry>,
   round: ReconcileContext,
 ): Promise<void> {
   const { kind, place, dependencies, claims } = round
   const { object, entries } = claim
   if (entries.some(({ name }) => claims.ownerOf(name) === claim)) await addFinalizer(kind, object, dependencies.api)
-  const write = async ({ name, entry, isAlias }: DesiredEntry) => {
+  const write = async ({ name, entry, isAlias }: DesiredConfigEntry) => {
     const owner = claims.ownerOf(name)
     if (entry === undefined || owner === undefined) return
     if (owner !== claim) {
@@ -184,7 +190,7 @@ async function writeEntries(
     const there = held.get(foldCase(name))
     if (there !== undefined && entryHash(there) === entryHash(entry)) return
     if (there !== undefined) assertOwned(there, object, place)
-    await writeEntry(entry, there, place, dependencies.client)
+    await writeConfigEntry(entry, there, place, dependencies.client)
   }
   const failures: unknown[] = []
   for (const desired of entries) await write(desired).catch((error: unknown) => failures.push(error))
@@ -200,43 +206,44 @@ async function writeEntries(
  */
 async function removeReplacedEntry(
   entry: ConfigEntry,
-  { object, entries }: EntryClaim,
+  { object, entries }: ConfigEntryClaim,
   { kind, place, dependencies: { client } }: ReconcileContext,
 ): Promise<readonly string[]> {
   const name = nameOf(entry)
   const kept = (reason: string) => [`the old config entry "${name}" is not deleted yet: ${reason}`]
   try {
-    const isFlatName = foldCase(name) === foldCase(entryNameOf(kind, object)) && name !== '*'
+    const isFlatName = foldCase(name) === foldCase(configEntryNameForResource(kind, object)) && name !== '*'
     const replacements = entries.map((each) => each.name)
-    const use = isFlatName ? await reasonToRetainFlatEntry(name, replacements, client) : undefined
+    const use = isFlatName ? await reasonToRetainUnqualifiedEntry(name, replacements, client) : undefined
     if (use !== undefined) return kept(use)
-    await removeEntry(entry, place, client)
+    await deleteConfigEntry(entry, place, client)
     return []
   } catch (error) {
     if (!(error instanceof HanseError)) throw error
-    return kept(messageOf(error))
+    return kept(errorMessageOf(error))
   }
 }
 
-function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: EntryDatacenters): void {
+function assertOwned(there: ConfigEntry, { metadata }: CustomResourceObject, place: LocalAndPrimaryDatacenters): void {
   if (isManagedByThisCluster(there, place) || metadata.annotations?.[MIGRATE_ANNOTATION] === 'true') return
-  const datacenter = there.Meta?.[DATACENTER_META]
+  const datacenter = there.Meta?.[SOURCE_DATACENTER_META_KEY]
   const message =
-    there.Meta?.[SOURCE_META] === KUBERNETES_SOURCE && datacenter !== undefined
+    there.Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES && datacenter !== undefined
       ? `config entry managed in different datacenter: "${datacenter}"`
       : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
   throw new NotSyncedError('ExternallyManagedConfigError', message)
 }
 
 /** Whether an entry was created from a custom resource in this cluster. */
-export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
-  Meta?.[SOURCE_META] === KUBERNETES_SOURCE && (Meta[DATACENTER_META] ?? datacenter) === datacenter
+export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: LocalAndPrimaryDatacenters): boolean =>
+  Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES &&
+  (Meta[SOURCE_DATACENTER_META_KEY] ?? datacenter) === datacenter
 
 /** Writes a config entry with check-and-set against the stored entry's ModifyIndex. */
-export async function writeEntry(
+export async function writeConfigEntry(
   entry: ConfigEntry,
   there: ConfigEntry | undefined,
-  { primaryDatacenter }: EntryDatacenters,
+  { primaryDatacenter }: LocalAndPrimaryDatacenters,
   client: HttpClient,
 ): Promise<void> {
   // Use check-and-set, because another client may be writing the entry concurrently.
@@ -245,9 +252,9 @@ export async function writeEntry(
   if (!written) throw new Error('the config entry was modified concurrently')
 }
 
-export async function removeEntry(
+export async function deleteConfigEntry(
   entry: ConfigEntry,
-  { primaryDatacenter }: EntryDatacenters,
+  { primaryDatacenter }: LocalAndPrimaryDatacenters,
   client: HttpClient,
 ): Promise<void> {
   // Use check-and-set, so that the entry is not deleted if it has changed since its owner was checked.
@@ -257,7 +264,7 @@ export async function removeEntry(
 }
 
 /** Adds the finalizer, so that Kubernetes does not remove the custom resource before its config entry is deleted. */
-async function addFinalizer(kind: CustomResourceKind, { metadata }: CustomObject, api: KubeApi): Promise<void> {
+async function addFinalizer(kind: CustomResourceKind, { metadata }: CustomResourceObject, api: KubeApi): Promise<void> {
   const { finalizers = [], resourceVersion } = metadata
   if (finalizers.includes(FINALIZER)) return
   await api.merge(kind, metadata, { metadata: { finalizers: [...finalizers, FINALIZER], resourceVersion } })
@@ -280,18 +287,18 @@ const synced = (notes: readonly string[], clock: Clock): NewCondition => ({
   status: 'True',
   reason: '',
   message: notes.slice(0, MAX_STATUS_NOTES).join('; '),
-  now: kubeTime(clock.wallMs()),
+  now: formatKubeTimestamp(clock.wallMs()),
 })
 const notSynced = (error: unknown, clock: Clock): NewCondition => ({
   status: 'False',
   reason: error instanceof NotSyncedError ? error.reason : 'ConsulAgentError',
-  message: messageOf(error),
-  now: kubeTime(clock.wallMs()),
+  message: errorMessageOf(error),
+  now: formatKubeTimestamp(clock.wallMs()),
 })
 
 async function updateStatus(
   kind: CustomResourceKind,
-  { metadata, status }: CustomObject,
+  { metadata, status }: CustomResourceObject,
   { now, ...condition }: NewCondition,
   { api, log, repeatFilter }: ConfigEntriesDependencies,
 ): Promise<void> {
@@ -306,7 +313,7 @@ async function updateStatus(
   const lastSyncedTime = condition.status === 'True' ? now : status?.lastSyncedTime
   if (condition.status === 'False')
     log.warn('failed to sync a custom resource', { kind: kind.kind, name, reason: condition.message })
-  await api.apply<CustomObject>(
+  await api.apply<CustomResourceObject>(
     kind,
     {
       metadata: { name, ...(namespace === undefined ? {} : { namespace }) },

@@ -13,7 +13,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { runController } from './controller.ts'
-import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
+import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
 import { ControllerSettings } from './settings.ts'
 
 const ADMISSION = '/apis/admissionregistration.k8s.io/v1'
@@ -108,7 +108,7 @@ test('a server pod makes the controller ready early only after it has long been 
 
 test('after a restart of the cluster the controller is ready before the servers are', async (context) => {
   const kube = await KubeServer.start(context)
-  kube.put(MUTATING, manifest(MUTATING, { [BOOTSTRAPPED_ANNOTATION]: 'true' }))
+  kube.put(MUTATING, manifest(MUTATING, { [ACLS_BOOTSTRAPPED_ANNOTATION]: 'true' }))
   kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
   const probe = await start(context, kube)
   await eventually('it is ready', async () => (await probe('/healthz')) === 200)

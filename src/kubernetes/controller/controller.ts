@@ -8,19 +8,19 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, sleep, uuid } from '#base'
-import { ACL_TOKEN_SELF, type HttpClient } from '#client'
+import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
-import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
-import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
-import { APPLICATION_AUTH_METHOD, desiredAcl } from './acl-objects.ts'
+import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
+import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl-objects.ts'
 import {
   bootstrapAclsFromSecret,
-  type RoleNames,
+  type RoleNameMapping,
   reconcileAnonymousPolicy,
   reconcileAuthMethods,
   reconcileRoles,
@@ -30,22 +30,28 @@ import {
 import { AdmissionServer } from './admission-server.ts'
 import { reconcileServerCertificates } from './certificates.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
-import { GatewayTasks } from './gateway-tasks.ts'
+import { GatewayReconcileTasks } from './gateway-tasks.ts'
 import { reconcileGossipKey } from './gossip-key.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
-import { type LinkedServices, linkedServices } from './linked-services.ts'
-import { deleteObsoleteAuthMethods, probeLogin, probeSecondaries } from './login-probe.ts'
+import { fetchLinkedServices, type LinkedServicesByGateway } from './linked-services.ts'
+import { deleteObsoleteAuthMethods, probeAllSecondaryLogins, probeSecondaryLogin } from './login-probe.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
-import { podRegistrationSettingsOf } from './pod-release.ts'
-import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
+import { buildPodRegistrationSettings } from './pod-release.ts'
+import { expectedFederationSettings, verifyFederationSecret } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
-import { RepeatFilter } from './repeat-filter.ts'
+import { MessageDeduplicator } from './repeat-filter.ts'
 import { reconcileReplicationToken } from './replication-token.ts'
-import { Secrets } from './secrets.ts'
-import { type ControllerSettings, isInvited, isSecondary, mayFederate, type SecretKey } from './settings.ts'
+import { KubeSecretStore } from './secrets.ts'
+import {
+  type ControllerSettings,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  meetsFederationPrerequisites,
+  type SecretKeyRef,
+} from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
-import { hasIssuedServerCA, readMembers } from './trust-api.ts'
+import { hasFederationManagedServerCA, readFederationMembers } from './trust-api.ts'
 import { startTrustTasks } from './trust-tasks.ts'
 
 const SECOND_MS = 1_000
@@ -88,7 +94,7 @@ export async function runController(
     setMaxListeners(0, until)
     return { ...dependencies, api: dependencies.api.until(until), signal: until }
   }
-  const secrets = new Secrets(settings, allSecretNames(settings), scoped(signal))
+  const secrets = new KubeSecretStore(settings, allSecretNames(settings), scoped(signal))
   let leader: Leader | undefined
   const leaderReconcilers = () => leader?.reconcilers ?? []
   const admission = new AdmissionServer(
@@ -99,7 +105,7 @@ export async function runController(
   const work = (leading: AbortSignal) => {
     // A controller that has lost the Lease must write nothing.
     const term = scoped(leading)
-    leader = new Leader(options, term, new Secrets(settings, secrets, term), () => admission.onAccess())
+    leader = new Leader(options, term, new KubeSecretStore(settings, secrets, term), () => admission.onAccess())
     return leader.work()
   }
   await runWithLeaderElection(lease, dependencies, work, signal)
@@ -110,16 +116,21 @@ export async function runController(
 class Leader {
   readonly #options: ControllerOptions
   readonly #tasks: LeaderTasks
-  readonly #gateways: GatewayTasks
+  readonly #gateways: GatewayReconcileTasks
   /** The linked services that the terminating gateways' policies currently cover. */
-  #linked: LinkedServices = {}
-  #roles: RoleNames = new Map()
+  #linked: LinkedServicesByGateway = {}
+  #roles: RoleNameMapping = new Map()
 
   /** @param onAccess - called when components can log in */
-  constructor(options: ControllerOptions, dependencies: InformerDependencies, secrets: Secrets, onAccess: () => void) {
+  constructor(
+    options: ControllerOptions,
+    dependencies: InformerDependencies,
+    secrets: KubeSecretStore,
+    onAccess: () => void,
+  ) {
     this.#options = options
     this.#tasks = new LeaderTasks(options.settings, dependencies, secrets)
-    this.#gateways = new GatewayTasks(this.#tasks)
+    this.#gateways = new GatewayReconcileTasks(this.#tasks)
     this.#tasks.localAclReady.promise.then(onAccess, () => undefined)
   }
 
@@ -132,7 +143,7 @@ class Leader {
     const material = this.#tasks.start('keys and certificates', HOUR_MS, () => this.#reconcileSecrets())
     this.#tasks.secrets.onChange(() => material.trigger())
     if (this.#tasks.names.gossipKey.secretName !== '') this.#startGossipKeyTask()
-    if (isSecondary(settings) && !isInvited(settings)) this.#watchReceivedSecret()
+    if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) this.#watchReceivedSecret()
     if (settings.acls.manage) this.#startAclTasks()
     else {
       this.#tasks.localAclReady.resolve()
@@ -156,13 +167,13 @@ class Leader {
     const secrets = this.#tasks.secrets
     const names = this.#tasks.names
     await secrets.ready
-    const own = (key: SecretKey, make: () => string) =>
+    const own = (key: SecretKeyRef, make: () => string) =>
       secrets.ensure(key.secretName, () => ({ [key.secretKey]: make() }))
     await reconcileServerCertificates(settings, names, { secrets, clock: this.#tasks.dependencies.clock })
     if (!settings.acls.manage) return
     const newToken = () => uuid(this.#tasks.dependencies.random)
-    if (isInvited(settings)) await own(names.localManagementToken, newToken)
-    if (isSecondary(settings)) return
+    if (joinsByInvitation(settings)) await own(names.localManagementToken, newToken)
+    if (isInstalledAsSecondary(settings)) return
     if (settings.acls.bootstrapToken.secretName === '') await own(names.bootstrapToken, newToken)
     if (settings.acls.createReplicationToken) await own(names.replicationToken, newToken)
   }
@@ -199,14 +210,14 @@ class Leader {
     const { tls } = this.#options.settings
     // If the Helm values reference a separate Secret for each credential, there is no federation secret to check.
     if (tls.caCert.secretKey !== FEDERATION_CA_KEY) return
-    const expected = secretExpectationsOf(this.#options.settings)
+    const expected = expectedFederationSettings(this.#options.settings)
     const isCaLocal = async () =>
-      hasIssuedServerCA(await readMembers(this.#tasks.servers.as('local')).catch(() => undefined))
+      hasFederationManagedServerCA(await readFederationMembers(this.#tasks.servers.as('local')).catch(() => undefined))
     const task = this.#tasks.start('the federation secret', MINUTE_MS, async (signal) => {
       await this.#tasks.secrets.ready
       const secret = this.#tasks.secrets.get(tls.caCert.secretName)
       if (secret === undefined) throw kubernetesError('SECRET_MISSING', { secret: tls.caCert.secretName, key: '' })
-      await checkReceivedSecret(secret, expected, { clock: this.#tasks.dependencies.clock, signal }, isCaLocal)
+      await verifyFederationSecret(secret, expected, { clock: this.#tasks.dependencies.clock, signal }, isCaLocal)
     })
     this.#tasks.secrets.onChange(() => task.trigger())
   }
@@ -219,35 +230,35 @@ class Leader {
       } catch (error) {
         // ACL setup can fail while a secondary switches from the federation secret to an invitation, e.g. if the
         // invitation has expired. As long as login works, let pod registration continue.
-        if (isInvited(settings) && (await this.#tasks.canLogIn())) this.#tasks.localAclReady.resolve()
+        if (joinsByInvitation(settings) && (await this.#tasks.canLogIn())) this.#tasks.localAclReady.resolve()
         throw error
       }
       this.#tasks.localAclReady.resolve()
-      if (!isSecondary(settings) || isInvited(settings)) this.#tasks.globalAclReady.resolve()
+      if (!isInstalledAsSecondary(settings) || joinsByInvitation(settings)) this.#tasks.globalAclReady.resolve()
     })
     this.#tasks.secrets.onChange(() => here.trigger())
     this.#tasks.onAccessLost(() => here.trigger())
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
       this.#tasks.start('ACL policies of terminating gateways', 5 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise
-        const linked = await linkedServices(this.#tasks.management(), settings)
+        const linked = await fetchLinkedServices(this.#tasks.management(), settings)
         if (!isDeepStrictEqual(linked, this.#linked)) here.trigger()
       })
     }
     const { datacenter } = settings
     // Run this task even without `createFederationSecret`: any datacenter can be promoted to primary, and secondaries
     // that have switched to an invitation leave auth methods to clean up.
-    if (mayFederate(settings)) {
+    if (meetsFederationPrerequisites(settings)) {
       this.#tasks.start('logins from other datacenters', 30 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise
         if (!this.#tasks.primary.isHere) return
         await deleteObsoleteAuthMethods(this.#tasks.management())
-        if (settings.federation.createSecret) await probeSecondaries(this.#tasks.management(), datacenter)
+        if (settings.federation.createSecret) await probeAllSecondaryLogins(this.#tasks.management(), datacenter)
       })
     }
-    if (isInvited(settings) || !isSecondary(settings)) return
+    if (joinsByInvitation(settings) || !isInstalledAsSecondary(settings)) return
     const logins = this.#tasks.start(`logins in datacenter "${settings.primaryDatacenter}"`, MINUTE_MS, async () => {
-      const { inPrimary } = desiredAcl(settings)
+      const { inPrimary } = buildDesiredAclObjects(settings)
       await this.#tasks.localAclReady.promise
       const primaryDatacenter = await this.#tasks.primary.name()
       if (primaryDatacenter === datacenter) return this.#tasks.globalAclReady.resolve()
@@ -255,7 +266,7 @@ class Leader {
       const reviewer = this.#reviewer()
       await reconcileAuthMethods(client, withActualRoleNames(this.#roles, inPrimary), reviewer, primaryDatacenter)
       this.#tasks.globalAclReady.resolve()
-      await probeLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
+      await probeSecondaryLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
     this.#tasks.primary.onChange(() => logins.trigger())
   }
@@ -264,7 +275,7 @@ class Leader {
     const { settings } = this.#options
     const names = this.#tasks.names
     await this.#tasks.secrets.ready
-    if (!isSecondary(settings)) {
+    if (!isInstalledAsSecondary(settings)) {
       await bootstrapAclsFromSecret(
         this.#tasks.servers.as('nobody'),
         this.#tasks.secrets.required(names.bootstrapToken),
@@ -272,19 +283,19 @@ class Leader {
       )
     }
     const client = this.#tasks.management()
-    if (isSecondary(settings) && !isInvited(settings)) await this.#checkReplicationToken(client)
-    const linked = await linkedServices(client, settings)
-    const { here, anonymous, ...objects } = desiredAcl(settings, linked)
+    if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) await this.#checkReplicationToken(client)
+    const linked = await fetchLinkedServices(client, settings)
+    const { here, anonymous, ...objects } = buildDesiredAclObjects(settings, linked)
     this.#roles = await reconcileRoles(client, objects)
     this.#linked = linked
     await reconcileAuthMethods(client, withActualRoleNames(this.#roles, here), this.#reviewer())
     if (anonymous !== undefined) await reconcileAnonymousPolicy(client, anonymous)
-    if (isSecondary(settings) || !settings.acls.createReplicationToken) return
+    if (isInstalledAsSecondary(settings) || !settings.acls.createReplicationToken) return
     await reconcileReplicationToken(settings, client, { ...this.#tasks.dependencies, secrets: this.#tasks.secrets })
   }
 
   async #checkReplicationToken(client: HttpClient): Promise<void> {
-    const { status, body } = await client.request('GET', ACL_TOKEN_SELF.path)
+    const { status, body } = await client.request('GET', ACL_TOKEN_SELF_RESOURCE.path)
     if (status !== 403 || !/ACL not found/.test(body.toString('utf8'))) return
     const { secretName: secret, secretKey: key } = this.#tasks.names.replicationToken
     throw kubernetesError('REPLICATION_TOKEN_UNKNOWN', { secret, key })
@@ -314,8 +325,8 @@ class Leader {
   #startPodTasks(): void {
     const onChange = () => task.trigger()
     const { settings } = this.#options
-    const release = podRegistrationSettingsOf(settings, () => this.#tasks.management())
-    const pods = new PodRegistrations(
+    const release = buildPodRegistrationSettings(settings, () => this.#tasks.management())
+    const pods = new PodRegistrationReconciler(
       settings.injection,
       this.#tasks.dependencies,
       onChange,
@@ -335,12 +346,12 @@ class Leader {
   }
 
   #startCustomResourceTasks(): void {
-    const naming = serviceNamingOf(this.#options.settings)
-    for (const kind of CUSTOM_RESOURCES) {
+    const naming = serviceNamingFromSettings(this.#options.settings)
+    for (const kind of CUSTOM_RESOURCE_KINDS) {
       let isRecheckScheduled = false
-      const repeatFilter = new RepeatFilter(this.#tasks.dependencies.clock)
+      const repeatFilter = new MessageDeduplicator(this.#tasks.dependencies.clock)
       const onChange = () => task.trigger()
-      const objects = new Informer<CustomObject>({ resource: kind, onChange }, this.#tasks.dependencies)
+      const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, this.#tasks.dependencies)
       const task = this.#tasks.start(`config entries of kind ${kind.entryKind}`, 30 * SECOND_MS, async () => {
         await objects.ready
         if (objects.all.length === 0) return

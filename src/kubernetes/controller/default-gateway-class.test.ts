@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { DefaultGatewayClass } from './default-gateway-class.ts'
+import { DefaultGatewayClassInstaller } from './default-gateway-class.ts'
 import { ControllerSettings } from './settings.ts'
 
 const CLASSES = '/apis/gateway.networking.k8s.io/v1/gatewayclasses'
@@ -24,7 +24,7 @@ test('the GatewayClass is created once its CRD exists, unless its name is taken'
     const settings = ControllerSettings.fromJson({ name: 'mesh', apiGateways: { className } }, '', {
       unknownKeys: 'refuse',
     })
-    return new DefaultGatewayClass(settings, dependencies, () => {}).reconcile()
+    return new DefaultGatewayClassInstaller(settings, dependencies, () => {}).reconcile()
   }
   const stored = (name: string) => JSON.stringify(kube.objects.get(`${CLASSES}/${name}`))
   kube.put('/apis/rbac.authorization.k8s.io/v1/clusterroles/mesh-api-gateway', {

@@ -4,45 +4,61 @@
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import { type CustomObject, type CustomResourceKind, entryNameOf, GROUP } from '../definitions/custom-resources.ts'
-import { type DesiredEntries, desiredEntries, RESOURCE_META, resourceKey } from '../definitions/desired-entries.ts'
+import {
+  CONSUL_API_GROUP,
+  type CustomResourceKind,
+  type CustomResourceObject,
+  configEntryNameForResource,
+} from '../definitions/custom-resources.ts'
+import {
+  buildDesiredConfigEntries,
+  type DesiredConfigEntries,
+  resourceKey,
+  SOURCE_RESOURCE_META_KEY,
+} from '../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../definitions/naming.ts'
 
-export const FINALIZER = `finalizers.${GROUP}`
+export const FINALIZER = `finalizers.${CONSUL_API_GROUP}`
 
 /** A custom resource and the config entries that it defines. */
-export interface EntryClaim extends DesiredEntries {
-  readonly object: CustomObject
+export interface ConfigEntryClaim extends DesiredConfigEntries {
+  readonly object: CustomResourceObject
 }
 
-export const isDeleted = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
+export const isMarkedForDeletion = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
 export const hasFinalizer = ({ metadata }: KubeObject): boolean => metadata.finalizers?.includes(FINALIZER) === true
 
 /** Sorts custom resources oldest first, with those being deleted last. */
-function byAge(a: CustomObject, b: CustomObject): number {
-  if (isDeleted(a) !== isDeleted(b)) return isDeleted(a) ? 1 : -1
-  const keyOf = (object: CustomObject) =>
+function byAge(a: CustomResourceObject, b: CustomResourceObject): number {
+  if (isMarkedForDeletion(a) !== isMarkedForDeletion(b)) return isMarkedForDeletion(a) ? 1 : -1
+  const keyOf = (object: CustomResourceObject) =>
     `${object.metadata.creationTimestamp ?? ''} ${Number(!hasFinalizer(object))} ${resourceKey({ object })}`
   return keyOf(a) < keyOf(b) ? -1 : 1
 }
 
-export class EntryClaims {
+export class ConfigEntryOwnership {
   /** Oldest first, with the resources that are being deleted last. */
-  readonly all: readonly EntryClaim[]
-  readonly #owners = new Map<string, EntryClaim>()
-  readonly #byKey = new Map<string, EntryClaim>()
-  readonly #byFlatName = new Map<string, EntryClaim>()
+  readonly all: readonly ConfigEntryClaim[]
+  readonly #owners = new Map<string, ConfigEntryClaim>()
+  readonly #byKey = new Map<string, ConfigEntryClaim>()
+  readonly #byFlatName = new Map<string, ConfigEntryClaim>()
 
-  constructor(kind: CustomResourceKind, objects: readonly CustomObject[], datacenter: string, naming: ServiceNaming) {
+  constructor(
+    kind: CustomResourceKind,
+    objects: readonly CustomResourceObject[],
+    datacenter: string,
+    naming: ServiceNaming,
+  ) {
     this.all = objects
       .toSorted(byAge)
-      .map((object) => ({ object, ...desiredEntries({ kind, object }, datacenter, naming) }))
-    const live = this.all.filter(({ object }) => !isDeleted(object))
+      .map((object) => ({ object, ...buildDesiredConfigEntries({ kind, object }, datacenter, naming) }))
+    const live = this.all.filter(({ object }) => !isMarkedForDeletion(object))
     for (const claim of this.all) this.#byKey.set(resourceKey(claim), claim)
     // A rejected resource retains the entry that it wrote earlier. Attribute the flat name to the rejected resource, so
     // that a valid resource with the same flat name does not delete that entry.
     for (const claim of [...live.filter(({ rejection }) => rejection !== undefined), ...this.all].reverse()) {
-      if (hasFinalizer(claim.object)) this.#byFlatName.set(foldCase(entryNameOf(kind, claim.object)), claim)
+      if (hasFinalizer(claim.object))
+        this.#byFlatName.set(foldCase(configEntryNameForResource(kind, claim.object)), claim)
     }
     const wanted = live.flatMap((claim) => claim.entries.map((desired) => ({ claim, ...desired })))
     // The oldest resource wins, except that a service in the `default` namespace always wins over a flat-name alias of
@@ -55,7 +71,7 @@ export class EntryClaims {
   }
 
   /** The resource that may write the entry with this name. */
-  ownerOf(name: string): EntryClaim | undefined {
+  ownerOf(name: string): ConfigEntryClaim | undefined {
     return this.#owners.get(foldCase(name))
   }
 
@@ -63,16 +79,16 @@ export class EntryClaims {
    * Finds the stored entries that no resource owns any longer, and groups them by the resource that wrote them. The key
    * is undefined if that resource no longer exists.
    */
-  abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<EntryClaim | undefined, readonly ConfigEntry[]> {
+  abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<ConfigEntryClaim | undefined, readonly ConfigEntry[]> {
     const unowned = stored.filter((entry) => this.ownerOf(configEntryName(entry)) === undefined)
     return Map.groupBy(unowned, (entry) => {
-      const key = entry.Meta?.[RESOURCE_META]
+      const key = entry.Meta?.[SOURCE_RESOURCE_META_KEY]
       const name = foldCase(configEntryName(entry))
       if (key === undefined) return this.#byFlatName.get(name)
       // If the original writer no longer exists, fall back to a terminating resource that defines the same entry. That
       // resource may have been deleted before it could overwrite the entry, and must still clean it up.
-      const isSuccessor = ({ entries }: EntryClaim) => entries.some((desired) => foldCase(desired.name) === name)
-      return this.#byKey.get(key) ?? this.all.find((claim) => isDeleted(claim.object) && isSuccessor(claim))
+      const isSuccessor = ({ entries }: ConfigEntryClaim) => entries.some((desired) => foldCase(desired.name) === name)
+      return this.#byKey.get(key) ?? this.all.find((claim) => isMarkedForDeletion(claim.object) && isSuccessor(claim))
     })
   }
 }

@@ -2,9 +2,9 @@
  * Reports reconcile failures and recoveries as Kubernetes Events, shown by `kubectl describe` and `kubectl get events`.
  */
 import { createHash } from 'node:crypto'
-import { type Clock, HanseError, type Logger, messageOf } from '#base'
-import type { KubeApi, KubeObject, ObjectMeta, Resource } from '../api/kube-api.ts'
-import { EVENTS, kubeTime } from '../api/resources.ts'
+import { type Clock, errorMessageOf, HanseError, type Logger } from '#base'
+import type { KubeApi, KubeObject, KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
+import { EVENTS, formatKubeTimestamp } from '../api/resources.ts'
 
 const COMPONENT = 'hanse-controller'
 /** Separates the problem from the hint in a message. */
@@ -19,8 +19,8 @@ interface Event extends KubeObject {
 }
 
 /** The object that an event is about. */
-export interface EventTarget {
-  readonly resource: Resource
+export interface EventInvolvedObject {
+  readonly resource: KubeResourceType
   readonly metadata: Pick<ObjectMeta, 'name' | 'namespace' | 'uid'>
 }
 
@@ -37,14 +37,14 @@ export interface EventsDependencies {
  * saw the failure, and `lastTimestamp` is when the failure was last seen.
  */
 export async function reportTaskEvent(
-  { resource, metadata }: EventTarget,
+  { resource, metadata }: EventInvolvedObject,
   task: string,
   problem: unknown,
   { api, clock, log }: EventsDependencies,
 ): Promise<void> {
   const { namespace = 'default', name, uid } = metadata
   const eventName = `${name}.${createHash('sha256').update(`${resource.kind} ${task}`).digest('hex').slice(0, 16)}`
-  const now = kubeTime(clock.wallMs())
+  const now = formatKubeTimestamp(clock.wallMs())
   const type = problem === undefined ? 'Normal' : 'Warning'
   try {
     const before = await api.get<Event>(EVENTS, eventName, namespace)
@@ -67,13 +67,13 @@ export async function reportTaskEvent(
       count: before?.type === type ? (before.count ?? 0) + 1 : 1,
     })
   } catch (error) {
-    log.debug('failed to write a Kubernetes Event', { error: messageOf(error) })
+    log.debug('failed to write a Kubernetes Event', { error: errorMessageOf(error) })
   }
 }
 
 function messageFor(task: string, problem: unknown): string {
   const hint = problem instanceof HanseError && problem.hint ? `${HINT_SEPARATOR}${problem.hint}` : ''
-  const text = problem === undefined ? 'reconciled' : `${messageOf(problem)}${hint}`
+  const text = problem === undefined ? 'reconciled' : `${errorMessageOf(problem)}${hint}`
   return `${task}: ${text}`.slice(0, MAX_MESSAGE_CHARACTERS)
 }
 

@@ -3,11 +3,11 @@
  * updated whenever certificates, keys or gateway addresses change.
  */
 import { formatHostPort } from '#base'
-import { certificatesFromPem, type PemPair } from '#codec'
+import { certificatesFromPem, type PemCertAndKey } from '#codec'
 import type { SecretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import type { GatewayInstance } from './gateway-catalog.ts'
-import type { Secrets } from './secrets.ts'
+import type { KubeSecretStore } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 import type { ServerCAs } from './trust-api.ts'
 
@@ -29,7 +29,7 @@ export async function reconcileFederationSecret(
   names: SecretNames,
   gateways: readonly GatewayInstance[],
   { gossipKey, replicationToken, serverCAs }: ActiveServerCredentials,
-  secrets: Secrets,
+  secrets: KubeSecretStore,
 ): Promise<void> {
   const addresses = [...new Set(gateways.map(({ wan }) => formatHostPort(wan.host, wan.port)))].sort()
   if (addresses.length === 0)
@@ -54,7 +54,7 @@ export async function reconcileFederationSecret(
  * The issuing CA is the Helm release's CA, until a rotation stops the servers from trusting that CA. If the operator
  * supplied the new CA, its private key is never written to the federation secret.
  */
-export function caForSecondaries(own: PemPair, servers: ServerCAs | undefined): PemPair {
+export function caForSecondaries(own: PemCertAndKey, servers: ServerCAs | undefined): PemCertAndKey {
   if (servers === undefined || servers.CertPEM === '') return own
   const trusted = certificatesFromPem(servers.CertPEM, 'CertPEM')
   const held = certificatesFromPem(own.certPem, 'caCert')

@@ -11,7 +11,7 @@ import type { ControllerSettings } from './settings.ts'
  *
  * @throws GATEWAY_NO_ADDRESS while there is none, e.g. until the load balancer has been provisioned
  */
-export function wanAddress(
+export function resolveGatewayWanAddress(
   { wanAddress, port }: ControllerSettings['meshGateway'],
   service: Service | undefined,
   pod: Pod | undefined,
@@ -25,7 +25,7 @@ export function wanAddress(
     case 'NodeName':
       return given(pod?.spec?.nodeName, 'the node name')
     default:
-      return serviceAddress(service, pod)
+      return resolveServiceAddress(service, pod)
   }
 }
 
@@ -34,7 +34,7 @@ export function wanAddress(
  * provides one.
  * @throws GATEWAY_NO_ADDRESS while there is none
  */
-export function serviceAddress(service: Service | undefined, pod: Pod | undefined): HostPort {
+export function resolveServiceAddress(service: Service | undefined, pod: Pod | undefined): HostPort {
   if (service === undefined) throw noAddress(service, 'it does not exist')
   const [first] = service.spec?.ports ?? []
   if (first === undefined) throw noAddress(service, 'it has no port')

@@ -7,13 +7,13 @@ import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
 import { kubernetesError } from '../errors.ts'
-import { entryKey, GATEWAY_API_META } from '../gateway-api/entries.ts'
+import { configEntryKey, GATEWAY_API_META_KEY } from '../gateway-api/entries.ts'
 import {
-  type EntryDatacenters,
+  deleteConfigEntry,
   isManagedByThisCluster,
-  readStoredEntries,
-  removeEntry,
-  writeEntry,
+  type LocalAndPrimaryDatacenters,
+  readStoredConfigEntries,
+  writeConfigEntry,
 } from './config-entries.ts'
 
 /**
@@ -22,12 +22,12 @@ import {
  */
 const ENTRY_KINDS = ['file-system-certificate', 'api-gateway', 'http-route', 'tcp-route'] as const
 
-const keyOf = (entry: ConfigEntry): string => entryKey(entry.Kind, nameOf(entry))
-const isMadeHere = (entry: ConfigEntry, place: EntryDatacenters): boolean =>
-  isManagedByThisCluster(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
+const keyOf = (entry: ConfigEntry): string => configEntryKey(entry.Kind, nameOf(entry))
+const isMadeHere = (entry: ConfigEntry, place: LocalAndPrimaryDatacenters): boolean =>
+  isManagedByThisCluster(entry, place) && entry.Meta?.[GATEWAY_API_META_KEY] !== undefined
 
-/** Syncs the config entries of Gateways and routes. All sets in this class identify entries by `entryKey()`. */
-export class GatewayApiEntries {
+/** Syncs the config entries of Gateways and routes. All sets in this class identify entries by `configEntryKey()`. */
+export class GatewayApiConfigEntrySync {
   readonly #onChange: () => void
   #wanted: readonly ConfigEntry[] = []
   #own: ReadonlySet<string> = new Set()
@@ -71,7 +71,7 @@ export class GatewayApiEntries {
   /** Reads which `api-gateway` entries in this datacenter have another owner. */
   async readForeignGateways(client: HttpClient, datacenter: string): Promise<void> {
     const place = { datacenter, primaryDatacenter: datacenter }
-    const found = await readStoredEntries({ entryKind: 'api-gateway' }, place, client)
+    const found = await readStoredConfigEntries({ entryKind: 'api-gateway' }, place, client)
     if (found instanceof HanseError) throw found
     this.#foreignHere = new Set([...found.values()].filter((entry) => !isMadeHere(entry, place)).map(keyOf))
     if (!this.#isCurrent) this.#onChange()
@@ -83,10 +83,10 @@ export class GatewayApiEntries {
    *
    * @throws the first error, after trying all entries; ENTRY_TAKEN if an entry has another owner
    */
-  async write(client: HttpClient, place: EntryDatacenters): Promise<void> {
+  async write(client: HttpClient, place: LocalAndPrimaryDatacenters): Promise<void> {
     const held = new Map<string, ConfigEntry>()
     for (const entryKind of ENTRY_KINDS) {
-      const found = await readStoredEntries({ entryKind }, place, client)
+      const found = await readStoredConfigEntries({ entryKind }, place, client)
       if (found instanceof HanseError) throw found
       for (const entry of found.values()) held.set(keyOf(entry), entry)
     }
@@ -106,7 +106,7 @@ export class GatewayApiEntries {
       const there = held.get(key)
       if (foreign.has(key)) failures.push(kubernetesError('ENTRY_TAKEN', { entry: key }))
       else if (there === undefined || entryHash(there) !== entryHash(entry)) {
-        await writeEntry(entry, there, place, client).then(() => own.add(key), note)
+        await writeConfigEntry(entry, there, place, client).then(() => own.add(key), note)
       }
     }
     if (!isDeepStrictEqual(own, this.#own)) this.#onChange()
@@ -114,7 +114,7 @@ export class GatewayApiEntries {
     // Delete in reverse order, so that an entry outlives the entries that reference it.
     for (const [key, entry] of [...held].reverse()) {
       if (!foreign.has(key) && !wanted.has(key))
-        await removeEntry(entry, place, client).then(() => own.delete(key), note)
+        await deleteConfigEntry(entry, place, client).then(() => own.delete(key), note)
     }
     if (failures.length > 0) throw failures[0]
   }

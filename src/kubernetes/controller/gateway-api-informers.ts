@@ -1,11 +1,11 @@
 /**
  * The informers that the Gateway API controller plans from, including those of CRDs that may be missing.
  */
-import { DiscoveredInformer, type DiscoveredInformerOptions } from '../api/discovered-informer.ts'
+import { OptionalCrdInformer, type OptionalCrdInformerOptions } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies, type InformerOptions } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 
-export type { DiscoveredInformer }
+export type { OptionalCrdInformer }
 
 export class GatewayApiInformers {
   readonly onChange: () => void
@@ -29,10 +29,10 @@ export class GatewayApiInformers {
 
   /** Starts an informer for a CRD. */
   discover<T extends KubeObject>(
-    resource: Resource,
-    options: Omit<DiscoveredInformerOptions<T>, 'resource' | 'onChange'> = {},
-  ): DiscoveredInformer<T> {
-    const informer = new DiscoveredInformer<T>({ ...options, resource, ...this.#callbacks }, this.#dependencies)
+    resource: KubeResourceType,
+    options: Omit<OptionalCrdInformerOptions<T>, 'resource' | 'onChange'> = {},
+  ): OptionalCrdInformer<T> {
+    const informer = new OptionalCrdInformer<T>({ ...options, resource, ...this.#callbacks }, this.#dependencies)
     this.#all.push(informer)
     return informer
   }

@@ -7,10 +7,10 @@ import { test } from 'node:test'
 import { KubernetesGateway } from '#codec'
 import { TestBed } from '../../../test/support/federation.ts'
 import { localManagementToken, startInvited } from '../../../test/support/invited.ts'
-import { desiredAcl, gatewayAcl } from './acl-objects.ts'
+import { buildDesiredAclObjects, buildGatewayAclObjects } from './acl-objects.ts'
 import { reconcilePolicy, reconcileRole } from './acl-setup.ts'
-import { GatewayApiEntries } from './gateway-api-entries.ts'
-import { GatewayApiRecords } from './gateway-api-records.ts'
+import { GatewayApiConfigEntrySync } from './gateway-api-entries.ts'
+import { GatewayApiRecordSync } from './gateway-api-records.ts'
 import { ControllerSettings } from './settings.ts'
 
 const settings = ControllerSettings.fromJson(
@@ -40,16 +40,17 @@ test('an invited datacenter publishes a Gateway and creates its ACL objects with
     return clientOf((made as { SecretID: string }).SecretID)
   }
 
-  const { policy, role } = gatewayAcl(settings, { kind: 'api-gateway', name: 'edge' })
+  const { policy, role } = buildGatewayAclObjects(settings, { kind: 'api-gateway', name: 'edge' })
   const Name = await reconcileRole(admin, { ...role, Policies: [await reconcilePolicy(admin, policy)] })
   const gateway = await clientWith({ Roles: [{ Name }] })
   await gateway.expect('GET', '/v1/agent/connect/ca/leaf/edge')
 
-  const own = desiredAcl(settings).policies.find((each) => each.Name.startsWith('controller-')) ?? assert.fail()
+  const own =
+    buildDesiredAclObjects(settings).policies.find((each) => each.Name.startsWith('controller-')) ?? assert.fail()
   const controller = await clientWith({ Policies: [{ Name: await reconcilePolicy(admin, own) }] })
   const record = KubernetesGateway.of({ Service: 'edge', Namespace: 'shop', Name: 'edge' })
-  const records = new GatewayApiRecords()
-  await new GatewayApiEntries(() => {}).readForeignGateways(controller, 'dc2')
+  const records = new GatewayApiRecordSync()
+  await new GatewayApiConfigEntrySync(() => {}).readForeignGateways(controller, 'dc2')
   await records.read(controller)
   await records.write(controller, { gateways: [record], routes: [] })
   await records.read(controller)

@@ -8,11 +8,11 @@ import { KubernetesGateway, KubernetesRoute } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { DiscoveredInformer } from '../api/discovered-informer.ts'
+import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { routeResource } from '../gateway-api/route-objects.ts'
-import { GatewayApiRecords } from './gateway-api-records.ts'
-import { MeshServiceNames } from './mesh-service-names.ts'
+import { GatewayApiRecordSync } from './gateway-api-records.ts'
+import { MeshServiceExistenceChecker } from './mesh-service-names.ts'
 
 test('an informer finds the served version of a CRD that is installed, upgraded and deleted', async (context) => {
   const kube = await KubeServer.start(context)
@@ -32,7 +32,7 @@ test('an informer finds the served version of a CRD that is installed, upgraded 
   const log = { ...silentLogger, info: (message: string) => void logged.push(message) }
   const dependencies = { api, clock: systemClock, random: systemRandom, log, signal: ending.signal }
   const onChange = () => counts.push(informer.all.length)
-  const informer = new DiscoveredInformer(
+  const informer = new OptionalCrdInformer(
     { resource: routeResource('TCPRoute'), versions, pollMs: 20, onChange },
     dependencies,
   )
@@ -68,12 +68,12 @@ test('the servers', { timeout: 60_000 }, async (context) => {
     }
     const gateway = KubernetesGateway.of({ Service: 'edge', Namespace: 'shop', Name: 'edge', Listeners: [] })
     const many = Array.from({ length: 70 }, (_, at) => route(`r${at}`))
-    const first = new GatewayApiRecords()
+    const first = new GatewayApiRecordSync()
     await eventually('the servers answer', () => first.read(client))
     await first.write(client, { gateways: [gateway], routes: [route('a'), ...many] })
     assert.equal((await stored()).length, 71)
 
-    const second = new GatewayApiRecords()
+    const second = new GatewayApiRecordSync()
     await second.read(client)
     assert.ok(second.isStored(gateway))
     const bad = route('a', 70_000)
@@ -89,7 +89,7 @@ test('the servers', { timeout: 60_000 }, async (context) => {
     await client.expect('PUT', '/v1/catalog/register', {
       body: { Node: 'vm', Address: '127.0.0.1', Service: { Service: 'db' } },
     })
-    const names = new MeshServiceNames()
+    const names = new MeshServiceExistenceChecker()
     const read = () => names.read(client, ['remote', 'db', 'typo'])
     assert.deepEqual([await read(), await read()], [true, false])
     assert.deepEqual(['remote', 'db', 'typo', 'unasked'].map(names.has), [true, true, false, undefined])

@@ -55,7 +55,7 @@ const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change
   }),
 ]
 
-export class GatewayApiRecords {
+export class GatewayApiRecordSync {
   /**
    * The stored records, serialized. Undefined before the first read(), and if the servers are too old to support them.
    */

@@ -4,24 +4,24 @@
 import type { HttpClient } from '#client'
 import type { Informer, InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
-import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
+import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../api/resources.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../gateway-api/backend-tls.ts'
-import { BACKEND_IMPORTS, type BackendService, trimBackendService } from '../gateway-api/backends.ts'
-import { CA_KEY, CONFIG_MAPS } from '../gateway-api/certificates.ts'
+import { BACKEND_SERVICE_IMPORTS, type BackendService, trimBackendService } from '../gateway-api/backends.ts'
+import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../gateway-api/objects.ts'
-import { ROUTE_VERSIONS, type Route, routeResource } from '../gateway-api/route-objects.ts'
+import { ROUTE_API_VERSIONS, type Route, routeResource } from '../gateway-api/route-objects.ts'
 import type { RouteParent } from '../gateway-api/route-parents.ts'
-import { planRoutes, type RouteObjects, type RoutesPlan } from '../gateway-api/route-plan.ts'
-import { policyStatus, routeStatus } from '../gateway-api/route-status.ts'
+import { planRoutes, type RoutePlanInputs, type RoutePlanningResult } from '../gateway-api/route-plan.ts'
+import { computePolicyStatusUpdate, computeRouteStatusUpdate } from '../gateway-api/route-status.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { forEachConcurrently } from '../registration/concurrent-writes.ts'
-import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
-import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
-import { MeshServiceNames } from './mesh-service-names.ts'
-import { ReferencedObjects } from './referenced-objects.ts'
-import { ServiceParents, type ServiceRecordLookup } from './service-parents.ts'
+import type { NamespacesByServiceName } from '../registration/pod-registrations.ts'
+import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
+import { MeshServiceExistenceChecker } from './mesh-service-names.ts'
+import { ReferencedObjectWatcher } from './referenced-objects.ts'
+import { ServiceParentRefTracker, type ServiceRecordLookup } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
 const NO_LABELS = {}
@@ -31,21 +31,21 @@ const NO_LABELS = {}
 const OUTDATED: readonly unknown[] = [404, 409]
 
 /** The inputs that the plans of Gateways and routes have in common. */
-type SharedObjects = Pick<RouteObjects, 'grants' | 'labelsOf' | 'foreignEntries'>
+type SharedObjects = Pick<RoutePlanInputs, 'grants' | 'labelsOf' | 'foreignEntries'>
 
-export class GatewayApiRoutes {
+export class GatewayApiRouteReconciler {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
   readonly #onChange: () => void
-  readonly #routes: Readonly<Record<RouteKind, DiscoveredInformer<Route>>>
-  readonly #grants: DiscoveredInformer<ReferenceGrant>
-  readonly #policies: DiscoveredInformer<BackendTlsPolicy>
-  readonly #imports: DiscoveredInformer<BackendService> | undefined
+  readonly #routes: Readonly<Record<RouteKind, OptionalCrdInformer<Route>>>
+  readonly #grants: OptionalCrdInformer<ReferenceGrant>
+  readonly #policies: OptionalCrdInformer<BackendTlsPolicy>
+  readonly #imports: OptionalCrdInformer<BackendService> | undefined
   readonly #namespaces: Informer<KubeObject>
   readonly #services: Informer<BackendService>
-  readonly #configMaps: ReferencedObjects
-  readonly #meshNames = new MeshServiceNames()
-  readonly #serviceParents = new ServiceParents()
+  readonly #configMaps: ReferencedObjectWatcher
+  readonly #meshNames = new MeshServiceExistenceChecker()
+  readonly #serviceParents = new ServiceParentRefTracker()
   /** The mesh services of the backends that have no Kubernetes Service. */
   #unlisted: readonly string[] = []
 
@@ -55,18 +55,18 @@ export class GatewayApiRoutes {
     this.#dependencies = dependencies
     this.#onChange = onChange
     const routes = (kind: RouteKind) =>
-      informers.discover<Route>(routeResource(kind), { versions: ROUTE_VERSIONS[kind] })
+      informers.discover<Route>(routeResource(kind), { versions: ROUTE_API_VERSIONS[kind] })
     this.#routes = { HTTPRoute: routes('HTTPRoute'), GRPCRoute: routes('GRPCRoute'), TCPRoute: routes('TCPRoute') }
     this.#grants = informers.discover(REFERENCE_GRANTS, { versions: ['v1', 'v1beta1'] })
     this.#policies = informers.discover(BACKEND_TLS_POLICIES, { versions: ['v1', 'v1alpha3'] })
     this.#imports = settings.multiClusterServices.enabled
-      ? informers.discover(BACKEND_IMPORTS, { versions: ['v1beta1', 'v1alpha1'], trim: trimBackendService })
+      ? informers.discover(BACKEND_SERVICE_IMPORTS, { versions: ['v1beta1', 'v1alpha1'], trim: trimBackendService })
       : undefined
     this.#namespaces = informers.watch({ resource: NAMESPACES })
     this.#services = informers.watch({ resource: SERVICES, trim: trimBackendService })
     const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
-    this.#configMaps = new ReferencedObjects(
-      { resource: CONFIG_MAPS, keys: [CA_KEY], namespace, onChange },
+    this.#configMaps = new ReferencedObjectWatcher(
+      { resource: CONFIG_MAPS, keys: [CA_BUNDLE_DATA_KEY], namespace, onChange },
       dependencies,
     )
   }
@@ -82,8 +82,8 @@ export class GatewayApiRoutes {
   async plan(
     parents: readonly RouteParent[],
     shared: SharedObjects,
-    podNamespaces: ServiceNamespaces,
-  ): Promise<RoutesPlan> {
+    podNamespaces: NamespacesByServiceName,
+  ): Promise<RoutePlanningResult> {
     for (;;) {
       const unlisted = new Set<string>()
       const isMeshService = (name: string) => {
@@ -104,13 +104,13 @@ export class GatewayApiRoutes {
     const { HTTPRoute, GRPCRoute, TCPRoute } = this.#routes
     return {
       datacenter,
-      naming: serviceNamingOf(this.#settings),
+      naming: serviceNamingFromSettings(this.#settings),
       routes: { HTTPRoute: HTTPRoute.all, GRPCRoute: GRPCRoute.all, TCPRoute: TCPRoute.all },
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
       policies: this.#policies.all,
       configMapOf: this.#configMaps.get,
-    } satisfies Partial<RouteObjects>
+    } satisfies Partial<RoutePlanInputs>
   }
 
   async readMeshNames(client: HttpClient): Promise<void> {
@@ -132,21 +132,21 @@ export class GatewayApiRoutes {
    * @param theirs - the Gateways and ListenerSets that belong to other Helm releases
    * @throws the first error, after trying all objects
    */
-  async updateStatus({ routes, policies }: RoutesPlan, theirs: ReadonlySet<string>): Promise<void> {
+  async updateStatus({ routes, policies }: RoutePlanningResult, theirs: ReadonlySet<string>): Promise<void> {
     const { api, clock } = this.#dependencies
-    const now = kubeTime(clock.wallMs())
+    const now = formatKubeTimestamp(clock.wallMs())
     const updates = [
       ...routes
         .filter(({ isPending }) => !isPending)
         .map((plan) => ({
           informer: this.#routes[plan.kind],
           object: plan.route,
-          status: routeStatus(plan, now, theirs),
+          status: computeRouteStatusUpdate(plan, now, theirs),
         })),
       ...policies.map((plan) => ({
         informer: this.#policies,
         object: plan.policy,
-        status: policyStatus(plan, now, theirs),
+        status: computePolicyStatusUpdate(plan, now, theirs),
       })),
     ].filter(({ status }) => status !== undefined)
     const failures: unknown[] = []

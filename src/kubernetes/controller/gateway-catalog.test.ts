@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { serviceInstancesResource } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import type { Pod, Service } from '../api/resources.ts'
-import { PodCatalog } from '../registration/pod-catalog.ts'
-import { edgeGatewayInstances, gatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
+import { PodCatalogCache } from '../registration/pod-catalog.ts'
+import { buildEdgeGatewayInstances, buildMeshGatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
 
 const pod = (name: string, ready: boolean, more: Partial<Pod['metadata']> = {}): Pod => ({
   metadata: { name, ...more },
@@ -31,12 +31,12 @@ const settings = (source = 'Service', more: object = {}) => ({
     wanAddress: { source, port: 443, static: '', ...more },
   },
 })
-const wanOf = (...args: Parameters<typeof gatewayInstances>) => {
-  const [instance] = gatewayInstances(...args)
+const wanOf = (...args: Parameters<typeof buildMeshGatewayInstances>) => {
+  const [instance] = buildMeshGatewayInstances(...args)
   return `${instance?.wan.host}:${instance?.wan.port}`
 }
 
-test('gatewayInstances() returns the WAN address for each configured source', () => {
+test('buildMeshGatewayInstances() returns the WAN address for each configured source', () => {
   const pods = [pod('a', true)]
   const balanced = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.7' }] } } })
   const named = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ hostname: 'lb.example' }] } } })
@@ -49,18 +49,22 @@ test('gatewayInstances() returns the WAN address for each configured source', ()
   assert.equal(wanOf(settings('Static', { static: 'gw.example' }), pods, undefined), 'gw.example:443')
 })
 
-test('gatewayInstances() reports a missing Service or load balancer address', () => {
+test('buildMeshGatewayInstances() reports a missing Service or load balancer address', () => {
   assert.throws(
-    () => gatewayInstances(settings(), [pod('a', true)], service('LoadBalancer')),
+    () => buildMeshGatewayInstances(settings(), [pod('a', true)], service('LoadBalancer')),
     /Service "consul-mesh-gateway": its load balancer address is not known yet/,
   )
-  assert.throws(() => gatewayInstances(settings(), [pod('a', true)], undefined), /it does not exist/)
+  assert.throws(() => buildMeshGatewayInstances(settings(), [pod('a', true)], undefined), /it does not exist/)
 })
 
-test('gatewayInstances() skips pods without an IP, and keeps a terminating pod ready only until another is ready', () => {
+test('buildMeshGatewayInstances() skips pods without an IP, and keeps a terminating pod ready only until another is ready', () => {
   const starting: Pod = { metadata: { name: 'new' }, status: { phase: 'Pending' } }
   const ending = pod('old', true, { deletionTimestamp: '2026-01-01T00:00:00Z' })
-  const found = gatewayInstances(settings(), [starting, ending, pod('a', true), pod('b', false)], service('ClusterIP'))
+  const found = buildMeshGatewayInstances(
+    settings(),
+    [starting, ending, pod('a', true), pod('b', false)],
+    service('ClusterIP'),
+  )
   assert.deepEqual(
     found.map(({ id, ready, node }) => [id, ready, node]),
     [
@@ -69,14 +73,14 @@ test('gatewayInstances() skips pods without an IP, and keeps a terminating pod r
       ['b', false, 'node-1-virtual'],
     ],
   )
-  const [last] = gatewayInstances(settings(), [ending, pod('b', false)], service('ClusterIP'))
+  const [last] = buildMeshGatewayInstances(settings(), [ending, pod('b', false)], service('ClusterIP'))
   assert.equal(last?.ready, true)
 })
 
-test("edgeGatewayInstances() uses an ingress gateway's first port, and its Service's external address once that is known", () => {
+test("buildEdgeGatewayInstances() uses an ingress gateway's first port, and its Service's external address once that is known", () => {
   const gateway = { kind: 'ingress-gateway', name: 'ingress-gateway', ports: [8080, 8443] }
   const balanced = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.7' }] } } })
-  const placesOf = (found: Service | undefined) => edgeGatewayInstances(gateway, [pod('a', true)], found)
+  const placesOf = (found: Service | undefined) => buildEdgeGatewayInstances(gateway, [pod('a', true)], found)
   const lan = { host: '10.1.0.5', port: 8080 }
   const places = [balanced, service('LoadBalancer'), undefined].map((each) => placesOf(each)[0])
   assert.deepEqual(
@@ -97,7 +101,7 @@ test("a service that takes a gateway's name does not block the registration of i
     reconcileGatewayInstances(
       client,
       { kind, name },
-      edgeGatewayInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),
+      buildEdgeGatewayInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),
     )
   const idsOf = async (name: string) =>
     (await client.get(serviceInstancesResource(name))).map(({ ServiceID }) => ServiceID).sort()
@@ -119,7 +123,7 @@ test("a gateway outside the release's namespace is registered for its pod, under
   const { client } = await (await testServers(context)).start('s1')
   const keep = async (namespace: string, uid: string) => {
     const gateway = { kind: 'api-gateway', name: `${namespace}_edge`, ports: [80] }
-    const instances = edgeGatewayInstances(gateway, [pod('edge-1', true, { namespace, uid })], undefined, true)
+    const instances = buildEdgeGatewayInstances(gateway, [pod('edge-1', true, { namespace, uid })], undefined, true)
     await reconcileGatewayInstances(client, gateway, instances)
   }
   await keep('shop', 'first')
@@ -129,12 +133,12 @@ test("a gateway outside the release's namespace is registered for its pod, under
     { ServiceID: 'shop:edge-1', ServiceMeta: { 'pod-uid': 'second', 'k8s-namespace': 'shop' } },
   ])
   // The pod catalog sync must not mistake a gateway instance for an injected pod's instance and delete it.
-  assert.deepEqual(await new PodCatalog('consul').read(client), [])
+  assert.deepEqual(await new PodCatalogCache('consul').read(client), [])
 })
 
 test('a gateway is registered with the setting for fast statistics tags only if it has them', async (context) => {
   const { client } = await (await testServers(context)).start('s1')
-  const instances = gatewayInstances(settings(), [pod('a', true)], service('ClusterIP'))
+  const instances = buildMeshGatewayInstances(settings(), [pod('a', true)], service('ClusterIP'))
   for (const hasFastStatsTags of [true, false]) {
     const name = `gateway-${hasFastStatsTags}`
     await reconcileGatewayInstances(client, { kind: 'mesh-gateway', name, hasFastStatsTags }, instances)

@@ -8,11 +8,16 @@
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
-import { FAST_STATS_TAGS_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
-import { isReady, type Pod, type Service } from '../api/resources.ts'
+import {
+  FAST_STATS_TAGS_CONFIG_KEY,
+  POD_MANAGED_BY_META_VALUE,
+  POD_UID_META_KEY,
+  VIRTUAL_NODE_NAME_SUFFIX,
+} from '#mesh'
+import { isPodReady, type Pod, type Service } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import type { NodeLocalities, NodeLocality } from '../registration/node-localities.ts'
-import { serviceAddress, wanAddress } from './gateway-addresses.ts'
+import type { NodeLocality, NodeLocalityCache } from '../registration/node-localities.ts'
+import { resolveGatewayWanAddress, resolveServiceAddress } from './gateway-addresses.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 /** The service that a gateway's instances belong to. */
@@ -21,7 +26,7 @@ export interface GatewayService {
   readonly kind: string
   readonly name: string
   /**
-   * Whether the gateway's Envoy extracts stats tags with the faster rules (see `FAST_STATS_TAGS_CONFIG`). Envoy reads
+   * Whether the gateway's Envoy extracts stats tags with the faster rules (see `FAST_STATS_TAGS_CONFIG_KEY`). Envoy reads
    * the setting when its pod starts.
    */
   readonly hasFastStatsTags?: boolean
@@ -54,12 +59,12 @@ const MANAGED_META_KEY = 'hanse-kubernetes'
  *
  * @throws GATEWAY_NO_ADDRESS while the gateways have no WAN address
  */
-export function gatewayInstances(
+export function buildMeshGatewayInstances(
   { meshGateway }: Pick<ControllerSettings, 'meshGateway'>,
   pods: readonly Pod[],
   service: Service | undefined,
 ): readonly GatewayInstance[] {
-  return instancesIn(pods, meshGateway.port, (pod) => wanAddress(meshGateway, service, pod))
+  return instancesIn(pods, meshGateway.port, (pod) => resolveGatewayWanAddress(meshGateway, service, pod))
 }
 
 /**
@@ -68,7 +73,7 @@ export function gatewayInstances(
  * @param service - an ingress gateway's Service; the pod address is used until the Service has an external address
  * @param isNamespaced - whether the pods run outside the release's namespace
  */
-export function edgeGatewayInstances(
+export function buildEdgeGatewayInstances(
   { ports }: EdgeGateway,
   pods: readonly Pod[],
   service: Service | undefined,
@@ -78,7 +83,7 @@ export function edgeGatewayInstances(
   const instances = instancesIn(pods, port, (pod, lan) => {
     if (service === undefined) return lan
     try {
-      return serviceAddress(service, pod)
+      return resolveServiceAddress(service, pod)
     } catch (error) {
       if (kubernetesError.is(error, 'GATEWAY_NO_ADDRESS')) return lan
       throw error
@@ -94,8 +99,8 @@ export function edgeGatewayInstances(
 }
 
 /** Adds the locality of each instance's node. */
-export const withLocalities = (instances: readonly GatewayInstance[], nodes: NodeLocalities | undefined) =>
-  instances.map((each) => ({ ...each, locality: nodes?.of(each.node.slice(0, -POD_NODE_SUFFIX.length)) }))
+export const withLocalities = (instances: readonly GatewayInstance[], nodes: NodeLocalityCache | undefined) =>
+  instances.map((each) => ({ ...each, locality: nodes?.of(each.node.slice(0, -VIRTUAL_NODE_NAME_SUFFIX.length)) }))
 
 /**
  * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod still counts as ready while
@@ -107,7 +112,7 @@ function instancesIn(
   wanOf: (pod: Pod, lan: HostPort) => HostPort,
 ): readonly GatewayInstance[] {
   const stays = ({ metadata }: Pod) => metadata.deletionTimestamp === undefined
-  const isReplaced = pods.some((pod) => stays(pod) && isReady(pod))
+  const isReplaced = pods.some((pod) => stays(pod) && isPodReady(pod))
   return pods.flatMap((pod) => {
     const { podIP = '', hostIP = '' } = pod.status ?? {}
     const node = pod.spec?.nodeName ?? ''
@@ -120,7 +125,7 @@ function instancesIn(
         id: pod.metadata.name,
         lan,
         wan: wanOf(pod, lan),
-        ready: isReady(pod) && (stays(pod) || !isReplaced),
+        ready: isPodReady(pod) && (stays(pod) || !isReplaced),
       },
     ]
   })
@@ -209,10 +214,10 @@ function registration({ kind, name, hasFastStatsTags }: GatewayService, instance
       ...addressOf(lan),
       TaggedAddresses: { lan: addressOf(lan), wan: addressOf(wan) },
       ...(locality && { Locality: locality }),
-      ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG]: true } } } : {}),
+      ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
-        ...(pod && { 'managed-by': POD_MANAGED_BY, [POD_UID_META]: pod.uid }),
+        ...(pod && { 'managed-by': POD_MANAGED_BY_META_VALUE, [POD_UID_META_KEY]: pod.uid }),
         ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
         ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
       },

@@ -2,23 +2,23 @@
  * Decides which GatewayClasses the controller serves, and writes their status.
  */
 import type { InformerDependencies } from '../api/informer.ts'
-import { kubeTime } from '../api/resources.ts'
-import { isGatewayClassOfRelease, otherOwningRelease } from '../gateway-api/class-owner.ts'
+import { formatKubeTimestamp } from '../api/resources.ts'
+import { findOtherOwningHelmRelease, isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
 import { supportedFeatures } from '../gateway-api/features.ts'
-import { acceptedCondition, condition, GATEWAY_CLASSES, type GatewayClass } from '../gateway-api/objects.ts'
+import { acceptedCondition, createCondition, GATEWAY_CLASSES, type GatewayClass } from '../gateway-api/objects.ts'
 import { type ListenersStatus, withTransitionTimes } from '../gateway-api/statuses.ts'
-import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
-import { writeStatus } from './gateway-status-writer.ts'
+import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
+import { writeStatusIfChanged } from './gateway-status-writer.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** How long the controller omits `status.supportedFeatures` after the API server has rejected the field. */
 const FEATURES_RETRY_MS = 10 * 60_000
 
-export class GatewayClasses {
+export class GatewayClassReconciler {
   readonly #settings: ControllerSettings['apiGateways']
   readonly #release: string
   readonly #dependencies: InformerDependencies
-  readonly #classes: DiscoveredInformer<GatewayClass>
+  readonly #classes: OptionalCrdInformer<GatewayClass>
   #featuresRefusedMs = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -42,7 +42,7 @@ export class GatewayClasses {
 
   isOfOtherRelease(name: string): boolean {
     const found = this.#classes.get(name)
-    return found !== undefined && otherOwningRelease(found, this.#release) !== undefined
+    return found !== undefined && findOtherOwningHelmRelease(found, this.#release) !== undefined
   }
 
   /**
@@ -61,11 +61,15 @@ export class GatewayClasses {
     for (const each of this.#classes.all.filter((each) => isGatewayClassOfRelease(each, this.#release))) {
       const problem = this.problemOf(each.metadata.name)
       const conditions = withTransitionTimes(
-        [problem === undefined ? acceptedCondition() : condition('Accepted', false, 'InvalidParameters', problem)],
+        [
+          problem === undefined
+            ? acceptedCondition()
+            : createCondition('Accepted', false, 'InvalidParameters', problem),
+        ],
         (each.status as Partial<ListenersStatus> | undefined)?.conditions,
-        { now: kubeTime(clock.wallMs()), generation: each.metadata.generation ?? 0 },
+        { now: formatKubeTimestamp(clock.wallMs()), generation: each.metadata.generation ?? 0 },
       )
-      const write = (more: object) => writeStatus(api, GATEWAY_CLASSES, each, { conditions, ...more })
+      const write = (more: object) => writeStatusIfChanged(api, GATEWAY_CLASSES, each, { conditions, ...more })
       const hasFeatures = clock.nowMs() - this.#featuresRefusedMs >= FEATURES_RETRY_MS
       if (hasFeatures && !(await write({ supportedFeatures: supportedFeatures(this.#settings) }))) continue
       // Write the status without `supportedFeatures`, which the standard CRDs have only since Gateway API 1.4.

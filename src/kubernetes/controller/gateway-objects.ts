@@ -2,10 +2,11 @@
  * Watches, writes and deletes the Deployments, Services and ServiceAccounts of Gateway API gateways.
  */
 import type { Informer, InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
 import {
   DEPLOYMENTS,
+  decodeSecretValue,
   PODS,
   type Pod,
   ROLES,
@@ -14,17 +15,16 @@ import {
   SERVICES,
   type Secret,
   type Service,
-  secretValue,
 } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import type { GatewayPlacement } from '../gateway-api/gateway-names.ts'
-import { GATEWAY_GROUP } from '../gateway-api/objects.ts'
+import type { GatewayWorkloadNames } from '../gateway-api/gateway-names.ts'
+import { GATEWAY_API_GROUP } from '../gateway-api/objects.ts'
 import type { GatewayPlan } from '../gateway-api/plan.ts'
 import {
   buildGatewayWorkloads,
   CONTENT_HASH_ANNOTATION,
-  isWorkloadOf,
-  type PodCredentials,
+  type GatewayPodAuthSettings,
+  isGatewayWorkloadOfRelease,
 } from '../gateway-api/workloads.ts'
 import { APPLICATION_AUTH_METHOD } from './acl-objects.ts'
 import type { GatewayApiInformers } from './gateway-api-informers.ts'
@@ -32,11 +32,11 @@ import type { ControllerSettings } from './settings.ts'
 
 const KIND = 'api-gateway'
 
-export class GatewayObjects {
+export class GatewayWorkloadClient {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
   /** The informers also list the objects of other owners, so that those are detected and not overwritten. */
-  readonly #kinds: readonly { readonly resource: Resource; readonly cache: Informer<KubeObject> }[]
+  readonly #kinds: readonly { readonly resource: KubeResourceType; readonly cache: Informer<KubeObject> }[]
   readonly #services: Informer<Service>
   readonly #deployments: Informer<KubeObject>
   readonly #pods: Informer<Pod>
@@ -50,7 +50,8 @@ export class GatewayObjects {
     this.#dependencies = dependencies
     const { namespace, release, apiGateways, tls } = settings
     const scope = apiGateways.allNamespaces ? {} : { namespace }
-    const watch = (resource: Resource) => informers.watch<Service>({ resource, ...scope, trim: this.#trim(resource) })
+    const watch = (resource: KubeResourceType) =>
+      informers.watch<Service>({ resource, ...scope, trim: this.#trim(resource) })
     this.#services = watch(SERVICES)
     this.#deployments = watch(DEPLOYMENTS)
     // List the ServiceAccount first, since pods cannot start without their ServiceAccount.
@@ -69,7 +70,7 @@ export class GatewayObjects {
    * Trims cached objects to save memory, since the informers may be cluster-wide. Unrelated objects retain only their
    * name, namespace and creation time.
    */
-  #trim(resource: Resource): (object: Service) => Service {
+  #trim(resource: KubeResourceType): (object: Service) => Service {
     return (object) => {
       const {
         name,
@@ -79,7 +80,8 @@ export class GatewayObjects {
         annotations,
         deletionTimestamp,
       } = object.metadata
-      if (!isWorkloadOf(this.#settings.release, object)) return { metadata: { name, namespace, creationTimestamp } }
+      if (!isGatewayWorkloadOfRelease(this.#settings.release, object))
+        return { metadata: { name, namespace, creationTimestamp } }
       const content = { [CONTENT_HASH_ANNOTATION]: annotations?.[CONTENT_HASH_ANNOTATION] ?? '' }
       const metadata = {
         name,
@@ -92,20 +94,20 @@ export class GatewayObjects {
     }
   }
 
-  #own<T extends KubeObject>(cache: Informer<T>, { objectName, namespace }: GatewayPlacement): T | undefined {
+  #own<T extends KubeObject>(cache: Informer<T>, { objectName, namespace }: GatewayWorkloadNames): T | undefined {
     const object = cache.get(objectName, namespace)
-    return object && isWorkloadOf(this.#settings.release, object) ? object : undefined
+    return object && isGatewayWorkloadOfRelease(this.#settings.release, object) ? object : undefined
   }
 
-  isRunning(placement: GatewayPlacement): boolean {
+  isRunning(placement: GatewayWorkloadNames): boolean {
     return this.#own(this.#deployments, placement) !== undefined
   }
 
-  serviceOf(placement: GatewayPlacement): Service | undefined {
+  serviceOf(placement: GatewayWorkloadNames): Service | undefined {
     return this.#own(this.#services, placement)
   }
 
-  podsOf({ namespace, shortName }: GatewayPlacement): readonly Pod[] {
+  podsOf({ namespace, shortName }: GatewayWorkloadNames): readonly Pod[] {
     return this.#pods.all.filter(
       ({ metadata }) => metadata.namespace === namespace && metadata.labels?.['gateway'] === shortName,
     )
@@ -114,16 +116,16 @@ export class GatewayObjects {
   /** Returns a Service that was not created for a Gateway. */
   foreignService(name: string, namespace: string): KubeObject | undefined {
     const service = this.#services.get(name, namespace)
-    return service && !isWorkloadOf(this.#settings.release, service) ? service : undefined
+    return service && !isGatewayWorkloadOfRelease(this.#settings.release, service) ? service : undefined
   }
 
   /**
    * Returns an error message if an unrelated Deployment, Service or ServiceAccount has the name that the gateway needs.
    */
-  clashOf({ objectName, namespace }: GatewayPlacement): string | undefined {
+  clashOf({ objectName, namespace }: GatewayWorkloadNames): string | undefined {
     const clash = this.#kinds.find(({ cache }) => {
       const there = cache.get(objectName, namespace)
-      return there !== undefined && !isWorkloadOf(this.#settings.release, there)
+      return there !== undefined && !isGatewayWorkloadOfRelease(this.#settings.release, there)
     })
     return (
       clash && `${clash.resource.kind} "${namespace}/${objectName}" already exists and was not created for a Gateway`
@@ -166,7 +168,11 @@ export class GatewayObjects {
       const kept = new Set(plans.map(({ placement }) => `${placement.namespace}/${placement.objectName}`))
       for (const object of cache.all) {
         const { name, namespace, deletionTimestamp } = object.metadata
-        if (!isWorkloadOf(this.#settings.release, object) || kept.has(`${namespace}/${name}`) || deletionTimestamp)
+        if (
+          !isGatewayWorkloadOfRelease(this.#settings.release, object) ||
+          kept.has(`${namespace}/${name}`) ||
+          deletionTimestamp
+        )
           continue
         await this.#dependencies.api.remove(resource, name, namespace).catch((error: unknown) => failures.push(error))
       }
@@ -174,9 +180,9 @@ export class GatewayObjects {
     return failures
   }
 
-  #credentials(): PodCredentials {
+  #credentials(): GatewayPodAuthSettings {
     const { secretName: secret, secretKey: key } = secretNames(this.#settings).caCert
-    const caPem = this.#ca ? secretValue(this.#ca.get(secret), key) : ''
+    const caPem = this.#ca ? decodeSecretValue(this.#ca.get(secret), key) : ''
     if (caPem === undefined) throw kubernetesError('SECRET_MISSING', { secret, key })
     return { caPem, authMethod: APPLICATION_AUTH_METHOD }
   }
@@ -188,7 +194,7 @@ export class GatewayObjects {
   async #ownerOf({ gateway: { metadata }, placement }: GatewayPlan): Promise<object> {
     if (placement.isNamespaced) {
       return {
-        apiVersion: `${GATEWAY_GROUP}/v1`,
+        apiVersion: `${GATEWAY_API_GROUP}/v1`,
         kind: 'Gateway',
         name: metadata.name,
         uid: metadata.uid,

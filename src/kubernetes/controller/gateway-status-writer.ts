@@ -2,12 +2,17 @@
  * Writes the status of GatewayClasses, Gateways and ListenerSets, and keeps the conditions of other controllers.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { KubeApi, KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeApi, KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
-import { type Condition, FIELDS_SUPPORTED } from '../gateway-api/objects.ts'
+import { type Condition, FIELDS_SUPPORTED_CONDITION } from '../gateway-api/objects.ts'
 
 /** Condition types that the controller removes from the status when they no longer apply. */
-const OPTIONAL_CONDITIONS = [FIELDS_SUPPORTED, 'InsecureFrontendValidationMode', 'Conflicted', 'OverlappingTLSConfig']
+const OPTIONAL_CONDITIONS = [
+  FIELDS_SUPPORTED_CONDITION,
+  'InsecureFrontendValidationMode',
+  'Conflicted',
+  'OverlappingTLSConfig',
+]
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -32,9 +37,9 @@ function hasConditions(before: readonly Condition[], wanted: readonly Condition[
  * Writes an object's status if it has changed. @returns the error, if the API server rejected the write
  * @throws KUBE_UNREACHABLE
  */
-export async function writeStatus(
+export async function writeStatusIfChanged(
   api: KubeApi,
-  resource: Resource,
+  resource: KubeResourceType,
   { metadata: { name, namespace }, status: before = {} }: KubeObject & { readonly status?: object },
   status: object,
 ): Promise<Error | undefined> {

@@ -2,21 +2,21 @@
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { gossipKeyInUse } from '#federation'
+import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../api/informer.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../api/resources.ts'
-import type { ServiceNamespaces } from '../registration/pod-registrations.ts'
+import type { NamespacesByServiceName } from '../registration/pod-registrations.ts'
 import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 import { reconcileApiGatewayAcl } from './acl-setup.ts'
-import { ApiGateways } from './api-gateways.ts'
-import { DefaultGatewayClass } from './default-gateway-class.ts'
+import { GatewayApiController } from './api-gateways.ts'
+import { DefaultGatewayClassInstaller } from './default-gateway-class.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
-import { GatewayApiRecords } from './gateway-api-records.ts'
+import { GatewayApiRecordSync } from './gateway-api-records.ts'
 import {
+  buildEdgeGatewayInstances,
+  buildMeshGatewayInstances,
   deregisterObsoleteGateways,
-  edgeGatewayInstances,
   type GatewayInstance,
-  gatewayInstances,
   reconcileGatewayInstances,
   withLocalities,
 } from './gateway-catalog.ts'
@@ -25,7 +25,7 @@ import { Latch } from './latch.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { ServiceRecordLookup } from './service-parents.ts'
-import { isInvited } from './settings.ts'
+import { joinsByInvitation } from './settings.ts'
 import { readRotatedReplicationToken, readServerCAs } from './trust-api.ts'
 
 const SECOND_MS = 1_000
@@ -34,11 +34,11 @@ const HOUR_MS = 60 * MINUTE_MS
 const MESH_GATEWAY = 'mesh-gateway'
 const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
 
-export class GatewayTasks {
+export class GatewayReconcileTasks {
   readonly #tasks: LeaderTasks
-  #apiGateways: ApiGateways | undefined
+  #apiGateways: GatewayApiController | undefined
   readonly #apiGatewaysKnown: Latch
-  #podNamespaces: ServiceNamespaces = new Map()
+  #podNamespaces: NamespacesByServiceName = new Map()
   readonly #podNamespacesKnown: Latch
   #planning: Reconciler | undefined
   #meshGateways: (() => Promise<readonly GatewayInstance[]>) | undefined
@@ -66,7 +66,7 @@ export class GatewayTasks {
     this.#apiGatewaysKnown.resolve()
     this.#tasks.start('Gateway API records', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
-      const [records, client] = [new GatewayApiRecords(), this.#tasks.servers.as('local')]
+      const [records, client] = [new GatewayApiRecordSync(), this.#tasks.servers.as('local')]
       await records.read(client)
       await records.write(client, { gateways: [], routes: [] })
     })
@@ -81,7 +81,7 @@ export class GatewayTasks {
    * Records which namespaces each service's pods run in. A route needs a ReferenceGrant to reach pods outside its own
    * namespace.
    */
-  setPodNamespaces(namespaces: ServiceNamespaces): void {
+  setPodNamespaces(namespaces: NamespacesByServiceName): void {
     this.#podNamespacesKnown.resolve()
     if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
     this.#podNamespaces = namespaces
@@ -116,7 +116,7 @@ export class GatewayTasks {
     )
     const instances = async (): Promise<readonly GatewayInstance[]> => {
       await Promise.all([pods.ready, service.ready, this.#tasks.secrets.ready])
-      return gatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
+      return buildMeshGatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
     }
     this.#meshGateways = instances
     const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
@@ -144,7 +144,7 @@ export class GatewayTasks {
     if (!settings.federation.createSecret || !primary.isHere || this.#meshGateways === undefined) return
     const gateways = await this.#meshGateways()
     const client = this.#tasks.management()
-    const gossipKey = names.gossipKey.secretName === '' ? undefined : await gossipKeyInUse(client)
+    const gossipKey = names.gossipKey.secretName === '' ? undefined : await fetchActiveGossipKey(client)
     const replicationToken = settings.acls.manage ? await readRotatedReplicationToken(client) : undefined
     const inUse = { gossipKey, replicationToken, serverCAs: await readServerCAs(client) }
     await reconcileFederationSecret(settings, names, gateways, inUse, secrets)
@@ -171,7 +171,7 @@ export class GatewayTasks {
         )
         const service = services.get(`${prefix}-${place.shortName}`, place.namespace)
         const instances = withLocalities(
-          edgeGatewayInstances(gateway, own, service, gateway.placement !== undefined),
+          buildEdgeGatewayInstances(gateway, own, service, gateway.placement !== undefined),
           nodes,
         )
         // A failure for one gateway must not block the others.
@@ -213,7 +213,9 @@ export class GatewayTasks {
    * @param dependents - reconcilers to trigger when the set of gateways changes
    */
   #startGatewayApiTasks(dependents: readonly (Reconciler | undefined)[]): void {
-    const gateways = new ApiGateways(this.#tasks.settings, this.#tasks.dependencies, () => this.#planning?.trigger())
+    const gateways = new GatewayApiController(this.#tasks.settings, this.#tasks.dependencies, () =>
+      this.#planning?.trigger(),
+    )
     this.#apiGateways = gateways
     this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
       await this.#podNamespacesKnown.promise
@@ -236,7 +238,7 @@ export class GatewayTasks {
     const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
     const records = start('Gateway API records', async () => gateways.publish(await local()))
     const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
-    const defaultClass = new DefaultGatewayClass(this.#tasks.settings, this.#tasks.dependencies, () =>
+    const defaultClass = new DefaultGatewayClassInstaller(this.#tasks.settings, this.#tasks.dependencies, () =>
       creation.trigger(),
     )
     const creation = start('the GatewayClass', () => defaultClass.reconcile())
@@ -244,7 +246,7 @@ export class GatewayTasks {
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
       // An invited datacenter may not write these config entry kinds in the primary. Its gateways are configured from
       // the local Gateway API records alone.
-      if (isInvited(this.#tasks.settings)) return
+      if (joinsByInvitation(this.#tasks.settings)) return
       await this.#apiGatewaysKnown.promise
       const { client, place } = await this.#tasks.entryWriter()
       await gateways.write(client, place)

@@ -9,10 +9,10 @@ import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 import { LISTENER_SETS } from '../gateway-api/objects.ts'
-import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
+import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { TLS_DATA } from '../gateway-api/testing/certificates.ts'
 import { GatewayApiInformers } from './gateway-api-informers.ts'
-import { GatewayWorkloads } from './gateway-workloads.ts'
+import { GatewayReconciler } from './gateway-workloads.ts'
 import { ControllerSettings } from './settings.ts'
 
 const GROUP = '/apis/gateway.networking.k8s.io/v1'
@@ -47,7 +47,7 @@ async function cluster(context: TestContext) {
     },
     async start() {
       const informers = new GatewayApiInformers(dependencies, () => {})
-      const workloads = new GatewayWorkloads(settings, dependencies, informers)
+      const workloads = new GatewayReconciler(settings, dependencies, informers)
       await informers.sync()
       return { workloads, plan: () => workloads.plan({ grants: [], labelsOf: () => ({}) }) }
     },
@@ -57,8 +57,8 @@ async function cluster(context: TestContext) {
 test('the Gateways of every accepted class are served, unless a Service has their identity', async (context) => {
   const { kube, put, start } = await cluster(context)
   const classes = {
-    second: { controllerName: CONTROLLER_NAME },
-    tuned: { controllerName: CONTROLLER_NAME, parametersRef: { name: 'internal' } },
+    second: { controllerName: GATEWAY_CONTROLLER_NAME },
+    tuned: { controllerName: GATEWAY_CONTROLLER_NAME, parametersRef: { name: 'internal' } },
     consul: { controllerName: 'example.com/other' },
   }
   for (const [name, spec] of Object.entries(classes)) put(`${GROUP}/gatewayclasses`, name, 1, { spec })
@@ -139,7 +139,10 @@ test('a class that is labeled with another release is left to that release', asy
     packaged: { release: 'infrastructure' },
   }
   for (const [name, labels] of Object.entries(classes)) {
-    put(`${GROUP}/gatewayclasses`, name, 1, { metadata: { name, labels }, spec: { controllerName: CONTROLLER_NAME } })
+    put(`${GROUP}/gatewayclasses`, name, 1, {
+      metadata: { name, labels },
+      spec: { controllerName: GATEWAY_CONTROLLER_NAME },
+    })
     put(`${GROUP}/gateways`, `of-${name}`, 1, { spec: { gatewayClassName: name, listeners: [HTTP] } })
   }
   put(`${GROUP}/listenersets`, 'more', 1, { spec: { parentRef: { name: 'of-consul' }, listeners: [HTTP] } })

@@ -1,33 +1,33 @@
 /**
  * Plans the Gateways and ListenerSets of the Gateway API, runs their workloads, and updates their status.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { InformerDependencies } from '../api/informer.ts'
-import { FIELD_MANAGER, type KubeObject, type Resource } from '../api/kube-api.ts'
-import { isReady, kubeTime, SECRETS } from '../api/resources.ts'
-import { serviceNamingOf } from '../definitions/naming.ts'
+import { FIELD_MANAGER, type KubeObject, type KubeResourceType } from '../api/kube-api.ts'
+import { formatKubeTimestamp, isPodReady, SECRETS } from '../api/resources.ts'
+import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { gatewayServiceAddresses } from '../gateway-api/addresses.ts'
-import { CA_KEY, CERTIFICATE_KEYS, CONFIG_MAPS } from '../gateway-api/certificates.ts'
-import { entryKey } from '../gateway-api/entries.ts'
-import { type GatewayPlacement, toUniqueDnsLabel } from '../gateway-api/gateway-names.ts'
+import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS, TLS_SECRET_DATA_KEYS } from '../gateway-api/certificates.ts'
+import { configEntryKey } from '../gateway-api/entries.ts'
+import { type GatewayWorkloadNames, toUniqueDnsLabel } from '../gateway-api/gateway-names.ts'
 import { parentGatewayKey } from '../gateway-api/listener-sets.ts'
-import { byAge, GATEWAYS, type Gateway, LISTENER_SETS, type ListenerSet } from '../gateway-api/objects.ts'
-import { type GatewayApiObjects, type GatewayApiPlan, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
+import { compareOldestFirst, GATEWAYS, type Gateway, LISTENER_SETS, type ListenerSet } from '../gateway-api/objects.ts'
+import { type GatewayApiPlan, type GatewayApiPlanInputs, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
 import {
-  type GatewayState,
-  gatewayStatus,
-  listenerSetStatus,
+  buildGatewayStatus,
+  buildListenerSetStatus,
+  type ObservedGatewayState,
   orphanedListenerSetStatus,
 } from '../gateway-api/statuses.ts'
 import { GATEWAY_UID_ANNOTATION, gatewayListenerPorts } from '../gateway-api/workloads.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import { reservedNameReason } from '../registration/pod-authorization.ts'
-import type { DiscoveredInformer, GatewayApiInformers } from './gateway-api-informers.ts'
-import { GatewayClasses } from './gateway-classes.ts'
-import { GatewayObjects } from './gateway-objects.ts'
-import { writeStatus } from './gateway-status-writer.ts'
-import { ReferencedObjects } from './referenced-objects.ts'
+import { checkReservedServiceName } from '../registration/pod-authorization.ts'
+import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
+import { GatewayClassReconciler } from './gateway-classes.ts'
+import { GatewayWorkloadClient } from './gateway-objects.ts'
+import { writeStatusIfChanged } from './gateway-status-writer.ts'
+import { ReferencedObjectWatcher } from './referenced-objects.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
@@ -36,21 +36,21 @@ const MAX_FAILURE_LENGTH = 1_000
 /** A gateway that should exist. */
 export interface DesiredGateway extends EdgeGateway {
   /** Set if the gateway runs outside the release's namespace. Its pods then log in like injected pods. */
-  readonly placement?: GatewayPlacement
+  readonly placement?: GatewayWorkloadNames
 }
 
 const stays = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp === undefined
 const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
 
-export class GatewayWorkloads {
+export class GatewayReconciler {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
-  readonly #classes: GatewayClasses
-  readonly #gateways: DiscoveredInformer<Gateway>
-  readonly #listenerSets: DiscoveredInformer<ListenerSet>
-  readonly #objects: GatewayObjects
-  readonly #secrets: ReferencedObjects
-  readonly #configMaps: ReferencedObjects
+  readonly #classes: GatewayClassReconciler
+  readonly #gateways: OptionalCrdInformer<Gateway>
+  readonly #listenerSets: OptionalCrdInformer<ListenerSet>
+  readonly #objects: GatewayWorkloadClient
+  readonly #secrets: ReferencedObjectWatcher
+  readonly #configMaps: ReferencedObjectWatcher
   #plans: readonly GatewayPlan[] = []
   #orphans: readonly ListenerSet[] = []
   /** Mesh service names of the gateways whose configuration is stored on the servers. */
@@ -61,15 +61,15 @@ export class GatewayWorkloads {
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
     this.#settings = settings
     this.#dependencies = dependencies
-    this.#classes = new GatewayClasses(settings, dependencies, informers)
+    this.#classes = new GatewayClassReconciler(settings, dependencies, informers)
     this.#gateways = informers.discover(GATEWAYS)
     this.#listenerSets = informers.discover(LISTENER_SETS)
-    this.#objects = new GatewayObjects(settings, dependencies, informers)
+    this.#objects = new GatewayWorkloadClient(settings, dependencies, informers)
     const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
-    const referenced = (resource: Resource, keys: readonly string[]) =>
-      new ReferencedObjects({ resource, keys, namespace, onChange: informers.onChange }, dependencies)
-    this.#secrets = referenced(SECRETS, CERTIFICATE_KEYS)
-    this.#configMaps = referenced(CONFIG_MAPS, [CA_KEY])
+    const referenced = (resource: KubeResourceType, keys: readonly string[]) =>
+      new ReferencedObjectWatcher({ resource, keys, namespace, onChange: informers.onChange }, dependencies)
+    this.#secrets = referenced(SECRETS, TLS_SECRET_DATA_KEYS)
+    this.#configMaps = referenced(CONFIG_MAPS, [CA_BUNDLE_DATA_KEY])
   }
 
   /** The gateways that should exist. */
@@ -81,13 +81,13 @@ export class GatewayWorkloads {
   }
 
   /** Recomputes the plan from the current Kubernetes objects. All informers must have synced. */
-  async plan(shared: Pick<GatewayApiObjects, 'grants' | 'labelsOf' | 'foreignEntries'>): Promise<GatewayApiPlan> {
+  async plan(shared: Pick<GatewayApiPlanInputs, 'grants' | 'labelsOf' | 'foreignEntries'>): Promise<GatewayApiPlan> {
     const { datacenter, namespace, name: prefix, apiGateways } = this.#settings
     const gateways = this.#gateways.all.filter((each) => stays(each) && this.#classes.isOwn(each.spec.gatewayClassName))
-    const objects: GatewayApiObjects = {
+    const objects: GatewayApiPlanInputs = {
       ...{ ...shared, datacenter, namespace, prefix, allNamespaces: apiGateways.allNamespaces, gateways },
       listenerSets: this.#listenerSets.all.filter(stays),
-      naming: serviceNamingOf(this.#settings),
+      naming: serviceNamingFromSettings(this.#settings),
       isRunning: (placement) => this.#objects.isRunning(placement),
       addressesOf: (placement) => gatewayServiceAddresses(this.#objects.serviceOf(placement)).map(({ value }) => value),
       secretOf: this.#secrets.get,
@@ -118,7 +118,7 @@ export class GatewayWorkloads {
   async run(ownEntries: ReadonlySet<string>, records: ReadonlySet<string>): Promise<void> {
     const failures: unknown[] = []
     const [known, wanted] = [this.#plans, this.#deployable()]
-    const isStored = ({ name }: GatewayPlan) => records.has(name) || ownEntries.has(entryKey(KIND, name))
+    const isStored = ({ name }: GatewayPlan) => records.has(name) || ownEntries.has(configEntryKey(KIND, name))
     this.#published = new Set(wanted.filter(isStored).map(({ name }) => name))
     this.#refusals.clear()
     for (const plan of wanted) {
@@ -126,7 +126,7 @@ export class GatewayWorkloads {
       await this.#objects.apply(plan).catch((error: unknown) => {
         failures.push(error)
         const isRefusal = kubernetesError.is(error, 'KUBE_STATUS') && Number(error.facts['statusCode']) < 429
-        if (isRefusal) this.#refusals.set(plan.name, messageOf(error).slice(0, MAX_FAILURE_LENGTH))
+        if (isRefusal) this.#refusals.set(plan.name, errorMessageOf(error).slice(0, MAX_FAILURE_LENGTH))
       })
     }
     const running = wanted.filter(({ addresses }) => addresses.withholds === undefined)
@@ -137,20 +137,27 @@ export class GatewayWorkloads {
   /** Updates the status of all GatewayClasses, Gateways and ListenerSets. */
   async updateStatus(): Promise<void> {
     const { api, clock } = this.#dependencies
-    const now = kubeTime(clock.wallMs())
+    const now = formatKubeTimestamp(clock.wallMs())
     const refusals: (Error | undefined)[] = [...(await this.#classes.updateStatus())]
     for (const plan of this.#plans) {
       const state = this.#stateOf(plan)
-      const { attachedListenerSets, ...status } = gatewayStatus(plan, state, now)
+      const { attachedListenerSets, ...status } = buildGatewayStatus(plan, state, now)
       // Older CRDs have neither ListenerSets nor this field.
       const count = this.#listenerSets.resource && { attachedListenerSets }
-      refusals.push(await writeStatus(api, GATEWAYS, plan.gateway, { ...status, ...count }))
+      refusals.push(await writeStatusIfChanged(api, GATEWAYS, plan.gateway, { ...status, ...count }))
       for (const set of plan.listenerSets) {
-        refusals.push(await writeStatus(api, LISTENER_SETS, set.listenerSet, listenerSetStatus(set, plan, state, now)))
+        refusals.push(
+          await writeStatusIfChanged(
+            api,
+            LISTENER_SETS,
+            set.listenerSet,
+            buildListenerSetStatus(set, plan, state, now),
+          ),
+        )
       }
     }
     for (const set of this.#orphans)
-      refusals.push(await writeStatus(api, LISTENER_SETS, set, orphanedListenerSetStatus(set, now)))
+      refusals.push(await writeStatusIfChanged(api, LISTENER_SETS, set, orphanedListenerSetStatus(set, now)))
     for (const refusal of refusals) if (refusal) throw refusal
   }
 
@@ -174,10 +181,10 @@ export class GatewayWorkloads {
     })
   }
 
-  #stateOf({ gateway, name, placement }: GatewayPlan): GatewayState {
+  #stateOf({ gateway, name, placement }: GatewayPlan): ObservedGatewayState {
     const pods = this.#objects.podsOf(placement).filter((pod) => {
       const { [GATEWAY_UID_ANNOTATION]: uid = gateway.metadata.uid } = pod.metadata.annotations ?? {}
-      return stays(pod) && isReady(pod) && uid === gateway.metadata.uid
+      return stays(pod) && isPodReady(pod) && uid === gateway.metadata.uid
     })
     return {
       service: this.#objects.serviceOf(placement),
@@ -196,7 +203,7 @@ export class GatewayWorkloads {
    * Returns why a Gateway is rejected, if so. A gateway has a mesh identity, so a Gateway is only allowed in namespaces
    * that may join the mesh.
    */
-  #rejectionReason(gateway: Gateway, placement: GatewayPlacement): string | undefined {
+  #rejectionReason(gateway: Gateway, placement: GatewayWorkloadNames): string | undefined {
     const { name, namespace = '' } = gateway.metadata
     const { namespace: own, apiGateways, injection } = this.#settings
     const { service, isNamespaced } = placement
@@ -209,7 +216,8 @@ export class GatewayWorkloads {
     // A Service with the same name conflicts only if it is older, so that creating a Service cannot take a gateway
     // down.
     const sameName = this.#objects.foreignService(toUniqueDnsLabel(name), namespace)
-    if (sameName === undefined || byAge(gateway, sameName) < 0) return reservedNameReason(service, [])
+    if (sameName === undefined || compareOldestFirst(gateway, sameName) < 0)
+      return checkReservedServiceName(service, [])
     return `the mesh identity "${service}" belongs to the older Service "${namespace}/${toUniqueDnsLabel(name)}": rename the Gateway`
   }
 }

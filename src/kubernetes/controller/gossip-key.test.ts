@@ -3,16 +3,16 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { codeOf, silentLogger, systemClock, systemRandom } from '#base'
+import { errorCodeOf, silentLogger, systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
-import { secretData, secretValue } from '../api/resources.ts'
+import { decodeSecretValue, encodeSecretData } from '../api/resources.ts'
 import { reconcileGossipKey } from './gossip-key.ts'
-import { Secrets } from './secrets.ts'
+import { KubeSecretStore } from './secrets.ts'
 import { ControllerSettings } from './settings.ts'
 
 const PATH = '/api/v1/namespaces/consul/secrets/consul-gossip-encryption-key'
@@ -33,7 +33,7 @@ async function cluster(context: TestContext) {
   const end = new AbortController()
   context.after(() => end.abort())
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal: end.signal }
-  const secrets = new Secrets(OWN, [KEY.secretName], {
+  const secrets = new KubeSecretStore(OWN, [KEY.secretName], {
     ...dependencies,
     api: new KubeApi(kube.optionsOf('controller')),
   })
@@ -44,7 +44,7 @@ async function cluster(context: TestContext) {
     async edit(key: string | undefined): Promise<void> {
       const metadata = { name: KEY.secretName, namespace: 'consul' }
       if (key === undefined) kube.delete(PATH)
-      else kube.put(PATH, { metadata, data: secretData({ key }) })
+      else kube.put(PATH, { metadata, data: encodeSecretData({ key }) })
       await eventually('the change is seen', () => secrets.value(KEY) === key)
     },
     /**
@@ -55,7 +55,7 @@ async function cluster(context: TestContext) {
     async keep(client: HttpClient | undefined, isKeyInUse: boolean, settings = OWN): Promise<string | undefined> {
       const servers = { servers: () => client, isKeyInUse: async () => isKeyInUse }
       await reconcileGossipKey(settings, secretNames(settings), { secrets, ...servers, log: silentLogger })
-      const key = secretValue(kube.objects.get(PATH), 'key')
+      const key = decodeSecretValue(kube.objects.get(PATH), 'key')
       await eventually('the change is seen', () => secrets.value(KEY) === key)
       return key
     },
@@ -80,7 +80,7 @@ test("a deleted or edited gossip Secret is restored with the servers' key", asyn
 
   await edit(newKey())
   await assert.rejects(keep(client, true, NAMED), (error) => {
-    assert.equal(codeOf(error), 'GOSSIP_KEY_DIFFERS')
+    assert.equal(errorCodeOf(error), 'GOSSIP_KEY_DIFFERS')
     return true
   })
 })

@@ -7,17 +7,17 @@
 import { randomBytes } from 'node:crypto'
 import { HanseError, type Logger } from '#base'
 import type { HttpClient } from '#client'
-import { gossipKeyInUse } from '#federation'
+import { fetchActiveGossipKey } from '#federation'
 import type { SecretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
-import type { Secrets } from './secrets.ts'
-import { type ControllerSettings, isInvited, isSecondary } from './settings.ts'
+import type { KubeSecretStore } from './secrets.ts'
+import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation } from './settings.ts'
 
 const KEY_BYTES = 32
 const newKey = () => randomBytes(KEY_BYTES).toString('base64')
 
 export interface GossipKeyDependencies {
-  readonly secrets: Secrets
+  readonly secrets: KubeSecretStore
   /** A client that can read the keyring; undefined until ACL login works. */
   readonly servers: () => HttpClient | undefined
   /** Whether a server pod has started with the gossip key Secret mounted, and so already has a key in its keyring. */
@@ -46,10 +46,10 @@ export async function reconcileGossipKey(
   if (held === undefined && !(await isKeyInUse())) return await write(newKey())
   const client = servers()
   if (client === undefined && held === undefined) throw kubernetesError('GOSSIP_KEY_UNKNOWN', { secret })
-  const inUse = client && (await gossipKeyForSecret(settings, client))
+  const inUse = client && (await readGossipKeyForNewServers(settings, client))
   if (inUse === undefined && held === undefined) return await write(newKey())
   if (inUse === undefined || inUse === held) return
-  const isReceived = isSecondary(settings) && !isInvited(settings)
+  const isReceived = isInstalledAsSecondary(settings) && !joinsByInvitation(settings)
   if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived })
   await write(inUse)
   log.info(
@@ -67,14 +67,15 @@ export async function reconcileGossipKey(
  * @returns undefined if the servers do not encrypt gossip yet, or if a primary running an earlier Hanse version denies
  *   the secondary's request
  */
-export async function gossipKeyForSecret(
+export async function readGossipKeyForNewServers(
   settings: ControllerSettings,
   client: HttpClient,
 ): Promise<string | undefined> {
   try {
-    return await gossipKeyInUse(client, undefined, isInvited(settings) ? 'lan' : 'wan')
+    return await fetchActiveGossipKey(client, undefined, joinsByInvitation(settings) ? 'lan' : 'wan')
   } catch (error) {
-    if (isSecondary(settings) && error instanceof HanseError && error.facts['statusCode'] === 403) return undefined
+    if (isInstalledAsSecondary(settings) && error instanceof HanseError && error.facts['statusCode'] === 403)
+      return undefined
     throw error
   }
 }

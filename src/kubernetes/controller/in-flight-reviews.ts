@@ -9,21 +9,21 @@ import type { IncomingMessage } from 'node:http'
  * Maximum number of in-flight admission reviews. By default, the Kubernetes API server runs no more concurrent mutating
  * requests than this.
  */
-export const MAX_REVIEWS = 256
+export const MAX_IN_FLIGHT_ADMISSION_REVIEWS = 256
 const MAX_BYTES = 32 * 1024 * 1024
 
 /**
  * Tracks in-flight admission reviews. Evicts the oldest review when there are too many, and the largest review when
  * their total size is too high.
  */
-export class InFlightReviews {
+export class AdmissionReviewLimiter {
   /** Bytes received per request, oldest first. */
   readonly #bytes = new Map<IncomingMessage, number>()
   #allBytes = 0
 
   begin(request: IncomingMessage): void {
     const [oldest] = this.#bytes.keys()
-    if (oldest !== undefined && this.#bytes.size >= MAX_REVIEWS) this.#evict(oldest)
+    if (oldest !== undefined && this.#bytes.size >= MAX_IN_FLIGHT_ADMISSION_REVIEWS) this.#evict(oldest)
     this.#bytes.set(request, 0)
   }
 

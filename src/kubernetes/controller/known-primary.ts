@@ -3,11 +3,11 @@
  * datacenter does not set the name, and `hanse federation promote` changes it while the values stay the same.
  */
 import type { Logger } from '#base'
-import { AGENT_SELF, type HttpClient } from '#client'
+import { AGENT_SELF_RESOURCE, type HttpClient } from '#client'
 import { Latch } from './latch.ts'
-import { type ControllerSettings, isInvited } from './settings.ts'
+import { type ControllerSettings, joinsByInvitation } from './settings.ts'
 
-export class KnownPrimary {
+export class PrimaryDatacenterTracker {
   readonly #datacenter: string
   readonly #log: Logger
   readonly #known: Latch
@@ -18,7 +18,7 @@ export class KnownPrimary {
     this.#datacenter = settings.datacenter
     this.#log = log
     this.#known = new Latch(signal)
-    this.#name = settings.primaryDatacenter || (isInvited(settings) ? '' : settings.datacenter)
+    this.#name = settings.primaryDatacenter || (joinsByInvitation(settings) ? '' : settings.datacenter)
     if (this.#name !== '') this.#known.resolve()
   }
 
@@ -39,7 +39,7 @@ export class KnownPrimary {
 
   /** Reads the name from a server. @throws the client's errors */
   async refresh(client: HttpClient): Promise<void> {
-    const primary = (await client.get(AGENT_SELF)).Config.PrimaryDatacenter
+    const primary = (await client.get(AGENT_SELF_RESOURCE)).Config.PrimaryDatacenter
     if (primary === '' || primary === this.#name) return
     if (this.#name !== '') this.#log.info('the primary datacenter has changed', { from: this.#name, to: primary })
     this.#name = primary

@@ -3,7 +3,7 @@
  * term ends.
  */
 import { raceWithAbort } from '#base'
-import { awaitWithoutStuckTimer } from '../api/progress.ts'
+import { awaitWithWatchdogPaused } from '../api/progress.ts'
 
 export class Latch {
   readonly #opened = Promise.withResolvers<void>()
@@ -19,7 +19,7 @@ export class Latch {
    * because the liveness probe already covers the reconciler that opens the latch.
    */
   get promise(): Promise<void> {
-    return awaitWithoutStuckTimer(this.#promise)
+    return awaitWithWatchdogPaused(this.#promise)
   }
 
   resolve(): void {

@@ -3,21 +3,21 @@
  * readiness.
  */
 
-import { messageOf } from '#base'
-import { ACL_TOKEN_SELF, type HttpClient } from '#client'
+import { errorMessageOf } from '#base'
+import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
-import { managementTokenKey, secretNames } from '../api/object-names.ts'
+import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
 import { type Pod, SERVICES } from '../api/resources.ts'
-import { deleteFlatNameTokens, deleteOrphanedTokens, podExists } from '../injection/pod-tokens.ts'
-import { NodeLocalities } from '../registration/node-localities.ts'
-import { APPLICATION_AUTH_METHOD, bindsAccountNames } from './acl-objects.ts'
-import type { EntryDatacenters } from './config-entries.ts'
+import { deleteOrphanedTokens, deleteUnqualifiedNameTokens, podExists } from '../injection/pod-tokens.ts'
+import { NodeLocalityCache } from '../registration/node-localities.ts'
+import { APPLICATION_AUTH_METHOD, usesServiceAccountIdentity } from './acl-objects.ts'
+import type { LocalAndPrimaryDatacenters } from './config-entries.ts'
 import { reportTaskEvent } from './events.ts'
-import { KnownPrimary } from './known-primary.ts'
+import { PrimaryDatacenterTracker } from './known-primary.ts'
 import { Latch } from './latch.ts'
 import { Reconciler, type ReconcileTask } from './reconciler.ts'
-import type { Secrets } from './secrets.ts'
-import { ServerClients } from './servers.ts'
+import type { KubeSecretStore } from './secrets.ts'
+import { ServerApiClientPool } from './servers.ts'
 import type { ControllerSettings } from './settings.ts'
 
 const TOKEN_CLEANUP_INTERVAL_MS = 10 * 60_000
@@ -27,10 +27,10 @@ const ACL_RETRY_INTERVAL_MS = 5_000
 export class LeaderTasks {
   readonly settings: ControllerSettings
   readonly dependencies: InformerDependencies
-  readonly secrets: Secrets
+  readonly secrets: KubeSecretStore
   readonly names
-  readonly servers: ServerClients
-  readonly primary: KnownPrimary
+  readonly servers: ServerApiClientPool
+  readonly primary: PrimaryDatacenterTracker
   /**
    * `localAclReady` resolves once components can log in to this datacenter, and `globalAclReady` once they can also log
    * in to the primary.
@@ -38,19 +38,19 @@ export class LeaderTasks {
   readonly localAclReady: Latch
   readonly globalAclReady: Latch
   /** Set only if zone-aware routing is enabled. Otherwise the controller has no RBAC permission to read Nodes. */
-  readonly nodes: NodeLocalities | undefined
+  readonly nodes: NodeLocalityCache | undefined
   readonly #all: Reconciler[] = []
   #onAccessLost: (() => void) | undefined
   #accessLostMs = Number.NEGATIVE_INFINITY
 
-  constructor(settings: ControllerSettings, dependencies: InformerDependencies, secrets: Secrets) {
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, secrets: KubeSecretStore) {
     this.settings = settings
     this.dependencies = dependencies
     this.secrets = secrets
     this.names = secretNames(settings)
-    this.servers = new ServerClients(settings, this.names, secrets, dependencies.signal)
-    this.primary = new KnownPrimary(settings, dependencies)
-    this.nodes = settings.injection.zoneAwareRouting ? new NodeLocalities(dependencies) : undefined
+    this.servers = new ServerApiClientPool(settings, this.names, secrets, dependencies.signal)
+    this.primary = new PrimaryDatacenterTracker(settings, dependencies)
+    this.nodes = settings.injection.zoneAwareRouting ? new NodeLocalityCache(dependencies) : undefined
     this.localAclReady = new Latch(dependencies.signal)
     this.globalAclReady = new Latch(dependencies.signal)
   }
@@ -72,7 +72,7 @@ export class LeaderTasks {
       try {
         await run(signal)
       } catch (error) {
-        if (/ACL not found/.test(messageOf(error))) this.#accessLost()
+        if (/ACL not found/.test(errorMessageOf(error))) this.#accessLost()
         throw error
       }
     }
@@ -107,13 +107,13 @@ export class LeaderTasks {
    * token in an invited secondary, and the replication token in any other secondary.
    */
   management(): HttpClient {
-    return this.servers.as({ tokenIn: managementTokenKey(this.settings) })
+    return this.servers.as({ tokenIn: managementTokenSecretRef(this.settings) })
   }
 
   /** Whether the controller can log in, which may be possible although the ACL setup fails. */
   async canLogIn(): Promise<boolean> {
     try {
-      await this.servers.as('local').get(ACL_TOKEN_SELF)
+      await this.servers.as('local').get(ACL_TOKEN_SELF_RESOURCE)
       return true
     } catch {
       return false
@@ -124,7 +124,7 @@ export class LeaderTasks {
    * Waits until config entries can be written, then returns the client to use and the names of the local and primary
    * datacenters.
    */
-  async entryWriter(): Promise<{ readonly client: HttpClient; readonly place: EntryDatacenters }> {
+  async entryWriter(): Promise<{ readonly client: HttpClient; readonly place: LocalAndPrimaryDatacenters }> {
     await this.globalAclReady.promise
     const primaryDatacenter = await this.primary.name()
     const place = { datacenter: this.settings.datacenter, primaryDatacenter }
@@ -142,8 +142,8 @@ export class LeaderTasks {
     this.start(`orphaned tokens of ${owners}`, TOKEN_CLEANUP_INTERVAL_MS, async () => {
       await this.localAclReady.promise
       await deleteOrphanedTokens(this.management(), method, pods, clock, (pod) => podExists(api, pod, namespace))
-      if (method !== APPLICATION_AUTH_METHOD || bindsAccountNames(this.settings)) return
-      await deleteFlatNameTokens(this.management(), method)
+      if (method !== APPLICATION_AUTH_METHOD || usesServiceAccountIdentity(this.settings)) return
+      await deleteUnqualifiedNameTokens(this.management(), method)
     })
   }
 }

@@ -7,7 +7,7 @@ import { ManualClock, silentLogger, waitForAbort } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { LEASE_SECONDS, runWithLeaderElection } from './leader.ts'
+import { LEASE_DURATION_SECONDS, runWithLeaderElection } from './leader.ts'
 
 const SECOND_MS = 1_000
 
@@ -59,7 +59,7 @@ test('a controller that cannot reach the API server stops before another one may
     clock.advance(SECOND_MS / 2)
     return second.works
   })
-  assert.ok(stoppedMs < LEASE_SECONDS * SECOND_MS, `it stopped after ${stoppedMs} ms`)
+  assert.ok(stoppedMs < LEASE_DURATION_SECONDS * SECOND_MS, `it stopped after ${stoppedMs} ms`)
 })
 
 test('a controller regains a lost Lease even if the work of its last term never stops', async (context) => {

@@ -7,12 +7,12 @@
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
-import { type Clock, type Logger, messageOf, sleep, waitForAbort } from '#base'
+import { type Clock, errorMessageOf, type Logger, sleep, waitForAbort } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
 
 /** How long the Lease is valid after a renewal. */
-export const LEASE_SECONDS = 15
+export const LEASE_DURATION_SECONDS = 15
 const RENEW_INTERVAL_MS = 5_000
 /** The leader steps down after this long without a renewal, before another replica can take over. */
 const RENEW_DEADLINE_MS = 10_000
@@ -27,7 +27,7 @@ const RETRY_MS = 1_000
 const STOP_TIMEOUT_MS = 5_000
 
 /** The Lease to compete for, and this replica's identity. */
-export interface LeaderOptions {
+export interface LeaderElectionOptions {
   readonly namespace: string
   /** Name of the Lease. */
   readonly name: string
@@ -37,7 +37,7 @@ export interface LeaderOptions {
   readonly onFollowing?: () => void
 }
 
-export interface LeaderDependencies {
+export interface LeaderElectionDependencies {
   readonly api: KubeApi
   readonly clock: Clock
   readonly log: Logger
@@ -55,8 +55,8 @@ interface SeenLease {
  *   passed
  */
 export async function runWithLeaderElection(
-  options: LeaderOptions,
-  dependencies: LeaderDependencies,
+  options: LeaderElectionOptions,
+  dependencies: LeaderElectionDependencies,
   work: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
@@ -73,7 +73,7 @@ export async function runWithLeaderElection(
     const lost = new AbortController()
     const ended = AbortSignal.any([signal, lost.signal])
     const renewing = election.renew(heldMs, ended).catch((error) => {
-      log.warn('lost the leader Lease', { error: messageOf(error) })
+      log.warn('lost the leader Lease', { error: errorMessageOf(error) })
       lost.abort(error)
     })
     try {
@@ -103,11 +103,11 @@ async function stopsInTime(working: Promise<void>, signal: AbortSignal, clock: C
 }
 
 class Election {
-  readonly #options: LeaderOptions
-  readonly #dependencies: LeaderDependencies
+  readonly #options: LeaderElectionOptions
+  readonly #dependencies: LeaderElectionDependencies
   #seen: SeenLease | undefined
 
-  constructor(options: LeaderOptions, dependencies: LeaderDependencies) {
+  constructor(options: LeaderElectionOptions, dependencies: LeaderElectionDependencies) {
     this.#options = options
     this.#dependencies = dependencies
   }
@@ -132,7 +132,7 @@ class Election {
           : await api.replace(LEASES, this.#held(lease))
       return written === undefined || clock.nowMs() - sentMs > RENEW_DEADLINE_MS ? undefined : sentMs
     } catch (error) {
-      if (!signal.aborted) log.warn('failed to acquire the leader Lease', { error: messageOf(error) })
+      if (!signal.aborted) log.warn('failed to acquire the leader Lease', { error: errorMessageOf(error) })
       return undefined
     }
   }
@@ -177,7 +177,7 @@ class Election {
       return (await api.replace(LEASES, this.#held(lease))) === undefined ? undefined : sentMs
     } catch (error) {
       if (error instanceof LeaseTakenError) throw error
-      log.debug('failed to renew the leader Lease', { error: messageOf(error) })
+      log.debug('failed to renew the leader Lease', { error: errorMessageOf(error) })
       return undefined
     }
   }
@@ -194,14 +194,14 @@ class Election {
       if (lease?.spec?.holderIdentity !== identity) return
       await api.replace(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } })
     } catch (error) {
-      log.debug('failed to release the leader Lease; it will expire', { error: messageOf(error) })
+      log.debug('failed to release the leader Lease; it will expire', { error: errorMessageOf(error) })
     } finally {
       timer.cancel()
     }
   }
 
   #isFree({ spec = {} }: Lease): boolean {
-    const { holderIdentity = '', renewTime = '', leaseDurationSeconds = LEASE_SECONDS } = spec
+    const { holderIdentity = '', renewTime = '', leaseDurationSeconds = LEASE_DURATION_SECONDS } = spec
     if (holderIdentity === '' || holderIdentity === this.#options.identity) return true
     const nowMs = this.#dependencies.clock.nowMs()
     if (this.#seen?.renewTime !== renewTime) this.#seen = { renewTime, atMs: nowMs }
@@ -217,7 +217,7 @@ class Election {
       spec: {
         ...lease.spec,
         holderIdentity: identity,
-        leaseDurationSeconds: LEASE_SECONDS,
+        leaseDurationSeconds: LEASE_DURATION_SECONDS,
         renewTime: now,
         acquireTime: isOurs ? lease.spec?.acquireTime : now,
         leaseTransitions: (lease.spec?.leaseTransitions ?? 0) + (isOurs ? 0 : 1),

@@ -7,7 +7,7 @@ import { GatewayService } from '#codec'
 import type { ControllerSettings } from './settings.ts'
 
 /** Linked service names by gateway name. */
-export type LinkedServices = Readonly<Record<string, readonly string[]>>
+export type LinkedServicesByGateway = Readonly<Record<string, readonly string[]>>
 
 const servicesBehind = (gateway: string) => ({
   path: `/v1/catalog/gateway-services/${encodePathSegment(gateway)}`,
@@ -15,10 +15,10 @@ const servicesBehind = (gateway: string) => ({
 })
 
 /** Queries the current linked services of each terminating gateway. */
-export async function linkedServices(
+export async function fetchLinkedServices(
   client: HttpClient,
   { gateways }: Pick<ControllerSettings, 'gateways'>,
-): Promise<LinkedServices> {
+): Promise<LinkedServicesByGateway> {
   const terminating = gateways.filter(({ kind }) => kind === 'terminating-gateway')
   const linked = terminating.map(async ({ name }) => {
     const links = await client.get(servicesBehind(name))

@@ -5,7 +5,7 @@
  * account, so after a successful TokenReview the servers deny the login and create no token. Both datacenters run the
  * probe, so a problem is visible in either.
  */
-import { authMethodResource, type HttpClient, LOGIN, nonNullList } from '#client'
+import { ACL_LOGIN_RESOURCE, authMethodResource, type HttpClient, nonNullList } from '#client'
 import { ACLAuthMethodListStub } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
@@ -34,10 +34,10 @@ interface Probe {
  * Makes the primary's servers verify a login against a secondary's Kubernetes API.
  * @throws LOGINS_UNCHECKED
  */
-export async function probeLogin(client: HttpClient, { primary, secondary, jwt }: Probe): Promise<void> {
+export async function probeSecondaryLogin(client: HttpClient, { primary, secondary, jwt }: Probe): Promise<void> {
   const method = `${SECONDARY_METHOD_PREFIX}${secondary}`
   const body = { AuthMethod: method, BearerToken: jwt }
-  const response = await client.request('POST', LOGIN.path, { query: { dc: primary }, body, token: '' })
+  const response = await client.request('POST', ACL_LOGIN_RESOURCE.path, { query: { dc: primary }, body, token: '' })
   const text = response.body.toString('utf8').trim()
   if (EXPECTED_DENIAL.test(text)) return
   if (response.status !== 200) {
@@ -45,7 +45,7 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
   }
   // The login succeeded, because an operator has added a binding rule for this ServiceAccount. Log out to destroy the
   // issued token.
-  const { SecretID } = client.decode(LOGIN, response, 'POST')
+  const { SecretID } = client.decode(ACL_LOGIN_RESOURCE, response, 'POST')
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }
 
@@ -70,14 +70,14 @@ export async function deleteObsoleteAuthMethods(client: HttpClient): Promise<voi
 }
 
 /**
- * Runs probeLogin() for every secondary that has an auth method in the primary.
+ * Runs probeSecondaryLogin() for every secondary that has an auth method in the primary.
  * @throws LOGINS_UNCHECKED for the first secondary that fails
  */
-export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
+export async function probeAllSecondaryLogins(client: HttpClient, primary: string): Promise<void> {
   const probes = (await secondariesWithAuthMethod(client)).map(async (secondary) => {
     const { Config } = await client.get(authMethodResource(`${SECONDARY_METHOD_PREFIX}${secondary}`))
     const jwt = Config?.ServiceAccountJWT
-    if (typeof jwt === 'string') await probeLogin(client, { primary, secondary, jwt })
+    if (typeof jwt === 'string') await probeSecondaryLogin(client, { primary, secondary, jwt })
   })
   const failed = (await Promise.allSettled(probes)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason

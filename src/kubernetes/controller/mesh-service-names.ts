@@ -3,13 +3,13 @@
  * config entry that redirects to another service or datacenter. The result affects only route status.
  */
 import { foldCase } from '#base'
-import { type HttpClient, nonNullList, SERVICES } from '#client'
+import { CATALOG_SERVICES_RESOURCE, type HttpClient, nonNullList } from '#client'
 import { string, struct } from '#codec'
 
 const CHAIN_KINDS = ['service-resolver', 'service-splitter', 'service-router']
 const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
-export class MeshServiceNames {
+export class MeshServiceExistenceChecker {
   #answers: ReadonlyMap<string, boolean> = new Map()
 
   /** Whether a mesh service has this name; undefined if the last read() did not look the name up. */
@@ -26,7 +26,7 @@ export class MeshServiceNames {
 
 async function readNames(client: HttpClient): Promise<ReadonlySet<string>> {
   const [catalog, entries] = await Promise.all([
-    client.get(SERVICES),
+    client.get(CATALOG_SERVICES_RESOURCE),
     Promise.all(CHAIN_KINDS.map((kind) => client.get({ path: `/v1/config/${kind}`, kind: NAMED_ENTRIES }))),
   ])
   return new Set([...Object.keys(catalog), ...entries.flat().map(({ Name }) => Name)].map(foldCase))

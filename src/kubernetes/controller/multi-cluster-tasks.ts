@@ -2,7 +2,7 @@
  * Starts the leader's tasks for Multi-Cluster Services.
  */
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import { withdrawExports } from '../multi-cluster/export-writes.ts'
+import { withdrawServiceExports } from '../multi-cluster/export-writes.ts'
 import { MultiClusterController } from '../multi-cluster/multi-cluster-controller.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 
@@ -15,7 +15,7 @@ export function startMultiClusterTasks(tasks: LeaderTasks): void {
     return tasks.servers.as('local')
   }
   if (!settings.multiClusterServices.enabled) {
-    tasks.start('ServiceExports', RESYNC_MS, async () => withdrawExports(await client(), settings.acls.manage))
+    tasks.start('ServiceExports', RESYNC_MS, async () => withdrawServiceExports(await client(), settings.acls.manage))
     return
   }
   const controller = new MultiClusterController(

@@ -8,11 +8,11 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { CUSTOM_RESOURCES } from '../definitions/custom-resources.ts'
-import { ApiGateways } from './api-gateways.ts'
+import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
+import { GatewayApiController } from './api-gateways.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
-import { RepeatFilter } from './repeat-filter.ts'
+import { MessageDeduplicator } from './repeat-filter.ts'
 import { ControllerSettings } from './settings.ts'
 
 const GROUP = '/apis/gateway.networking.k8s.io/v1'
@@ -55,7 +55,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     return all.map(({ Name }) => Name)
   }
 
-  let gateways = new ApiGateways(settings, dependencies, () => {})
+  let gateways = new GatewayApiController(settings, dependencies, () => {})
   const reconcile = async () => {
     await gateways.read()
     await gateways.run()
@@ -162,7 +162,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
   await context.test(
     'servers of an earlier release get the entries, and other routes wait for the upgrade',
     async () => {
-      gateways = new ApiGateways(settings, dependencies, () => {})
+      gateways = new GatewayApiController(settings, dependencies, () => {})
       // An older server has no HTTP endpoint for Gateway API records.
       const get = client.getAllowingNotFound.bind(client)
       const old = context.mock.method(client, 'getAllowingNotFound', () => get('/v1/internal/unknown'))
@@ -183,13 +183,13 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
   )
 
   await context.test('a custom resource that has become invalid keeps its entry until it is deleted', async () => {
-    const kind = CUSTOM_RESOURCES.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+    const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
     const intentions = (namespace: string, day: number, destination: object = {}, more: object = {}) => ({
       metadata: { name: 'api', namespace, creationTimestamp: `2026-01-0${day}T00:00:00Z`, ...more },
       spec: { destination: { name: 'api', ...destination }, sources: [{ name: namespace, action: 'allow' }] },
     })
     const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
-    const repeatFilter = new RepeatFilter(systemClock)
+    const repeatFilter = new MessageDeduplicator(systemClock)
     const reconcile = (...objects: ReturnType<typeof intentions>[]) =>
       reconcileConfigEntries(kind, objects, place, { ...dependencies, client, repeatFilter })
     await reconcile(intentions('bank', 1))

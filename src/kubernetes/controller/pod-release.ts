@@ -3,8 +3,8 @@
  */
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
-import { type PodRegistrationSettings, SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
-import { applicationBindingRule, podBindingRule } from './acl-objects.ts'
+import { type PodRegistrationSettings, SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
+import { podBindingRule, serviceAccountBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
@@ -12,7 +12,7 @@ import type { ControllerSettings } from './settings.ts'
  * deregister a service with the same name.
  */
 export const reservedServiceNames = ({ meshGateway, gateways }: ControllerSettings): readonly string[] => [
-  ...SYSTEM_SERVICES,
+  ...SYSTEM_SERVICE_NAMES,
   ...(meshGateway.enabled ? [meshGateway.service] : []),
   ...gateways.map(({ name }) => name),
 ]
@@ -22,7 +22,7 @@ export const reservedServiceNames = ({ meshGateway, gateways }: ControllerSettin
  *
  * @param client - must be able to read ACL objects
  */
-export function podRegistrationSettingsOf(
+export function buildPodRegistrationSettings(
   settings: ControllerSettings,
   client: () => HttpClient,
 ): PodRegistrationSettings {
@@ -33,7 +33,7 @@ export function podRegistrationSettingsOf(
     namespace,
     reservedNames: reservedServiceNames(settings),
     login: acls.manage
-      ? { datacenter, rule: ACLBindingRule.of(applicationBindingRule(settings)), podSelector, client }
+      ? { datacenter, rule: ACLBindingRule.of(serviceAccountBindingRule(settings)), podSelector, client }
       : undefined,
   }
 }

@@ -15,7 +15,7 @@ import type { Pod } from '../api/resources.ts'
  * Annotation that records that ACLs have been bootstrapped. It is set on the MutatingWebhookConfiguration, because that
  * object survives a cluster restart but is deleted with the release.
  */
-export const BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
+export const ACLS_BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
 
 /**
  * How long a server pod may be unschedulable before the controller reports ready anyway. Longer than volume
@@ -24,7 +24,7 @@ export const BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
 const SCHEDULING_GRACE_MS = 30_000
 
 /** The facts that readiness depends on. */
-export interface ReadinessFacts {
+export interface ControllerReadinessInputs {
   /** Whether the webhook is serving and its CA has been written to the `caBundle` of the webhook configurations. */
   readonly isAdmitting: boolean
   /**
@@ -41,7 +41,7 @@ export interface ReadinessFacts {
 
 /** Whether the readiness probe succeeds. */
 export function isControllerReady(
-  { isAdmitting, isBootstrapped, serverPods }: ReadinessFacts,
+  { isAdmitting, isBootstrapped, serverPods }: ControllerReadinessInputs,
   wallMs: number,
 ): boolean {
   if (!isAdmitting) return false

@@ -5,16 +5,16 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
-import { codeOf, ManualClock } from '#base'
+import { errorCodeOf, ManualClock } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { FederationSecret } from '#federation'
-import { Progress } from '../api/progress.ts'
-import { secretData } from '../api/resources.ts'
+import { ReconcileProgress } from '../api/progress.ts'
+import { encodeSecretData } from '../api/resources.ts'
 import {
-  type FederationSecretExpectations,
-  probePrimary,
-  readReceivedSecret,
-  secretProblems,
+  type ExpectedFederationSettings,
+  findReceivedSecretProblems,
+  parseFederationKubeSecret,
+  probePrimaryTls,
 } from './received-secret.ts'
 
 const ca = createCertificateAuthority()
@@ -26,7 +26,7 @@ const SECRET: FederationSecret = {
   gossipEncryptionKey: Buffer.alloc(32).toString('base64'),
   replicationToken: '5c7e2e31-0d3a-4b8e-9f55-000000000000',
 }
-const EXPECTED: FederationSecretExpectations = {
+const EXPECTED: ExpectedFederationSettings = {
   datacenter: 'dc2',
   primaryDatacenter: 'dc1',
   domain: 'consul',
@@ -36,7 +36,7 @@ const EXPECTED: FederationSecretExpectations = {
 const { gossipEncryptionKey: _key, ...withoutKey } = SECRET
 const { replicationToken: _token, ...withoutToken } = SECRET
 
-const CASES: readonly (readonly [string, FederationSecret, FederationSecretExpectations, RegExp])[] = [
+const CASES: readonly (readonly [string, FederationSecret, ExpectedFederationSettings, RegExp])[] = [
   ['the key of another CA', { ...SECRET, caKey: other.keyPem }, EXPECTED, /^caKey: /],
   ['a corrupt CA certificate', { ...SECRET, caCert: 'x' }, EXPECTED, /^caCert: /],
   [
@@ -59,23 +59,23 @@ const CASES: readonly (readonly [string, FederationSecret, FederationSecretExpec
 ]
 
 for (const [what, secret, expected, text] of CASES) {
-  test(`secretProblems() for a secret with ${what} reports only that problem, with a hint`, () => {
-    const problems = secretProblems(secret, expected, Date.now())
+  test(`findReceivedSecretProblems() for a secret with ${what} reports only that problem, with a hint`, () => {
+    const problems = findReceivedSecretProblems(secret, expected, Date.now())
     assert.deepEqual(problems.length, 1)
     assert.match(problems[0]?.text ?? '', text)
     assert.notEqual(problems[0]?.hint, '')
   })
 }
 
-test('secretProblems() is empty for a matching secret', () => {
-  assert.deepEqual(secretProblems(SECRET, EXPECTED, Date.now()), [])
+test('findReceivedSecretProblems() is empty for a matching secret', () => {
+  assert.deepEqual(findReceivedSecretProblems(SECRET, EXPECTED, Date.now()), [])
 })
 
-test('readReceivedSecret() names the Secret and the key that is missing', () => {
-  const found = { metadata: { name: 'consul-federation' }, data: secretData({ caCert: ca.certPem }) }
+test('parseFederationKubeSecret() names the Secret and the key that is missing', () => {
+  const found = { metadata: { name: 'consul-federation' }, data: encodeSecretData({ caCert: ca.certPem }) }
   assert.throws(
-    () => readReceivedSecret(found),
-    (error) => codeOf(error) === 'SECRET_KEY_MISSING' && /"consul-federation": key "caKey"/.test(String(error)),
+    () => parseFederationKubeSecret(found),
+    (error) => errorCodeOf(error) === 'SECRET_KEY_MISSING' && /"consul-federation": key "caKey"/.test(String(error)),
   )
 })
 
@@ -86,8 +86,8 @@ test('waiting for mesh gateways of the primary that do not respond does not coun
   const primaryGateways = [`127.0.0.1:${(silent.address() as AddressInfo).port}`]
   const secret = { ...SECRET, serverConfig: { primaryDatacenter: 'dc1', primaryGateways } }
   const clock = new ManualClock(0, Date.now())
-  const progress = new Progress(clock)
-  const answer = progress.track(() => probePrimary(secret, EXPECTED, { clock, signal: context.signal }))
+  const progress = new ReconcileProgress(clock)
+  const answer = progress.track(() => probePrimaryTls(secret, EXPECTED, { clock, signal: context.signal }))
   await once(silent, 'connection')
   await clock.advance(60_000)
   assert.deepEqual(await answer, { is: 'unreachable' })

@@ -7,13 +7,13 @@ import { createCertificate } from '#codec'
 import { type FederationSecret, findFederationSecretProblems, parseFederationSecret } from '#federation'
 import { dialTls, netError } from '#net'
 import { secretNames } from '../api/object-names.ts'
-import { awaitWithoutStuckTimer } from '../api/progress.ts'
+import { awaitWithWatchdogPaused } from '../api/progress.ts'
 import type { Secret } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** The local settings that the federation secret must match. */
-export interface FederationSecretExpectations {
+export interface ExpectedFederationSettings {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly domain: string
@@ -22,14 +22,14 @@ export interface FederationSecretExpectations {
 }
 
 /** Derives the expectations for the federation secret from the release's settings. */
-export function secretExpectationsOf(settings: ControllerSettings): FederationSecretExpectations {
+export function expectedFederationSettings(settings: ControllerSettings): ExpectedFederationSettings {
   const { datacenter, domain, primaryDatacenter, acls } = settings
   const encryptsGossip = secretNames(settings).gossipKey.secretName !== ''
   return { datacenter, domain, primaryDatacenter, encryptsGossip, managesAccess: acls.manage }
 }
 
 /** A problem with a federation secret, and its suggested fix. */
-export interface SecretProblem {
+export interface ReceivedSecretProblem {
   readonly text: string
   readonly hint: string
 }
@@ -42,17 +42,17 @@ const REEXPORT_HINT = 'export the Secret from the primary again and apply it her
  *
  * @throws SECRET_KEY_MISSING, SECRET_KEY_INVALID, SECRET_NOT_A_MANIFEST; the message never contains a secret value
  */
-export function readReceivedSecret({ metadata, data }: Secret): FederationSecret {
+export function parseFederationKubeSecret({ metadata, data }: Secret): FederationSecret {
   return parseFederationSecret(JSON.stringify({ kind: 'Secret', data }), metadata.name)
 }
 
 /** Finds the problems that can be detected without network access. */
-export function secretProblems(
+export function findReceivedSecretProblems(
   secret: FederationSecret,
-  expected: FederationSecretExpectations,
+  expected: ExpectedFederationSettings,
   nowMs: number,
-): readonly SecretProblem[] {
-  const wrong: SecretProblem[] = findFederationSecretProblems(secret, nowMs).map(({ key, reason }) => ({
+): readonly ReceivedSecretProblem[] {
+  const wrong: ReceivedSecretProblem[] = findFederationSecretProblems(secret, nowMs).map(({ key, reason }) => ({
     text: `${key}: ${reason}`,
     hint: REEXPORT_HINT,
   }))
@@ -73,8 +73,8 @@ export function secretProblems(
 
 function gossipProblems(
   { gossipEncryptionKey: key }: FederationSecret,
-  { encryptsGossip }: FederationSecretExpectations,
-): readonly SecretProblem[] {
+  { encryptsGossip }: ExpectedFederationSettings,
+): readonly ReceivedSecretProblem[] {
   if (key === undefined && encryptsGossip) {
     return [
       {
@@ -95,8 +95,8 @@ function gossipProblems(
 
 function accessProblems(
   { replicationToken }: FederationSecret,
-  { managesAccess }: FederationSecretExpectations,
-): readonly SecretProblem[] {
+  { managesAccess }: ExpectedFederationSettings,
+): readonly ReceivedSecretProblem[] {
   if (replicationToken === undefined && managesAccess) {
     return [
       {
@@ -121,16 +121,16 @@ function accessProblems(
  * @param isCaLocal - whether the secret's CA is now used only within this datacenter, as happens after a CA rotation
  * @throws SECRET_*, FEDERATION_SECRET_WRONG
  */
-export async function checkReceivedSecret(
+export async function verifyFederationSecret(
   found: Secret,
-  expected: FederationSecretExpectations,
+  expected: ExpectedFederationSettings,
   dependencies: { readonly clock: Clock; readonly signal: AbortSignal },
   isCaLocal: () => Promise<boolean> = async () => false,
 ): Promise<void> {
-  const secret = readReceivedSecret(found)
-  const wrong = [...secretProblems(secret, expected, dependencies.clock.wallMs())]
+  const secret = parseFederationKubeSecret(found)
+  const wrong = [...findReceivedSecretProblems(secret, expected, dependencies.clock.wallMs())]
   if (wrong.length === 0) {
-    const result = await probePrimary(secret, expected, dependencies)
+    const result = await probePrimaryTls(secret, expected, dependencies)
     if (result.is === 'untrusted' && !(await isCaLocal())) wrong.push(result)
   }
   if (wrong.length === 0) return
@@ -142,16 +142,16 @@ export async function checkReceivedSecret(
 /** The result of a TLS handshake with the primary through the secret's mesh gateways, using the secret's CA. */
 export type PrimaryProbeResult =
   | { readonly is: 'trusted' | 'unreachable' }
-  | ({ readonly is: 'untrusted' } & SecretProblem)
+  | ({ readonly is: 'untrusted' } & ReceivedSecretProblem)
 
 /**
  * Dials a server in the primary the way a local server would.
  *
  * @returns `unreachable` if no gateway responds; reporting connectivity problems is left to the servers
  */
-export async function probePrimary(
+export async function probePrimaryTls(
   secret: FederationSecret,
-  { datacenter, domain }: FederationSecretExpectations,
+  { datacenter, domain }: ExpectedFederationSettings,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<PrimaryProbeResult> {
   const ca = { certPem: secret.caCert, keyPem: secret.caKey }
@@ -173,7 +173,7 @@ export async function probePrimary(
       timeoutMs: DIAL_TIMEOUT_MS,
     }
     try {
-      const socket = await awaitWithoutStuckTimer(dialTls({ ...dial, clock, signal }))
+      const socket = await awaitWithWatchdogPaused(dialTls({ ...dial, clock, signal }))
       socket.destroy()
       return { is: 'trusted' }
     } catch (error) {

@@ -3,15 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock, messageOf, seededRandom, silentLogger } from '#base'
+import { errorMessageOf, ManualClock, seededRandom, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { Informer } from '../api/informer.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { PODS } from '../api/resources.ts'
 import { Latch } from './latch.ts'
-import { Reconciler, STUCK_AFTER_MS } from './reconciler.ts'
-import { REPEAT_AFTER_MS } from './repeat-filter.ts'
+import { RECONCILE_WATCHDOG_TIMEOUT_MS, Reconciler } from './reconciler.ts'
+import { MESSAGE_DEDUP_WINDOW_MS } from './repeat-filter.ts'
 
 const SECOND_MS = 1_000
 
@@ -29,7 +29,7 @@ test('alternating errors with changing durations are each reported once, and rep
         runs++
         if (isBroken) throw new Error(runs % 2 === 0 ? `silent for ${runs}.5 s` : 'refused')
       },
-      onProblem: (problem) => void told.push(problem === undefined ? 'right' : messageOf(problem).slice(0, 6)),
+      onProblem: (problem) => void told.push(problem === undefined ? 'right' : errorMessageOf(problem).slice(0, 6)),
     },
     { clock, random: seededRandom(1), log: silentLogger, signal: ending.signal },
   )
@@ -43,7 +43,7 @@ test('alternating errors with changing durations are each reported once, and rep
   }
   await run(30, SECOND_MS)
   assert.deepEqual([...told].sort(), ['refuse', 'silent'])
-  await run(4, REPEAT_AFTER_MS)
+  await run(4, MESSAGE_DEDUP_WINDOW_MS)
   assert.ok(told.length >= 4, 'a persistent error is reported again')
   isBroken = false
   await run(3, SECOND_MS)
@@ -86,7 +86,7 @@ test('a run that hangs is stuck, one that waits for the API or a precondition is
   })
   const stuck = () => all.filter(({ isStuck }) => isStuck).map(({ name }) => name)
   assert.deepEqual(stuck(), [])
-  clock.advance(2 * STUCK_AFTER_MS)
+  clock.advance(2 * RECONCILE_WATCHDOG_TIMEOUT_MS)
   assert.deepEqual(stuck(), ['hang'])
 
   term.abort(new Error('the Lease is lost'))

@@ -4,9 +4,9 @@
  *
  * Runs never overlap. A failure is reported once it has lasted a few seconds, and then repeated periodically.
  */
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, raceWithAbort, sleep } from '#base'
-import { Progress } from '../api/progress.ts'
-import { RepeatFilter } from './repeat-filter.ts'
+import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Random, raceWithAbort, sleep } from '#base'
+import { ReconcileProgress } from '../api/progress.ts'
+import { MessageDeduplicator } from './repeat-filter.ts'
 
 /** The retry backoff. It is short, because other components wait for a task's results and an attempt is cheap. */
 const RETRY = { minMs: 100, maxMs: 1_000 }
@@ -18,7 +18,7 @@ const DEBOUNCE_MS = 20
  * A run counts as stuck after this long without progress. Waiting for the Kubernetes API or the Hanse servers counts as
  * progress.
  */
-export const STUCK_AFTER_MS = 120_000
+export const RECONCILE_WATCHDOG_TIMEOUT_MS = 120_000
 
 /** A task that repeatedly brings one part of the actual state in line with the desired state. */
 export interface ReconcileTask {
@@ -47,17 +47,17 @@ export class Reconciler {
   readonly #dependencies: ReconcilerDependencies
   readonly #done: Promise<void>
   #triggered = Promise.withResolvers<void>()
-  readonly #repeatFilter: RepeatFilter
+  readonly #repeatFilter: MessageDeduplicator
   /** Whether the last reported run succeeded; undefined until a run has been reported. */
   #isHealthy: boolean | undefined
   #failingSinceMs: number | undefined
   /** The progress of the current run; undefined between runs. */
-  #progress: Progress | undefined
+  #progress: ReconcileProgress | undefined
 
   constructor(task: ReconcileTask, dependencies: ReconcilerDependencies) {
     this.#task = task
     this.#dependencies = dependencies
-    this.#repeatFilter = new RepeatFilter(dependencies.clock)
+    this.#repeatFilter = new MessageDeduplicator(dependencies.clock)
     this.trigger()
     this.#done = this.#loop()
   }
@@ -73,7 +73,7 @@ export class Reconciler {
 
   /** Whether the current run is stuck inside this process, as opposed to waiting for an external system. */
   get isStuck(): boolean {
-    return (this.#progress?.stalledMs ?? 0) > STUCK_AFTER_MS
+    return (this.#progress?.stalledMs ?? 0) > RECONCILE_WATCHDOG_TIMEOUT_MS
   }
 
   /**
@@ -97,7 +97,7 @@ export class Reconciler {
 
   async #runOnce(signal: AbortSignal): Promise<boolean> {
     this.#triggered = Promise.withResolvers<void>()
-    this.#progress = new Progress(this.#dependencies.clock)
+    this.#progress = new ReconcileProgress(this.#dependencies.clock)
     try {
       await raceWithAbort(
         this.#progress.track(() => this.#task.run(signal)),
@@ -127,7 +127,7 @@ export class Reconciler {
       onProblem?.(undefined)
       return
     }
-    const reason = messageOf(problem)
+    const reason = errorMessageOf(problem)
     this.#failingSinceMs ??= clock.nowMs()
     if (clock.nowMs() - this.#failingSinceMs < FAILURE_GRACE_MS) {
       log.debug(`waiting to reconcile ${name}`, { reason })

@@ -4,7 +4,7 @@
  */
 import { isNamespaceName } from '#mesh'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 
 /** Maximum number of watched objects. The number is limited because each watch holds a connection to the API server. */
 export const REFERENCED_OBJECT_LIMITS = { perNamespace: 500, total: 2_500 } as const
@@ -23,8 +23,8 @@ export interface SecretOrConfigMap extends KubeObject {
  */
 export type ReferencedObjectLookup = (namespace: string, name: string) => SecretOrConfigMap | string
 
-export interface ReferencedObjectsOptions {
-  readonly resource: Resource
+export interface ReferencedObjectWatcherOptions {
+  readonly resource: KubeResourceType
   /** The keys of `data` to cache. */
   readonly keys: readonly string[]
   /** The only namespace that the controller may read; by default all. */
@@ -39,14 +39,14 @@ interface Watch {
   isListed: boolean
 }
 
-export class ReferencedObjects {
-  readonly #options: ReferencedObjectsOptions
+export class ReferencedObjectWatcher {
+  readonly #options: ReferencedObjectWatcherOptions
   readonly #dependencies: InformerDependencies
   readonly #watches = new Map<string, Watch>()
   readonly #countByNamespace = new Map<string, number>()
   readonly #used = new Set<string>()
 
-  constructor(options: ReferencedObjectsOptions, dependencies: InformerDependencies) {
+  constructor(options: ReferencedObjectWatcherOptions, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
   }

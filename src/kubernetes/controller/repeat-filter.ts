@@ -5,13 +5,13 @@
 import type { Clock } from '#base'
 
 /** A persistent failure is reported again after this time, because Kubernetes Events expire. */
-export const REPEAT_AFTER_MS = 2 * 60_000
+export const MESSAGE_DEDUP_WINDOW_MS = 2 * 60_000
 /** Maximum number of remembered messages. At this limit the set is cleared, so each message is reported once more. */
 const MAX_TEXTS = 1_024
 const DURATION_PATTERN = /\b\d+(?:\.\d+)? ?m?s\b/g
 
 /** Remembers which messages were reported, and when. */
-export class RepeatFilter {
+export class MessageDeduplicator {
   readonly #clock: Clock
   readonly #atMs = new Map<string, number>()
 
@@ -23,7 +23,7 @@ export class RepeatFilter {
   isDue(text: string): boolean {
     const key = text.replaceAll(DURATION_PATTERN, '')
     const nowMs = this.#clock.nowMs()
-    if (nowMs - (this.#atMs.get(key) ?? Number.NEGATIVE_INFINITY) < REPEAT_AFTER_MS) return false
+    if (nowMs - (this.#atMs.get(key) ?? Number.NEGATIVE_INFINITY) < MESSAGE_DEDUP_WINDOW_MS) return false
     if (this.#atMs.size >= MAX_TEXTS) this.#atMs.clear()
     this.#atMs.set(key, nowMs)
     return true

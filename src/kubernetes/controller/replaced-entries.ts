@@ -14,7 +14,7 @@ const NAMESPACE_META = 'k8s-namespace'
  * @param replacements - the names of the entries that replace it
  * @throws if a datacenter does not respond, because it may have such instances
  */
-export async function reasonToRetainFlatEntry(
+export async function reasonToRetainUnqualifiedEntry(
   name: string,
   replacements: readonly string[],
   client: HttpClient,

@@ -6,9 +6,9 @@ import type { HttpClient } from '#client'
 import { secretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
 import { REPLICATION_POLICY } from './acl-objects.ts'
-import { createToken, isKnownToken, reconcilePolicy } from './acl-setup.ts'
+import { aclTokenExists, createToken, reconcilePolicy } from './acl-setup.ts'
 import { generatedSecretNames } from './secret-ownership.ts'
-import type { Secrets } from './secrets.ts'
+import type { KubeSecretStore } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 import { readRotatedReplicationToken, readSecretRotationStatus } from './trust-api.ts'
 
@@ -23,12 +23,12 @@ import { readRotatedReplicationToken, readSecretRotationStatus } from './trust-a
 export async function reconcileReplicationToken(
   settings: ControllerSettings,
   client: HttpClient,
-  { secrets, random }: { readonly secrets: Secrets; readonly random: Random },
+  { secrets, random }: { readonly secrets: KubeSecretStore; readonly random: Random },
 ): Promise<void> {
   const key = secretNames(settings).replicationToken
   const held = secrets.required(key)
   await reconcilePolicy(client, REPLICATION_POLICY)
-  if (await isKnownToken(client, held)) return
+  if (await aclTokenExists(client, held)) return
   // Read the rotation status after the token lookup, so that it includes any rotation that deleted the token.
   const status = await readSecretRotationStatus(client)
   if (!status?.Rotation) return await createToken(client, held, REPLICATION_POLICY)
@@ -37,7 +37,7 @@ export async function reconcileReplicationToken(
   const { secretName: secret, secretKey } = key
   if (!secrets.canUpdate(secret)) throw kubernetesError('REPLICATION_TOKEN_REVOKED', { secret, key: secretKey })
   let token = await readRotatedReplicationToken(client)
-  if (token === undefined || !(await isKnownToken(client, token))) {
+  if (token === undefined || !(await aclTokenExists(client, token))) {
     token = uuid(random)
     await createToken(client, token, REPLICATION_POLICY)
   }

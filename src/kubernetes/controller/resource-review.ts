@@ -2,8 +2,8 @@
  * The validating webhook's decision on a custom resource. No I/O.
  */
 import { findIntroducedEnvoyProblem } from '#mesh'
-import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
-import { type DesiredEntries, desiredEntries } from '../definitions/desired-entries.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { hasFinalizer } from './entry-claims.ts'
 
@@ -15,22 +15,22 @@ const MAX_WARNINGS = 10
  *
  * @param before - the previous version, for updates
  */
-export function reviewCustomResource(
+export function admitCustomResource(
   kindName: string,
-  object: CustomObject,
-  before: CustomObject | null | undefined,
+  object: CustomResourceObject,
+  before: CustomResourceObject | null | undefined,
   datacenter: string,
   naming: ServiceNaming,
-): Omit<DesiredEntries, 'entries'> {
+): Omit<DesiredConfigEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
-  const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName)
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
   if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
   if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
     return rejected(`${kind.kind} resource name must be "${kind.onlyName}"`)
   }
-  const { entries, rejection, warnings } = desiredEntries({ kind, object }, datacenter, naming)
+  const { entries, rejection, warnings } = buildDesiredConfigEntries({ kind, object }, datacenter, naming)
   if (rejection !== undefined) return rejected(rejection)
-  const earlier = before ? desiredEntries({ kind, object: before }, datacenter, naming).entries : []
+  const earlier = before ? buildDesiredConfigEntries({ kind, object: before }, datacenter, naming).entries : []
   for (const { name, entry } of entries) {
     const problem =
       entry && findIntroducedEnvoyProblem(entry, earlier.find((each) => each.name === name)?.entry, datacenter)

@@ -4,24 +4,24 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { codeOf, messageOf, silentLogger, systemClock, systemRandom } from '#base'
-import { type HttpClient, ROTATION_STATUS } from '#client'
+import { errorCodeOf, errorMessageOf, silentLogger, systemClock, systemRandom } from '#base'
+import { type HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
 import { certificatesFromPem, ZERO_TIME } from '#codec'
-import { gossipKeyInUse } from '#federation'
+import { fetchActiveGossipKey } from '#federation'
 import { newCa } from '../../../test/support/datacenter.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames, secretNames } from '../api/object-names.ts'
-import { secretData } from '../api/resources.ts'
-import { isKnownToken } from './acl-setup.ts'
+import { encodeSecretData } from '../api/resources.ts'
+import { aclTokenExists } from './acl-setup.ts'
 import { caForSecondaries } from './federation-secret.ts'
 import { reconcileReplicationToken } from './replication-token.ts'
 import { SecretRotationReconciler } from './rotated-secrets.ts'
-import { MANAGED_BY, Secrets } from './secrets.ts'
-import { ControllerSettings, type SecretKey } from './settings.ts'
-import { SECRETS_STATUS } from './trust-api.ts'
+import { KubeSecretStore, MANAGED_BY_LABELS } from './secrets.ts'
+import { ControllerSettings, type SecretKeyRef } from './settings.ts'
+import { SECRETS_STATUS_ENDPOINT } from './trust-api.ts'
 
 const SETTINGS = ControllerSettings.fromJson(
   {
@@ -43,17 +43,17 @@ async function primary(context: TestContext) {
   const dc1 = await bed.make({ name: 'dc1', token: bootstrap, settings: { acl } })
   dc1.startServer()
   await dc1.ready()
-  await eventually('the trust record exists', () => dc1.client.get(ROTATION_STATUS))
+  await eventually('the trust record exists', () => dc1.client.get(ROTATION_STATUS_RESOURCE))
 
   const kube = await KubeServer.start(context)
   const end = new AbortController()
   context.after(() => end.abort())
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal: end.signal }
   const api = new KubeApi(kube.optionsOf('controller'))
-  const secrets = new Secrets(SETTINGS, allSecretNames(SETTINGS), { ...dependencies, api })
-  const put = async (key: SecretKey, value: string, labels: object = MANAGED_BY) => {
+  const secrets = new KubeSecretStore(SETTINGS, allSecretNames(SETTINGS), { ...dependencies, api })
+  const put = async (key: SecretKeyRef, value: string, labels: object = MANAGED_BY_LABELS) => {
     const metadata = { name: key.secretName, namespace: 'consul', labels, managedFields: [{ manager: 'kubectl' }] }
-    const data = secretData({ [key.secretKey]: value, other: 'kept' })
+    const data = encodeSecretData({ [key.secretKey]: value, other: 'kept' })
     kube.put(`/api/v1/namespaces/consul/secrets/${key.secretName}`, { metadata, data })
     await eventually('the change is seen', () => secrets.value(key) === value)
   }
@@ -84,20 +84,20 @@ async function primary(context: TestContext) {
   await ensureReplicationToken()
   assert.equal(await rotated.reconcile(), false)
 
-  const rotation = async () => (await login.client.get(ROTATION_STATUS)).Rotation
+  const rotation = async () => (await login.client.get(ROTATION_STATUS_RESOURCE)).Rotation
   /** Runs the controller until the rotation satisfies a condition. */
   const runUntil = (what: string, isReached: (text: string, isFinished: boolean) => boolean) =>
     eventually(what, async () => {
       await rotated
         .reconcile()
-        .catch((error: unknown) => assert.equal(codeOf(error), 'SECRETS_STALE', messageOf(error)))
+        .catch((error: unknown) => assert.equal(errorCodeOf(error), 'SECRETS_STALE', errorMessageOf(error)))
       const now = await rotation()
       assert.ok(isReached(JSON.stringify(now?.WaitingFor), now?.FinishedAt !== ZERO_TIME), JSON.stringify(now))
     })
   return {
     ...{ bed, secrets, put, login, time, rotated, rotation, runUntil, bootstrap, replication },
     ...{ clientWith, management, ensureReplicationToken },
-    rotate: (body: object) => login.client.expect('PUT', ROTATION_STATUS.path, { body }),
+    rotate: (body: object) => login.client.expect('PUT', ROTATION_STATUS_RESOURCE.path, { body }),
     finish: () => runUntil('the rotation finishes', (_, isFinished) => isFinished),
   }
 }
@@ -113,7 +113,7 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
     )
     await finish()
     assert.notEqual(secrets.value(NAMES.gossipKey), world.bed.gossipKey)
-    assert.equal(secrets.value(NAMES.gossipKey), await gossipKeyInUse(login.client))
+    assert.equal(secrets.value(NAMES.gossipKey), await fetchActiveGossipKey(login.client))
     assert.equal(secrets.value({ secretName: 'keys', secretKey: 'other' }), 'kept')
   })
 
@@ -140,7 +140,7 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
     await put(NAMES.replicationToken, world.replication)
     await world.ensureReplicationToken()
     await eventually('the Secret changes', () => secrets.value(NAMES.replicationToken) !== world.replication)
-    const known = (tokens: readonly string[]) => Promise.all(tokens.map((each) => isKnownToken(management(), each)))
+    const known = (tokens: readonly string[]) => Promise.all(tokens.map((each) => aclTokenExists(management(), each)))
     assert.deepEqual(await known([world.bootstrap, world.replication]), [false, false])
     assert.deepEqual(await known([NAMES.bootstrapToken, NAMES.replicationToken].map((key) => secrets.required(key))), [
       true,
@@ -150,9 +150,9 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
 
   await context.test('an oversized check is refused, and a rotation can stop waiting for the controller', async () => {
     const body = { Step: '', StaleSecrets: ['two\nlines'] }
-    await assert.rejects(login.client.expect('PUT', SECRETS_STATUS.path, { body }), /must be one line/)
+    await assert.rejects(login.client.expect('PUT', SECRETS_STATUS_ENDPOINT.path, { body }), /must be one line/)
     await rotate({ Target: 'gossip' })
-    await login.client.expect('DELETE', SECRETS_STATUS.path)
+    await login.client.expect('DELETE', SECRETS_STATUS_ENDPOINT.path)
     await eventually('the rotation finishes', async () => (await world.rotation())?.FinishedAt !== ZERO_TIME)
   })
 })

@@ -8,15 +8,15 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import type { HttpClient } from '#client'
-import type { Rotation, StaleSecretsReport } from '#codec'
-import { managementTokenKey, secretNames } from '../api/object-names.ts'
+import type { StaleSecretsReport, TrustRotation } from '#codec'
+import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
 import { kubernetesError } from '../errors.ts'
-import { isKnownToken } from './acl-setup.ts'
-import { gossipKeyForSecret } from './gossip-key.ts'
+import { aclTokenExists } from './acl-setup.ts'
+import { readGossipKeyForNewServers } from './gossip-key.ts'
 import { generatedSecretNames } from './secret-ownership.ts'
-import type { Secrets } from './secrets.ts'
-import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
-import { readRotatedReplicationToken, readSecretRotationStatus, SECRETS_STATUS } from './trust-api.ts'
+import type { KubeSecretStore } from './secrets.ts'
+import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation, type SecretKeyRef } from './settings.ts'
+import { readRotatedReplicationToken, readSecretRotationStatus, SECRETS_STATUS_ENDPOINT } from './trust-api.ts'
 
 const USER_WAIT_MINUTES = 10
 /**
@@ -27,7 +27,7 @@ const MAX_WRITES = 2
 const MAX_NAME_LENGTH = 100
 
 export interface SecretRotationDependencies {
-  readonly secrets: Secrets
+  readonly secrets: KubeSecretStore
   /** A client that has logged in with the controller's own role. */
   readonly component: () => HttpClient
   /** A client with the management token from its Secret. */
@@ -77,7 +77,7 @@ export class SecretRotationReconciler {
     const status = await readSecretRotationStatus(component())
     if (status === undefined) return false
     const { Step, Rotation, Check } = status
-    const report = (body: StaleSecretsReport) => component().expect('PUT', SECRETS_STATUS.path, { body })
+    const report = (body: StaleSecretsReport) => component().expect('PUT', SECRETS_STATUS_ENDPOINT.path, { body })
     if (Step === '' || Rotation === null) {
       // Send an initial report even without a rotation. It makes future rotations wait for this controller.
       if (Check === null) await report({ Step, StaleSecrets: [] })
@@ -93,7 +93,7 @@ export class SecretRotationReconciler {
     return true
   }
 
-  #reasonToWait({ name, needsUser }: StaleSecret, { Compromised }: Rotation): readonly string[] {
+  #reasonToWait({ name, needsUser }: StaleSecret, { Compromised }: TrustRotation): readonly string[] {
     const shown = name.slice(0, MAX_NAME_LENGTH)
     if (!needsUser) return [`${shown} (the controller is updating it)`]
     const nowMs = this.#dependencies.clock.nowMs()
@@ -105,7 +105,7 @@ export class SecretRotationReconciler {
     ]
   }
 
-  async #update(rotation: Rotation): Promise<readonly StaleSecret[]> {
+  async #update(rotation: TrustRotation): Promise<readonly StaleSecret[]> {
     if (rotation.ID !== this.#rotationId) {
       this.#rotationId = rotation.ID
       this.#writes.clear()
@@ -115,16 +115,17 @@ export class SecretRotationReconciler {
     const { acls } = settings
     const { secrets, management, recovery } = this.#dependencies
     const names = secretNames(settings)
-    const isRevoked = acls.manage && !(await isKnownToken(management(), secrets.required(managementTokenKey(settings))))
+    const isRevoked =
+      acls.manage && !(await aclTokenExists(management(), secrets.required(managementTokenSecretRef(settings))))
     const client = isRevoked ? recovery() : management()
     const stale: StaleSecret[] = []
-    const replicates = isSecondary(settings) && !isInvited(settings)
+    const replicates = isInstalledAsSecondary(settings) && !joinsByInvitation(settings)
     if (isRevoked && rotation.Compromised && !replicates) stale.push(...(await this.#replaceManagementToken(client)))
-    if (acls.manage && (replicates || (!isSecondary(settings) && acls.createReplicationToken))) {
+    if (acls.manage && (replicates || (!isInstalledAsSecondary(settings) && acls.createReplicationToken))) {
       stale.push(...(await this.#set(names.replicationToken, await readRotatedReplicationToken(client))))
     }
     if (names.gossipKey.secretName !== '') {
-      stale.push(...(await this.#set(names.gossipKey, await gossipKeyForSecret(settings, client))))
+      stale.push(...(await this.#set(names.gossipKey, await readGossipKeyForNewServers(settings, client))))
     }
     // Postpone the federation secret: building it requires the other Secrets' new values and a valid management token.
     if (isRevoked || stale.some(({ needsUser }) => !needsUser)) return stale
@@ -136,12 +137,12 @@ export class SecretRotationReconciler {
    */
   async #replaceManagementToken(client: HttpClient): Promise<readonly StaleSecret[]> {
     const { secrets, isPrimary, random } = this.#dependencies
-    const key = managementTokenKey(this.#settings)
-    const Local = isInvited(this.#settings)
+    const key = managementTokenSecretRef(this.#settings)
+    const Local = joinsByInvitation(this.#settings)
     // A local login can create a global token only in the primary.
     if (!secrets.canUpdate(key.secretName) || !(Local || isPrimary()))
       return [{ name: key.secretName, needsUser: true }]
-    if (this.#replacement === undefined || !(await isKnownToken(client, this.#replacement))) {
+    if (this.#replacement === undefined || !(await aclTokenExists(client, this.#replacement))) {
       const SecretID = uuid(random)
       const Description = `Management token in the Secret ${key.secretName}`
       const body = { SecretID, Description, Local, Policies: [{ Name: 'global-management' }] }
@@ -155,7 +156,7 @@ export class SecretRotationReconciler {
    * Updates one Secret key, and returns the Secret if it was stale.
    * @param value - undefined if the servers have no such value
    */
-  async #set(key: SecretKey, value: string | undefined): Promise<readonly StaleSecret[]> {
+  async #set(key: SecretKeyRef, value: string | undefined): Promise<readonly StaleSecret[]> {
     const { secrets, log } = this.#dependencies
     const { secretName: name, secretKey } = key
     if (value === undefined || secrets.value(key)?.trim() === value) return []

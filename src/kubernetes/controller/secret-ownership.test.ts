@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KubeObject } from '../api/kube-api.ts'
-import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from './secret-ownership.ts'
+import { isLegacyGeneratedSecret, isManagedByRelease, releaseFieldManager } from './secret-ownership.ts'
 import { ControllerSettings } from './settings.ts'
 
 const secret = (name: string, manager: string, metadata: Partial<KubeObject['metadata']> = {}): KubeObject => ({
@@ -33,11 +33,11 @@ const SECONDARY = ControllerSettings.of({
 })
 
 test('isManagedByRelease() matches Secrets that the release wrote, but not copies of them', () => {
-  const made = secret('consul-ca-key', fieldManagerOf('consul'))
+  const made = secret('consul-ca-key', releaseFieldManager('consul'))
   assert.equal(isManagedByRelease('consul', made), true)
   assert.equal(isManagedByRelease('other', made), false)
   assert.equal(isManagedByRelease('consul', secret('consul-ca-key', 'kubectl-create')), false)
-  assert.equal(isManagedByRelease('consul', secret('consul-federation', fieldManagerOf('consul'), applied)), false)
+  assert.equal(isManagedByRelease('consul', secret('consul-federation', releaseFieldManager('consul'), applied)), false)
 })
 
 test("isLegacyGeneratedSecret() matches an earlier version's Secrets by the names from its settings", () => {

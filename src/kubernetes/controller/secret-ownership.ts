@@ -8,10 +8,10 @@
  */
 import type { KubeObject } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
-import { type ControllerSettings, isInvited } from './settings.ts'
+import { type ControllerSettings, joinsByInvitation } from './settings.ts'
 
 /** The field manager name with which a release writes its Secrets. */
-export const fieldManagerOf = (release: string): string => `hanse-${release}`
+export const releaseFieldManager = (release: string): string => `hanse-${release}`
 
 /** Annotation that `kubectl apply` adds to user-applied objects. */
 const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
@@ -26,7 +26,7 @@ const UNNAMED_FIELD_MANAGER = 'unknown'
 export function isManagedByRelease(release: string, { metadata }: KubeObject): boolean {
   return (
     metadata.annotations?.[LAST_APPLIED_ANNOTATION] === undefined &&
-    metadata.managedFields?.some(({ manager }) => manager === fieldManagerOf(release)) === true
+    metadata.managedFields?.some(({ manager }) => manager === releaseFieldManager(release)) === true
   )
 }
 
@@ -54,7 +54,7 @@ export function generatedSecretNames(settings: ControllerSettings): readonly str
     [gossip.autoGenerate, names.gossipKey.secretName],
     [acls.bootstrapToken.secretName === '', names.bootstrapToken.secretName],
     [acls.replicationToken.secretName === '', names.replicationToken.secretName],
-    [isInvited(settings), names.localManagementToken.secretName],
+    [joinsByInvitation(settings), names.localManagementToken.secretName],
     [federation.createSecret, names.federation],
     [true, names.webhookCert],
   ]

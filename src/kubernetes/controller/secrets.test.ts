@@ -7,15 +7,15 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { secretData } from '../api/resources.ts'
-import { Secrets } from './secrets.ts'
+import { encodeSecretData } from '../api/resources.ts'
+import { KubeSecretStore } from './secrets.ts'
 
 const PATH = '/api/v1/namespaces/consul/secrets'
 
 test('unrelated Secrets are not cached, and are listed in pages', async (context) => {
   const kube = await KubeServer.start(context)
   const put = (name: string) =>
-    kube.put(`${PATH}/${name}`, { metadata: { name, namespace: 'consul' }, data: secretData({ key: name }) })
+    kube.put(`${PATH}/${name}`, { metadata: { name, namespace: 'consul' }, data: encodeSecretData({ key: name }) })
   for (let at = 0; at < 50; at++) put(`of-others-${at}`)
   put('consul-gossip-encryption-key')
 
@@ -24,7 +24,10 @@ test('unrelated Secrets are not cached, and are listed in pages', async (context
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal: end.signal }
   const release = { release: 'consul', namespace: 'consul' }
   const names = ['consul-gossip-encryption-key', 'consul-ca-cert']
-  const secrets = new Secrets(release, names, { ...dependencies, api: new KubeApi(kube.optionsOf('controller')) })
+  const secrets = new KubeSecretStore(release, names, {
+    ...dependencies,
+    api: new KubeApi(kube.optionsOf('controller')),
+  })
   await secrets.ready
   await eventually('the watch has started', () => kube.requests.some((request) => request.includes('watch=1')))
 
@@ -53,7 +56,7 @@ test('a Secret that the release did not create is not overwritten', async (conte
   const kube = await KubeServer.start(context)
   const put = (name: string, manager: string, labels = {}) => {
     const metadata = { name, namespace: 'consul', labels, managedFields: [{ manager }] }
-    kube.put(`${PATH}/${name}`, { metadata, data: secretData({ key: 'before' }) })
+    kube.put(`${PATH}/${name}`, { metadata, data: encodeSecretData({ key: 'before' }) })
   }
   put('foreign', 'kubectl-create')
   put('earlier', 'unknown', { 'managed-by': 'consul-k8s' })
@@ -63,12 +66,12 @@ test('a Secret that the release did not create is not overwritten', async (conte
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal: end.signal }
   const api = new KubeApi(kube.optionsOf('controller'))
   const names = ['foreign', 'earlier', 'unlabelled']
-  const secrets = new Secrets({ release: 'consul', namespace: 'consul' }, names, { ...dependencies, api })
+  const secrets = new KubeSecretStore({ release: 'consul', namespace: 'consul' }, names, { ...dependencies, api })
   await secrets.ready
   await assert.rejects(secrets.write('foreign', { key: 'after' }), { code: 'SECRET_NOT_OWNED' })
   for (const name of names.slice(1)) await secrets.write(name, { key: 'after' })
   assert.deepEqual(
     names.map((name) => kube.objects.get(`${PATH}/${name}`)?.data),
-    ['before', 'after', 'after'].map((key) => secretData({ key })),
+    ['before', 'after', 'after'].map((key) => encodeSecretData({ key })),
   )
 })

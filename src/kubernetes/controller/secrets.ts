@@ -8,14 +8,20 @@
 import { waitForAbort } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
-import { EXCLUDE_HELM_SECRETS, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
-import type { Release } from '../commands/releases.ts'
+import {
+  decodeSecretValue,
+  encodeSecretData,
+  NON_HELM_SECRETS_SELECTOR,
+  SECRETS,
+  type Secret,
+} from '../api/resources.ts'
+import type { HelmReleaseRef } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'
-import { fieldManagerOf } from './secret-ownership.ts'
-import type { SecretKey } from './settings.ts'
+import { releaseFieldManager } from './secret-ownership.ts'
+import type { SecretKeyRef } from './settings.ts'
 
 /** Label on the Secrets that the controller creates; the same as in Consul's chart. */
-export const MANAGED_BY = { 'managed-by': 'consul-k8s' }
+export const MANAGED_BY_LABELS = { 'managed-by': 'consul-k8s' }
 
 const ROTATION_FIELD_MANAGER = 'rotation-by-hanse'
 
@@ -26,7 +32,7 @@ const ROTATION_FIELD_MANAGER = 'rotation-by-hanse'
 const SECRETS_PAGE_SIZE = 20
 
 /** Reads and writes the namespace's Secrets, and notifies listeners of changes. */
-export class Secrets {
+export class KubeSecretStore {
   readonly #api: KubeApi
   readonly #namespace: string
   readonly #writer: string
@@ -39,15 +45,15 @@ export class Secrets {
    *   is shared. Even with a shared cache, writes and listeners stop when this instance's signal aborts.
    */
   constructor(
-    { namespace, release }: Release,
-    source: readonly string[] | Secrets,
+    { namespace, release }: HelmReleaseRef,
+    source: readonly string[] | KubeSecretStore,
     dependencies: InformerDependencies,
   ) {
     this.#api = dependencies.api
     this.#signal = dependencies.signal
     this.#namespace = namespace
-    this.#writer = fieldManagerOf(release)
-    if (source instanceof Secrets) {
+    this.#writer = releaseFieldManager(release)
+    if (source instanceof KubeSecretStore) {
       this.#cache = source.#cache
       this.#listeners = source.#listeners
       return
@@ -60,7 +66,7 @@ export class Secrets {
     const which = {
       resource: SECRETS,
       namespace,
-      fieldSelector: EXCLUDE_HELM_SECRETS,
+      fieldSelector: NON_HELM_SECRETS_SELECTOR,
       pageSize: SECRETS_PAGE_SIZE,
       filter,
     }
@@ -77,15 +83,15 @@ export class Secrets {
   }
 
   /** Returns a decoded value; undefined if the Secret or key is missing, or if `secretName` is empty. */
-  value({ secretName, secretKey }: SecretKey): string | undefined {
-    return secretName === '' ? undefined : secretValue(this.#cache.get(secretName), secretKey)
+  value({ secretName, secretKey }: SecretKeyRef): string | undefined {
+    return secretName === '' ? undefined : decodeSecretValue(this.#cache.get(secretName), secretKey)
   }
 
   /**
    * Returns a required value.
    * @throws SECRET_MISSING
    */
-  required(key: SecretKey): string {
+  required(key: SecretKeyRef): string {
     const value = this.value(key)
     if (value !== undefined) return value
     const { secretName: secret, secretKey } = key
@@ -111,7 +117,7 @@ export class Secrets {
    * @throws SECRET_NOT_OWNED
    */
   async write(name: string, values: Readonly<Record<string, string>>, type = 'Opaque'): Promise<void> {
-    const data = secretData(values)
+    const data = encodeSecretData(values)
     const there = this.#cache.get(name)
     if (there !== undefined && sameData(there.data ?? {}, data)) return
     if (there !== undefined && this.#isForeign(there)) throw kubernetesError('SECRET_NOT_OWNED', { secret: name })
@@ -137,10 +143,10 @@ export class Secrets {
    * @returns false if the Secret has changed since it was read
    * @throws SECRET_NOT_OWNED
    */
-  async update({ secretName: secret, secretKey }: SecretKey, value: string, isGenerated: boolean): Promise<boolean> {
+  async update({ secretName: secret, secretKey }: SecretKeyRef, value: string, isGenerated: boolean): Promise<boolean> {
     const there = this.get(secret)
     if (there === undefined || !this.canUpdate(secret)) throw kubernetesError('SECRET_NOT_OWNED', { secret })
-    const data = { ...there.data, ...secretData({ [secretKey]: value }) }
+    const data = { ...there.data, ...encodeSecretData({ [secretKey]: value }) }
     const manager = isGenerated ? this.#writer : ROTATION_FIELD_MANAGER
     return (await this.#api.replace<Secret>(SECRETS, { ...there, data }, manager)) !== undefined
   }
@@ -150,12 +156,16 @@ export class Secrets {
    * the label was removed, the field manager still shows ownership.
    */
   #isForeign({ metadata: { labels, managedFields = [] } }: Secret): boolean {
-    if (labels?.['managed-by'] === MANAGED_BY['managed-by']) return false
+    if (labels?.['managed-by'] === MANAGED_BY_LABELS['managed-by']) return false
     return managedFields.length > 0 && managedFields.every(({ manager }) => manager !== this.#writer)
   }
 
   #manifest(name: string, values: Readonly<Record<string, string>>, type: string): Secret {
-    return { metadata: { name, namespace: this.#namespace, labels: MANAGED_BY }, type, data: secretData(values) }
+    return {
+      metadata: { name, namespace: this.#namespace, labels: MANAGED_BY_LABELS },
+      type,
+      data: encodeSecretData(values),
+    }
   }
 }
 

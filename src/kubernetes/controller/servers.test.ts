@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { codeOf, silentLogger, systemClock, systemRandom } from '#base'
+import { errorCodeOf, silentLogger, systemClock, systemRandom } from '#base'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames, secretNames } from '../api/object-names.ts'
-import { Secrets } from './secrets.ts'
-import { ServerClients } from './servers.ts'
+import { KubeSecretStore } from './secrets.ts'
+import { ServerApiClientPool } from './servers.ts'
 import { ControllerSettings } from './settings.ts'
 
 const OPEN = ControllerSettings.of({ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' })
@@ -21,16 +21,16 @@ test('without ACLs, the servers are called without a token, so no Secret is need
   const { signal } = end
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal }
   const api = new KubeApi(kube.optionsOf('controller'))
-  const secrets = new Secrets(OPEN, allSecretNames(OPEN), { ...dependencies, api })
+  const secrets = new KubeSecretStore(OPEN, allSecretNames(OPEN), { ...dependencies, api })
   await secrets.ready
   const names = secretNames(OPEN)
   const asManager = { tokenIn: names.bootstrapToken }
-  const open = new ServerClients(OPEN, names, secrets, signal)
+  const open = new ServerApiClientPool(OPEN, names, secrets, signal)
   assert.equal(open.as(asManager), open.as('nobody'))
   assert.throws(
-    () => new ServerClients(MANAGED, names, secrets, signal).as(asManager),
+    () => new ServerApiClientPool(MANAGED, names, secrets, signal).as(asManager),
     (error) => {
-      assert.equal(codeOf(error), 'SECRET_MISSING')
+      assert.equal(errorCodeOf(error), 'SECRET_MISSING')
       return true
     },
   )

@@ -3,16 +3,16 @@
  * against the release's CA.
  */
 import {
+  AutoLoginHttpClient,
   type ClientResponse,
   HttpClient,
   type HttpClientOptions,
-  LoginClient,
   type LoginOptions,
   type RequestOptions,
 } from '#client'
 import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
 import type { SecretNames } from '../api/object-names.ts'
-import { awaitWithoutStuckTimer } from '../api/progress.ts'
+import { awaitWithWatchdogPaused } from '../api/progress.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
 import {
   APPLICATION_AUTH_METHOD,
@@ -20,8 +20,8 @@ import {
   globalAuthMethodName,
   RECOVERY_AUTH_METHOD,
 } from './acl-objects.ts'
-import type { Secrets } from './secrets.ts'
-import { type ControllerSettings, isInvited, isSecondary, type SecretKey } from './settings.ts'
+import type { KubeSecretStore } from './secrets.ts'
+import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation, type SecretKeyRef } from './settings.ts'
 
 /** The servers' xDS port. */
 const GRPC_PORT = 8502
@@ -30,10 +30,10 @@ const GRPC_PORT = 8502
  * Returns the addresses, CA and auth method that pods use for login and xDS.
  * @throws SECRET_MISSING
  */
-export function serversForPods(
+export function buildPodServerConnection(
   { name, namespace, tls, servers, acls }: ControllerSettings,
   names: SecretNames,
-  secrets: Secrets,
+  secrets: KubeSecretStore,
 ): PodServerConnection {
   const host = `${tls.enabled ? 'https' : 'http'}://${name}-server.${namespace}.svc`
   return {
@@ -52,15 +52,15 @@ export function serversForPods(
  * - `writingIn`: with a token that can write config entries in that primary datacenter
  * - `nobody`: anonymously
  */
-export type ServerCredentials =
-  | { readonly tokenIn: SecretKey }
+export type ServerClientCredentials =
+  | { readonly tokenIn: SecretKeyRef }
   | { readonly writingIn: string }
   | 'local'
   | 'recovery'
   | 'nobody'
 
 /**
- * `ServerCredentials` with Secret references resolved to tokens. `loginIn` is the datacenter that issues a global
+ * `ServerClientCredentials` with Secret references resolved to tokens. `loginIn` is the datacenter that issues a global
  * token.
  */
 type Identity = { readonly token: string } | { readonly loginIn: string } | 'local' | 'recovery' | 'nobody'
@@ -68,34 +68,34 @@ type Identity = { readonly token: string } | { readonly loginIn: string } | 'loc
 const LOGOUT_TIMEOUT_MS = 2_000
 
 /**
- * A client with a fixed ACL token. It wraps its requests in `awaitWithoutStuckTimer()`, so that the liveness probe does not
+ * A client with a fixed ACL token. It wraps its requests in `awaitWithWatchdogPaused()`, so that the liveness probe does not
  * mistake slow servers for a stuck reconciler.
  */
 class TokenClient extends HttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return awaitWithoutStuckTimer(super.request(method, path, options))
+    return awaitWithWatchdogPaused(super.request(method, path, options))
   }
 }
 
-/** A client that logs in. Like TokenClient, it wraps its requests in `awaitWithoutStuckTimer()`. */
-class ComponentClient extends LoginClient {
+/** A client that logs in. Like TokenClient, it wraps its requests in `awaitWithWatchdogPaused()`. */
+class ComponentClient extends AutoLoginHttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return awaitWithoutStuckTimer(super.request(method, path, options))
+    return awaitWithWatchdogPaused(super.request(method, path, options))
   }
 }
 
 /** Provides one client of this release's servers per set of credentials. */
-export class ServerClients {
+export class ServerApiClientPool {
   readonly #settings: ControllerSettings
   readonly #names: SecretNames
-  readonly #secrets: Secrets
+  readonly #secrets: KubeSecretStore
   readonly #signal: AbortSignal
   /** Clients by credentials. Cleared when the CA changes. */
   readonly #clients = new Map<string, HttpClient>()
   #caPem = ''
 
   /** @param signal - cancels all requests, because a replica that has lost leadership must not write */
-  constructor(settings: ControllerSettings, names: SecretNames, secrets: Secrets, signal: AbortSignal) {
+  constructor(settings: ControllerSettings, names: SecretNames, secrets: KubeSecretStore, signal: AbortSignal) {
     this.#settings = settings
     this.#signal = signal
     this.#names = names
@@ -106,7 +106,7 @@ export class ServerClients {
    * Returns the client for the given credentials. With ACLs disabled, no token is sent.
    * @throws SECRET_MISSING for the CA or a token
    */
-  as(credentials: ServerCredentials): HttpClient {
+  as(credentials: ServerClientCredentials): HttpClient {
     const { tls, acls } = this.#settings
     const caPem = tls.enabled ? this.#secrets.required(this.#names.caCert) : ''
     if (caPem !== this.#caPem) this.#closeClients()
@@ -124,17 +124,17 @@ export class ServerClients {
   async close(): Promise<void> {
     const clients = [...this.#clients.values()]
     await Promise.all(
-      clients.map((client) => (client instanceof LoginClient ? client.logout(LOGOUT_TIMEOUT_MS) : undefined)),
+      clients.map((client) => (client instanceof AutoLoginHttpClient ? client.logout(LOGOUT_TIMEOUT_MS) : undefined)),
     )
     this.#closeClients()
   }
 
-  #identityOf(credentials: ServerCredentials): Identity {
+  #identityOf(credentials: ServerClientCredentials): Identity {
     if (typeof credentials === 'string') return credentials
     if ('tokenIn' in credentials) return { token: this.#secrets.required(credentials.tokenIn) }
     // A local token is enough in an invited datacenter, whose servers write to the primary on the caller's behalf.
-    if (credentials.writingIn === this.#settings.datacenter || isInvited(this.#settings)) return 'local'
-    if (isSecondary(this.#settings)) return { loginIn: credentials.writingIn }
+    if (credentials.writingIn === this.#settings.datacenter || joinsByInvitation(this.#settings)) return 'local'
+    if (isInstalledAsSecondary(this.#settings)) return { loginIn: credentials.writingIn }
     // A former primary has no auth method in the new primary, but its bootstrap token is global.
     return { token: this.#secrets.required(this.#names.bootstrapToken) }
   }

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { KubernetesService } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { ServiceParents } from './service-parents.ts'
+import { ServiceParentRefTracker } from './service-parents.ts'
 
 const PARENT = { group: '', kind: 'Service', name: 'api' }
 const ROUTE = { metadata: { name: 'route', namespace: 'shop' }, spec: { parentRefs: [PARENT] } }
@@ -16,7 +16,7 @@ test("a route's status waits for the first read, and then follows its parent's r
   const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const write = (body: object) => client.expect('PUT', '/v1/config', { body: { Name: 'api', ...body } })
   await eventually('the server is ready', () => write({ Kind: 'service-defaults', Protocol: 'http' }))
-  const parents = new ServiceParents()
+  const parents = new ServiceParentRefTracker()
   parents.setRecords((ID) => [KubernetesService.of({ ID, Service: 'api', ClusterIPs: ['10.96.0.1'] })])
   const status = () => {
     const found = parents.attacher({ routes: {}, services: [SERVICE] })('HTTPRoute', ROUTE, PARENT)

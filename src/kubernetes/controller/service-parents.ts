@@ -7,7 +7,7 @@ import { foldCase } from '#base'
 import { type HttpClient, nonNullList } from '#client'
 import { type KubernetesService, string, struct } from '#codec'
 import { ROUTE_OVERRIDING_ENTRY_KINDS } from '#mesh'
-import { createServiceRouteAttacher, type ServiceParentObjects } from '../gateway-api/service-parents.ts'
+import { createServiceRouteAttacher, type ServiceRouteAttacherInputs } from '../gateway-api/service-parents.ts'
 
 const NAMED_ENTRIES = nonNullList(struct('NamedEntry', { Name: string }))
 
@@ -18,7 +18,7 @@ export type ServiceRecordLookup = (key: string) => readonly KubernetesService[]
 const summaryOf = (records: readonly KubernetesService[]) =>
   records.map(({ ID, Service, ClusterIPs }) => [ID, Service, ClusterIPs?.length ?? 0])
 
-export class ServiceParents {
+export class ServiceParentRefTracker {
   #recordsOf: ServiceRecordLookup = () => []
   /** Records of the last plan's parent Services, by `namespace/name`. `#services` holds their mesh service names. */
   #records = new Map<string, ReturnType<typeof summaryOf>>()
@@ -35,7 +35,7 @@ export class ServiceParents {
   }
 
   /** Returns the function that attaches routes to parent Services in a new plan, and tracks which Services it uses. */
-  attacher(objects: Omit<ServiceParentObjects, 'recordsOf' | 'overridingKindOf'>) {
+  attacher(objects: Omit<ServiceRouteAttacherInputs, 'recordsOf' | 'overridingKindOf'>) {
     this.#records = new Map()
     this.#services = new Set()
     return createServiceRouteAttacher({

@@ -10,8 +10,8 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
 
 /** A key in a Secret. Both fields are empty if none is configured. */
-const SecretKey = struct('SecretKey', { secretName: string, secretKey: string })
-export type SecretKey = Infer<typeof SecretKey>
+const SecretKeyRef = struct('SecretKey', { secretName: string, secretKey: string })
+export type SecretKeyRef = Infer<typeof SecretKeyRef>
 
 const WAN_ADDRESS = struct('WanAddress', { source: string, port: int, static: string })
 
@@ -47,7 +47,7 @@ export const ControllerSettings = struct('ControllerSettings', {
    */
   primaryDatacenter: string,
   /** The Secret key that holds this datacenter's invitation to the federation. */
-  invitation: SecretKey,
+  invitation: SecretKeyRef,
   /** Whether custom resources are synced to config entries. */
   customResources: bool,
   injection: InjectionSettings,
@@ -63,17 +63,17 @@ export const ControllerSettings = struct('ControllerSettings', {
   }),
   tls: struct('Tls', {
     enabled: bool,
-    caCert: SecretKey,
-    caKey: SecretKey,
+    caCert: SecretKeyRef,
+    caKey: SecretKeyRef,
     dnsNames: list(string),
     ipAddresses: list(string),
   }),
-  gossip: struct('Gossip', { autoGenerate: bool, key: SecretKey }),
+  gossip: struct('Gossip', { autoGenerate: bool, key: SecretKeyRef }),
   acls: struct('Acls', {
     manage: bool,
     createReplicationToken: bool,
-    bootstrapToken: SecretKey,
-    replicationToken: SecretKey,
+    bootstrapToken: SecretKeyRef,
+    replicationToken: SecretKeyRef,
     /** Selects the application ServiceAccounts that may log in. */
     bindingRuleSelector: string,
     /** Whether anonymous requests may read nodes and services, which DNS and other datacenters require. */
@@ -125,7 +125,7 @@ function settingsOf(text: string, further = '{}'): ControllerSettings {
  * @param path - path of the main file
  * @throws file system errors; JSON_TYPE
  */
-export function readSettings(path: string): ControllerSettings {
+export function readControllerSettings(path: string): ControllerSettings {
   const further = join(dirname(path), EXTRA_SETTINGS_FILE)
   return settingsOf(readFileSync(path, 'utf8'), existsSync(further) ? readFileSync(further, 'utf8') : undefined)
 }
@@ -145,19 +145,20 @@ export function parseConfigMapSettings({ data }: ConfigMap): ControllerSettings 
 }
 
 /** Whether this datacenter joins by invitation, and therefore has no global token. */
-export const isInvited = ({ invitation }: ControllerSettings): boolean => invitation.secretName !== ''
+export const joinsByInvitation = ({ invitation }: ControllerSettings): boolean => invitation.secretName !== ''
 
 /**
  * Whether the release was installed as a secondary. That decides which Secrets it has and how its ACL objects are
  * named, even after a promotion.
  */
-export function isSecondary(settings: ControllerSettings): boolean {
+export function isInstalledAsSecondary(settings: ControllerSettings): boolean {
   const { datacenter, primaryDatacenter } = settings
-  return isInvited(settings) || (primaryDatacenter !== '' && primaryDatacenter !== datacenter)
+  return joinsByInvitation(settings) || (primaryDatacenter !== '' && primaryDatacenter !== datacenter)
 }
 
 /**
  * Whether the release meets the prerequisites for federation: TLS and mesh gateways. Used as an approximation, because
  * the controller settings do not include `global.federation.enabled`.
  */
-export const mayFederate = ({ tls, meshGateway }: ControllerSettings): boolean => tls.enabled && meshGateway.enabled
+export const meetsFederationPrerequisites = ({ tls, meshGateway }: ControllerSettings): boolean =>
+  tls.enabled && meshGateway.enabled

@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { kubeTime, type Pod } from '../api/resources.ts'
+import { formatKubeTimestamp, type Pod } from '../api/resources.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
 
 const NOW_MS = Date.parse('2026-01-01T12:00:00Z')
-const LONG_AGO = kubeTime(NOW_MS - 60_000)
-const JUST_NOW = kubeTime(NOW_MS - 1_000)
+const LONG_AGO = formatKubeTimestamp(NOW_MS - 60_000)
+const JUST_NOW = formatKubeTimestamp(NOW_MS - 1_000)
 
 interface Given {
   readonly revision: string

@@ -5,7 +5,7 @@
  *
  * Source: "Forced rollback", https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/
  */
-import { isReady, type Pod } from '../api/resources.ts'
+import { isPodReady, type Pod } from '../api/resources.ts'
 
 const REVISION = 'controller-revision-hash'
 /** Annotation with the desired server count at the time the pod was created. */
@@ -28,7 +28,7 @@ const STARTED_MS = 5_000
  */
 export function podsBlockingRollout(pods: readonly Pod[], nowMs: number): readonly Pod[] {
   const last = pods.toSorted((a, b) => numberOf(b) - numberOf(a))[0]
-  if (last === undefined || isReady(last)) return []
+  if (last === undefined || isPodReady(last)) return []
   const old = pods.filter((pod) => revisionOf(pod) !== revisionOf(last) && pod.metadata.deletionTimestamp === undefined)
   const [only] = old
   if (old.length === 1 && only?.metadata.annotations?.[SERVER_COUNT_ANNOTATION] === '1') {
@@ -46,5 +46,5 @@ const hasStarted = ({ status }: Pod, nowMs: number): boolean =>
 
 function isUnready(pod: Pod, nowMs: number): boolean {
   const since = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime
-  return !isReady(pod) && nowMs - Date.parse(since ?? '') > UNREADY_MS
+  return !isPodReady(pod) && nowMs - Date.parse(since ?? '') > UNREADY_MS
 }

@@ -7,7 +7,7 @@ import type { ApiResource, HttpClient } from '#client'
 import { nonNullList } from '#client'
 import { type Infer, SecretsStatus, string, struct } from '#codec'
 
-export const SECRETS_STATUS: ApiResource<SecretsStatus> = {
+export const SECRETS_STATUS_ENDPOINT: ApiResource<SecretsStatus> = {
   path: '/v1/internal/kubernetes-secrets',
   kind: SecretsStatus,
 }
@@ -41,7 +41,7 @@ async function readIfSupported<T>(client: HttpClient, resource: ApiResource<T>):
 }
 
 export const readSecretRotationStatus = (client: HttpClient): Promise<SecretsStatus | undefined> =>
-  readIfSupported(client, SECRETS_STATUS)
+  readIfSupported(client, SECRETS_STATUS_ENDPOINT)
 
 /** Returns the replication token that a rotation has created; undefined if there has been no such rotation. */
 export async function readRotatedReplicationToken(client: HttpClient): Promise<string | undefined> {
@@ -59,15 +59,15 @@ export const readServerCAs = (client: HttpClient): Promise<ServerCAs | undefined
  * Whether the federation has a server CA that did not come from the servers' `tls` configuration, e.g. after a
  * rotation. If so, a datacenter's configured CA may be trusted only within that datacenter.
  */
-export const hasIssuedServerCA = (members: FederationMembersReply | undefined): boolean =>
+export const hasFederationManagedServerCA = (members: FederationMembersReply | undefined): boolean =>
   members?.ServerCAs.some(({ Source }) => Source !== 'tls') === true
 
-export const readMembers = (client: HttpClient): Promise<FederationMembersReply | undefined> =>
+export const readFederationMembers = (client: HttpClient): Promise<FederationMembersReply | undefined> =>
   readIfSupported(client, MEMBERS)
 
 /** Returns the datacenters that have no use for a global token: those that were invited, have left or were evicted. */
 export async function readDatacentersWithoutGlobalTokens(client: HttpClient): Promise<readonly string[]> {
-  const members = (await readMembers(client))?.Members ?? []
+  const members = (await readFederationMembers(client))?.Members ?? []
   const withSecret = members.filter(({ Status, JoinedBy }) => Status === 'active' && JoinedBy !== 'invitation')
   return members
     .map(({ Datacenter }) => Datacenter)

@@ -5,7 +5,7 @@
 import { sleep } from '#base'
 import type { LeaderTasks } from './leader-tasks.ts'
 import { SecretRotationReconciler } from './rotated-secrets.ts'
-import { mayFederate } from './settings.ts'
+import { meetsFederationPrerequisites } from './settings.ts'
 
 /** Poll interval. Polling is needed because the servers send no notification of a promotion or a rotation. */
 const POLL_MS = 5_000
@@ -18,7 +18,7 @@ const ROTATION_POLL_MS = 500
  */
 export function startTrustTasks(tasks: LeaderTasks, writeFederationSecret: () => Promise<void>): void {
   const { settings, servers, dependencies } = tasks
-  if (!mayFederate(settings)) return
+  if (!meetsFederationPrerequisites(settings)) return
   tasks.start('the name of the primary', POLL_MS, async () => {
     await tasks.localAclReady.promise
     await tasks.primary.refresh(servers.as('local'))

@@ -6,7 +6,7 @@
  */
 
 import { Informer, type InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { Reconciler } from './reconciler.ts'
 
 /** The resync interval, which limits how long `caBundle` can stay wrong if the watch fails silently. */
@@ -17,7 +17,7 @@ interface Configuration extends KubeObject {
 }
 
 export interface WebhookConfigurationOptions {
-  readonly resource: Resource
+  readonly resource: KubeResourceType
   readonly name: string
   /** The CA of this replica's serving certificate; undefined until the webhook is serving. */
   readonly caPem: () => string | undefined

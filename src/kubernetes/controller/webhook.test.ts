@@ -9,8 +9,8 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { MAX_REVIEWS } from './in-flight-reviews.ts'
-import { Webhook } from './webhook.ts'
+import { MAX_IN_FLIGHT_ADMISSION_REVIEWS } from './in-flight-reviews.ts'
+import { AdmissionWebhook } from './webhook.ts'
 
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1')
@@ -26,7 +26,7 @@ test('endless or collectively large reviews do not block other reviews', async (
   const port = await freePort()
   const state = { isReady: false, stuck: [] as string[] }
   const probes = { isReady: () => state.isReady, stuck: () => state.stuck }
-  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
+  const webhook = new AdmissionWebhook({ port, datacenter: 'dc1', log: silentLogger, probes })
   await webhook.useCertificate(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
   context.after(() => webhook.close())
   const ask = (method: string, path: string): ClientRequest => {
@@ -41,7 +41,7 @@ test('endless or collectively large reviews do not block other reviews', async (
     return answer?.statusCode
   }
   assert.equal(await review(), 200)
-  const endless = Array.from({ length: MAX_REVIEWS }, () => ask('POST', '/validate'))
+  const endless = Array.from({ length: MAX_IN_FLIGHT_ADMISSION_REVIEWS }, () => ask('POST', '/validate'))
   for (const asked of endless) {
     asked.setHeader('Expect', '100-continue')
     asked.flushHeaders()
@@ -73,7 +73,7 @@ test('a webhook whose port is in use fails until the port is free, and then serv
   await once(blocker, 'listening')
   const { port } = blocker.address() as AddressInfo
   const probes = { isReady: () => true, stuck: () => [] }
-  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
+  const webhook = new AdmissionWebhook({ port, datacenter: 'dc1', log: silentLogger, probes })
   context.after(() => webhook.close())
   for (const attempt of ['first', 'second']) {
     await assert.rejects(webhook.useCertificate(certificate), { code: 'LISTEN_IN_USE' }, attempt)

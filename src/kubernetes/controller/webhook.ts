@@ -8,15 +8,15 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
-import { type Logger, messageOf } from '#base'
-import type { PemPair } from '#codec'
+import { errorMessageOf, type Logger } from '#base'
+import type { PemCertAndKey } from '#codec'
 import { listenOn, RateLimitedLog } from '#net'
-import type { CustomObject } from '../definitions/custom-resources.ts'
-import { FLAT_NAMING, type ServiceNaming } from '../definitions/naming.ts'
+import type { CustomResourceObject } from '../definitions/custom-resources.ts'
+import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../definitions/naming.ts'
 import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
-import { InFlightReviews } from './in-flight-reviews.ts'
-import { reviewCustomResource } from './resource-review.ts'
+import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
+import { admitCustomResource } from './resource-review.ts'
 
 /** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -29,9 +29,9 @@ interface Review {
     readonly kind: { readonly kind: string }
     readonly operation: string
     readonly namespace?: string
-    readonly object: CustomObject | null
+    readonly object: CustomResourceObject | null
     /** The previous version of the object, if the request is an update. */
-    readonly oldObject?: CustomObject | null
+    readonly oldObject?: CustomResourceObject | null
   }
 }
 
@@ -47,10 +47,13 @@ interface ObjectReview<T> {
 }
 
 /** Handles the admission review of a pod. */
-export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionResponse | Promise<AdmissionResponse>
+export type PodAdmissionHandler = (
+  pod: InjectablePod,
+  namespace: string,
+) => AdmissionResponse | Promise<AdmissionResponse>
 
 /** Handles the admission review of a Deployment or another workload. */
-export type WorkloadAdmission = (workload: Workload, namespace: string) => Promise<AdmissionResponse>
+export type WorkloadAdmissionHandler = (workload: Workload, namespace: string) => Promise<AdmissionResponse>
 
 interface WebhookOptions {
   readonly port: number
@@ -59,8 +62,8 @@ interface WebhookOptions {
   readonly naming?: ServiceNaming
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */
-  readonly admitPod?: PodAdmission | undefined
-  readonly admitWorkload?: WorkloadAdmission | undefined
+  readonly admitPod?: PodAdmissionHandler | undefined
+  readonly admitWorkload?: WorkloadAdmissionHandler | undefined
   readonly probes: {
     readonly isReady: () => boolean
     /** The names of the reconcilers that are stuck. */
@@ -68,10 +71,10 @@ interface WebhookOptions {
   }
 }
 
-export class Webhook {
+export class AdmissionWebhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
-  readonly #reviews = new InFlightReviews()
+  readonly #reviews = new AdmissionReviewLimiter()
   /** A rate-limited logger, because any pod can send requests to the webhook. */
   readonly #log: RateLimitedLog
 
@@ -84,7 +87,7 @@ export class Webhook {
    * Starts serving, or switches new connections to a new certificate.
    * @throws LISTEN_IN_USE, LISTEN_FAILED
    */
-  async useCertificate({ certPem, keyPem }: PemPair): Promise<void> {
+  async useCertificate({ certPem, keyPem }: PemCertAndKey): Promise<void> {
     if (this.#server !== undefined) return this.#server.setSecureContext({ cert: certPem, key: keyPem })
     const options = {
       cert: certPem,
@@ -122,7 +125,7 @@ export class Webhook {
     try {
       end(200, JSON.stringify(await review(await this.#bodyOf(request))))
     } catch (error) {
-      this.#log.warn('review', 'failed to process an admission review', { error: messageOf(error) })
+      this.#log.warn('review', 'failed to process an admission review', { error: errorMessageOf(error) })
       end(400, '{}')
     } finally {
       this.#reviews.end(request)
@@ -153,17 +156,17 @@ export class Webhook {
     const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
     if (request === undefined) throw new Error('the admission review has no request')
     const { uid, kind, namespace, object, oldObject } = request
-    const { datacenter, naming = FLAT_NAMING } = this.#options
+    const { datacenter, naming = FLAT_SERVICE_NAMING } = this.#options
     const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
     if (object === null || object.metadata.deletionTimestamp !== undefined) return response({ allowed: true })
     const placed = namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
-    const { rejection, warnings } = reviewCustomResource(kind.kind, placed, oldObject, datacenter, naming)
+    const { rejection, warnings } = admitCustomResource(kind.kind, placed, oldObject, datacenter, naming)
     if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
     return response({ allowed: true, ...(warnings.length > 0 ? { warnings } : {}) })
   }
 }
 
-async function podReview(text: string, admitPod: PodAdmission): Promise<object> {
+async function podReview(text: string, admitPod: PodAdmissionHandler): Promise<object> {
   const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<InjectablePod> = JSON.parse(text)
   if (!request?.object) throw new Error('the admission review has no pod')
   const { uid, namespace, subResource, object, oldObject } = request
@@ -174,7 +177,7 @@ async function podReview(text: string, admitPod: PodAdmission): Promise<object> 
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
 }
 
-async function workloadReview(text: string, admitWorkload: WorkloadAdmission): Promise<object> {
+async function workloadReview(text: string, admitWorkload: WorkloadAdmissionHandler): Promise<object> {
   const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<Workload> = JSON.parse(text)
   if (!request?.object) throw new Error('the admission review has no workload')
   const { uid, namespace, object } = request

@@ -6,7 +6,7 @@
  * https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
  */
 import { configEntryFields, type Kind } from '#codec'
-import { type CustomResourceKind, GROUP } from './custom-resources.ts'
+import { CONSUL_API_GROUP, type CustomResourceKind } from './custom-resources.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
@@ -61,7 +61,7 @@ const TENANCY_FIELDS = {
  * Converts a field name to its spelling in Consul's CRDs: "MeshGateway" → "meshGateway", "TLS" → "tls", "CAFile" →
  * "caFile".
  */
-export function specName(field: string): string {
+export function toCrdFieldName(field: string): string {
   const [capitals = ''] = /^[A-Z]+(?![a-z])|^[A-Z]/.exec(field) ?? []
   return capitals.toLowerCase() + field.slice(capitals.length)
 }
@@ -86,7 +86,7 @@ function objectSchema(
     if (leftOut.has(field) || COMPUTED.test(field)) return []
     const words = ENUM_VALUES[`${name}.${field}`]
     const schema = words === undefined ? schemaOf(kind, field) : { type: 'string', enum: ['', ...words] }
-    return [[specName(kind.traits?.jsonName ?? field), schema]]
+    return [[toCrdFieldName(kind.traits?.jsonName ?? field), schema]]
   })
   const places = TENANCY_LISTS.has(name) ? TENANCY_FIELDS : {}
   return { type: 'object', properties: { ...places, ...Object.fromEntries(properties) } }
@@ -117,14 +117,14 @@ export function crdManifest(kind: CustomResourceKind): object {
     apiVersion: 'apiextensions.k8s.io/v1',
     kind: 'CustomResourceDefinition',
     metadata: {
-      name: `${plural}.${GROUP}`,
+      name: `${plural}.${CONSUL_API_GROUP}`,
       labels: { component: 'crd' },
       // Make Helm retain the CRD when the release is uninstalled, because deleting a CRD deletes all the users' custom
       // resources of that kind.
       annotations: { 'helm.sh/resource-policy': 'keep' },
     },
     spec: {
-      group: GROUP,
+      group: CONSUL_API_GROUP,
       scope: 'Namespaced',
       names: {
         kind: kind.kind,

@@ -3,21 +3,25 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { reviewCustomResource } from '../controller/resource-review.ts'
-import { crdManifest, specName } from './crd-manifests.ts'
+import { admitCustomResource } from '../controller/resource-review.ts'
+import { crdManifest, toCrdFieldName } from './crd-manifests.ts'
 import {
-  CUSTOM_RESOURCES,
-  type CustomObject,
+  CUSTOM_RESOURCE_KINDS,
   type CustomResourceKind,
+  type CustomResourceObject,
   resourceToConfigEntry,
 } from './custom-resources.ts'
-import { FLAT_NAMING } from './naming.ts'
+import { FLAT_SERVICE_NAMING } from './naming.ts'
 
-const validateCustomResource = (kind: string, object: CustomObject, datacenter: string, before?: CustomObject) =>
-  reviewCustomResource(kind, object, before, datacenter, FLAT_NAMING).rejection
+const validateCustomResource = (
+  kind: string,
+  object: CustomResourceObject,
+  datacenter: string,
+  before?: CustomResourceObject,
+) => admitCustomResource(kind, object, before, datacenter, FLAT_SERVICE_NAMING).rejection
 
 function kindOf(name: string): CustomResourceKind {
-  const kind = CUSTOM_RESOURCES.find((each) => each.kind === name)
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === name)
   assert.ok(kind, name)
   return kind
 }
@@ -86,7 +90,7 @@ const GOOD: Readonly<Record<string, object>> = {
 }
 
 test('every custom resource accepts a valid spec', () => {
-  for (const { kind, onlyName } of CUSTOM_RESOURCES) {
+  for (const { kind, onlyName } of CUSTOM_RESOURCE_KINDS) {
     const metadata = { name: onlyName ?? 'default' }
     assert.equal(validateCustomResource(kind, { metadata, spec: { ...GOOD[kind] } }, 'dc1'), undefined, kind)
   }
@@ -145,7 +149,7 @@ test('the webhook rejects changing the destination of intentions, which would le
   )
 })
 
-test('specName() spells fields as the reference does', () => {
+test('toCrdFieldName() spells fields as the reference does', () => {
   const names = [
     'MeshGateway',
     'TLS',
@@ -157,7 +161,7 @@ test('specName() spells fields as the reference does', () => {
     'TLSMinVersion',
     'JWT',
   ]
-  assert.deepEqual(names.map(specName), [
+  assert.deepEqual(names.map(toCrdFieldName), [
     ...['meshGateway', 'tls', 'caFile', 'http', 'envoyListenerJSON', 'externalSNI', 'name', 'tlsMinVersion', 'jwt'],
   ])
 })
@@ -169,12 +173,12 @@ test('the ProxyDefaults CRD lists all mesh gateway modes', () => {
 })
 
 test('every CRD has the printer columns that the guide shows, and the names that Kubernetes requires', () => {
-  for (const kind of CUSTOM_RESOURCES) {
+  for (const kind of CUSTOM_RESOURCE_KINDS) {
     const text = JSON.stringify(crdManifest(kind))
     assert.match(text, /"name":"Synced".*"name":"Last Synced".*"name":"Age"/)
     assert.ok(text.includes(`"name":"${kind.plural}.consul.hashicorp.com"`))
   }
-  const plurals = CUSTOM_RESOURCES.map(({ plural }) => plural)
+  const plurals = CUSTOM_RESOURCE_KINDS.map(({ plural }) => plural)
   assert.deepEqual(plurals, [
     ...['proxydefaults', 'meshes', 'servicedefaults', 'serviceresolvers', 'servicerouters', 'servicesplitters'],
     ...['serviceintentions', 'exportedservices', 'ingressgateways', 'terminatinggateways'],
@@ -182,7 +186,7 @@ test('every CRD has the printer columns that the guide shows, and the names that
 })
 
 test('the protocol of ProxyDefaults becomes config.protocol, unless that is set', () => {
-  const protocolOf = (spec: NonNullable<CustomObject['spec']>) => {
+  const protocolOf = (spec: NonNullable<CustomResourceObject['spec']>) => {
     const entry = resourceToConfigEntry(kindOf('ProxyDefaults'), { metadata: { name: 'global' }, spec }, 'dc1')
     return entry.Kind === 'proxy-defaults' && [entry.Protocol, entry.Config?.['protocol']]
   }

@@ -5,22 +5,22 @@
  * object, except for intentions, which are named after their destination service.
  */
 import { type ConfigEntry, type ConfigEntryKind, isConfigEntryKind } from '#codec'
-import { ENTRY_KINDS, entryFromValue, entryKind, normalizeEntry, validateEntry } from '#mesh'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { decodeEntryValue, ENTRY_KINDS, getEntryKindDefinition, normalizeEntry, validateEntry } from '#mesh'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 
-export const GROUP = 'consul.hashicorp.com'
+export const CONSUL_API_GROUP = 'consul.hashicorp.com'
 const VERSION = 'v1alpha1'
 
 /** A custom resource kind and its config entry kind. */
-export interface CustomResourceKind extends Resource {
+export interface CustomResourceKind extends KubeResourceType {
   readonly entryKind: ConfigEntry['Kind']
   /** The required name of a singleton resource. */
   readonly onlyName?: string
 }
 
 const custom = (entryKind: ConfigEntryKind, kind: string, onlyName?: string): CustomResourceKind => ({
-  group: GROUP,
+  group: CONSUL_API_GROUP,
   version: VERSION,
   plural: pluralOf(kind.toLowerCase()),
   kind,
@@ -34,10 +34,10 @@ function pluralOf(name: string): string {
   return name.endsWith('h') ? `${name}es` : `${name}s`
 }
 
-export const CUSTOM_RESOURCES: readonly CustomResourceKind[] = Object.keys(ENTRY_KINDS)
+export const CUSTOM_RESOURCE_KINDS: readonly CustomResourceKind[] = Object.keys(ENTRY_KINDS)
   .filter(isConfigEntryKind)
   .flatMap((entry) => {
-    const { resource } = entryKind(entry)
+    const { resource } = getEntryKindDefinition(entry)
     return resource === undefined ? [] : [custom(entry, resource.kind, resource.onlyName)]
   })
 
@@ -50,15 +50,15 @@ export interface Condition {
   readonly message: string
 }
 
-export interface CustomObject extends KubeObject {
+export interface CustomResourceObject extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
   readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }
 }
 
 /** Meta keys that record an entry's owner. */
-export const SOURCE_META = 'external-source'
-export const DATACENTER_META = 'consul.hashicorp.com/source-datacenter'
-export const KUBERNETES_SOURCE = 'kubernetes'
+export const EXTERNAL_SOURCE_META_KEY = 'external-source'
+export const SOURCE_DATACENTER_META_KEY = 'consul.hashicorp.com/source-datacenter'
+export const EXTERNAL_SOURCE_KUBERNETES = 'kubernetes'
 
 /** This entry kind is a singleton per datacenter and has no name. */
 const NAMELESS: ConfigEntry['Kind'] = 'mesh'
@@ -83,7 +83,10 @@ function isDefaultTenancyField(spec: object, key: string): boolean {
 }
 
 /** Returns the name of an object's config entry, even if the spec is invalid. */
-export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata, spec }: CustomObject): string {
+export function configEntryNameForResource(
+  { entryKind: kind }: CustomResourceKind,
+  { metadata, spec }: CustomResourceObject,
+): string {
   if (kind === NAMELESS) return NAMELESS
   const destination = kind === 'service-intentions' ? spec?.['destination'] : undefined
   const isNamed = typeof destination === 'object' && destination !== null && 'name' in destination
@@ -94,7 +97,7 @@ export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata,
  * Moves `spec.protocol` of a ProxyDefaults to `config.protocol`, the only field that the servers read. If both are set,
  * `config.protocol` wins.
  */
-function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['spec']>): object {
+function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomResourceObject['spec']>): object {
   const config = rest['config'] ?? {}
   return protocol && typeof config === 'object' ? { ...rest, config: { protocol, ...config } } : rest
 }
@@ -108,7 +111,7 @@ function withProtocolInConfig({ protocol, ...rest }: NonNullable<CustomObject['s
  */
 export function resourceToConfigEntry(
   kind: CustomResourceKind,
-  { metadata, spec = {} }: CustomObject,
+  { metadata, spec = {} }: CustomResourceObject,
   datacenter: string,
   name?: string,
 ): ConfigEntry {
@@ -122,9 +125,9 @@ export function resourceToConfigEntry(
     ...(isIntentions ? rest : kind.entryKind === 'proxy-defaults' ? withProtocolInConfig(spec) : spec),
     Kind: kind.entryKind,
     ...(kind.entryKind === NAMELESS ? {} : { Name: name ?? (named ? destination.name : metadata.name) }),
-    Meta: { [SOURCE_META]: KUBERNETES_SOURCE, [DATACENTER_META]: datacenter },
+    Meta: { [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [SOURCE_DATACENTER_META_KEY]: datacenter },
   }
-  const entry = normalizeEntry(entryFromValue(value, (key) => isDefaultTenancyField(spec, key)))
+  const entry = normalizeEntry(decodeEntryValue(value, (key) => isDefaultTenancyField(spec, key)))
   validateEntry(entry)
   return entry
 }

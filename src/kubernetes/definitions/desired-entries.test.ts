@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
-import { reviewCustomResource } from '../controller/resource-review.ts'
-import { CUSTOM_RESOURCES } from './custom-resources.ts'
-import { desiredEntries } from './desired-entries.ts'
+import { admitCustomResource } from '../controller/resource-review.ts'
+import { CUSTOM_RESOURCE_KINDS } from './custom-resources.ts'
+import { buildDesiredConfigEntries } from './desired-entries.ts'
 import { findRequiredMigrationEdits } from './migration-edits.ts'
 import type { CustomResource } from './namespace-rules.ts'
 import type { ServiceNaming } from './naming.ts'
-import type { Spec } from './service-references.ts'
+import type { SpecObject } from './service-references.ts'
 
 const naming = (mode: ServiceNaming['mode'] = 'qualified'): ServiceNaming => ({
   mode,
@@ -18,22 +18,24 @@ const naming = (mode: ServiceNaming['mode'] = 'qualified'): ServiceNaming => ({
   reservedNames: ['consul', 'ingress-gateway'],
 })
 
-function resource(kindName: string, key: string, spec: Spec = {}): CustomResource {
+function resource(kindName: string, key: string, spec: SpecObject = {}): CustomResource {
   const [namespace = '', name = ''] = key.split('/')
-  const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName) ?? assert.fail(kindName)
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail(kindName)
   return { kind, object: { metadata: { name, namespace }, spec } }
 }
 const allow = (name: string, namespace = '', action = 'allow') => ({ name, namespace, action })
-const intentions = (namespace: string, destination: Spec, sources: readonly Spec[] = [allow('web')]) =>
+const intentions = (namespace: string, destination: SpecObject, sources: readonly SpecObject[] = [allow('web')]) =>
   resource('ServiceIntentions', `${namespace}/rules`, { destination, sources })
 
 function entriesOf(of: CustomResource, mode?: ServiceNaming['mode']): readonly ConfigEntry[] {
   const { rejection, warnings } = review(of, mode)
   assert.equal(rejection, undefined)
-  return desiredEntries(of, 'dc1', naming(mode)).entries.map(({ entry }) => entry ?? assert.fail(String(warnings)))
+  return buildDesiredConfigEntries(of, 'dc1', naming(mode)).entries.map(
+    ({ entry }) => entry ?? assert.fail(String(warnings)),
+  )
 }
 const review = ({ kind, object }: CustomResource, mode?: ServiceNaming['mode']) =>
-  reviewCustomResource(kind.kind, object, undefined, 'dc1', naming(mode))
+  admitCustomResource(kind.kind, object, undefined, 'dc1', naming(mode))
 
 /** For each entry, its name and then the names that it refers to. */
 const namesIn = (of: CustomResource, mode?: ServiceNaming['mode']) =>
@@ -47,7 +49,7 @@ const namesIn = (of: CustomResource, mode?: ServiceNaming['mode']) =>
   })
 
 test("a resource's name and references are qualified, by default with its own namespace", () => {
-  const check = (kind: string, key: string, spec: Spec, expected: string) =>
+  const check = (kind: string, key: string, spec: SpecObject, expected: string) =>
     assert.deepEqual(namesIn(resource(kind, key, spec)), [expected])
   check('ServiceResolver', 'shop/api', { redirect: { namespace: 'next' } }, 'shop_api: next_api')
   check('ServiceResolver', 'default/api', { redirect: { service: 'my_db' } }, 'api: my_db')

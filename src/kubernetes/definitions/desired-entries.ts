@@ -3,39 +3,39 @@
  * can be two: one with flat service names and one with namespace-qualified names. The controller and the validating
  * webhook share this module, so they apply the same rules. No I/O.
  */
-import { foldCase, messageOf } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { ALIAS_SOURCE_DESCRIPTION, DEFAULT_NAMESPACE, isL7Protocol } from '#mesh'
-import { entryNameOf, resourceToConfigEntry } from './custom-resources.ts'
+import { DEFAULT_NAMESPACE, isL7Protocol, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
+import { configEntryNameForResource, resourceToConfigEntry } from './custom-resources.ts'
 import {
   type CustomResource,
-  configuredService,
   defaultReferenceNamespace,
-  isIntentions,
+  isServiceIntentionsKind,
   namespaceOf,
   qualifiedEntryName,
-  qualifiedReference,
+  qualifyServiceReference,
+  serviceConfiguredByResource,
 } from './namespace-rules.ts'
-import { isReservedName, type ServiceNaming } from './naming.ts'
+import { isReservedServiceName, type ServiceNaming } from './naming.ts'
 import {
   findServiceReferences,
-  isSpec,
+  isSpecObject,
   parseServiceReference,
-  rewriteReferences,
+  rewriteServiceReferences,
   type ServiceReference,
-  type Spec,
+  type SpecObject,
 } from './service-references.ts'
 
 /**
  * Meta key with the `namespace/name` of the custom resource that wrote an entry. Not set in flat mode, where the
  * resource is found by the entry's name.
  */
-export const RESOURCE_META = 'hanse/kubernetes-resource'
+export const SOURCE_RESOURCE_META_KEY = 'hanse/kubernetes-resource'
 
 export const resourceKey = ({ object }: Pick<CustomResource, 'object'>): string =>
   `${namespaceOf(object)}/${object.metadata.name}`
 
-export interface DesiredEntry {
+export interface DesiredConfigEntry {
   readonly name: string
   /** Undefined if the spec is invalid. */
   readonly entry: ConfigEntry | undefined
@@ -43,8 +43,8 @@ export interface DesiredEntry {
   readonly isAlias: boolean
 }
 
-export interface DesiredEntries {
-  readonly entries: readonly DesiredEntry[]
+export interface DesiredConfigEntries {
+  readonly entries: readonly DesiredConfigEntry[]
   /** Why the resource yields no valid entry. */
   readonly rejection: string | undefined
   /** Problems that do not prevent the resource from taking effect now. */
@@ -58,9 +58,13 @@ interface Form {
   readonly problem?: string
 }
 
-export function desiredEntries(resource: CustomResource, datacenter: string, naming: ServiceNaming): DesiredEntries {
+export function buildDesiredConfigEntries(
+  resource: CustomResource,
+  datacenter: string,
+  naming: ServiceNaming,
+): DesiredConfigEntries {
   const { kind, object } = resource
-  const formOf = (nameOf: () => string, specOf: () => Spec): Form => {
+  const formOf = (nameOf: () => string, specOf: () => SpecObject): Form => {
     let name: string | undefined
     try {
       name = nameOf()
@@ -69,17 +73,17 @@ export function desiredEntries(resource: CustomResource, datacenter: string, nam
       }
       if (naming.mode === 'flat') return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
       const entry = resourceToConfigEntry(kind, renamedObject(resource, name, specOf()), datacenter, name)
-      return { name, entry: { ...entry, Meta: { ...entry.Meta, [RESOURCE_META]: resourceKey(resource) } } }
+      return { name, entry: { ...entry, Meta: { ...entry.Meta, [SOURCE_RESOURCE_META_KEY]: resourceKey(resource) } } }
     } catch (error) {
-      return { ...(name === undefined ? {} : { name }), problem: messageOf(error) }
+      return { ...(name === undefined ? {} : { name }), problem: errorMessageOf(error) }
     }
   }
   const flatForm = () =>
     formOf(
-      () => entryNameOf(kind, object),
+      () => configEntryNameForResource(kind, object),
       () => migrationSpec(resource, naming, 'flat'),
     )
-  const qualifiedForm = (specOf: () => Spec) => formOf(() => qualifiedEntryName(resource, naming), specOf)
+  const qualifiedForm = (specOf: () => SpecObject) => formOf(() => qualifiedEntryName(resource, naming), specOf)
   if (naming.mode === 'flat') return onlyForm(flatForm(), [])
   const warnings = referenceWarnings(resource, naming)
   if (naming.mode === 'qualified')
@@ -88,20 +92,26 @@ export function desiredEntries(resource: CustomResource, datacenter: string, nam
       warnings,
     )
   const qualified = qualifiedForm(() => migrationSpec(resource, naming, 'qualified'))
-  if (isIntentions(kind) && !hasFlatForm(configuredService(resource))) return onlyForm(qualified, warnings)
+  if (isServiceIntentionsKind(kind) && !hasFlatForm(serviceConfiguredByResource(resource)))
+    return onlyForm(qualified, warnings)
   return bothForms(flatForm(), qualified, naming, warnings)
 }
 
-const desired = ({ name, entry }: Form, isAlias = false): readonly DesiredEntry[] =>
+const desired = ({ name, entry }: Form, isAlias = false): readonly DesiredConfigEntry[] =>
   name === undefined ? [] : [{ name, entry, isAlias }]
 
-const onlyForm = (form: Form, warnings: readonly string[]): DesiredEntries => ({
+const onlyForm = (form: Form, warnings: readonly string[]): DesiredConfigEntries => ({
   entries: desired(form),
   rejection: form.problem,
   warnings,
 })
 
-function bothForms(flat: Form, qualified: Form, { mode }: ServiceNaming, warnings: readonly string[]): DesiredEntries {
+function bothForms(
+  flat: Form,
+  qualified: Form,
+  { mode }: ServiceNaming,
+  warnings: readonly string[],
+): DesiredConfigEntries {
   const [inUse, other] = mode === 'prepare' ? [flat, qualified] : [qualified, flat]
   const isOneEntry = qualified.name !== undefined && foldCase(qualified.name) === foldCase(flat.name ?? '')
   return {
@@ -124,15 +134,15 @@ function bothForms(flat: Form, qualified: Form, { mode }: ServiceNaming, warning
 }
 
 /** Returns the object with a rewritten spec, in which an intention's destination is the entry's name. */
-function renamedObject({ kind, object }: CustomResource, name: string, spec: Spec): CustomResource['object'] {
+function renamedObject({ kind, object }: CustomResource, name: string, spec: SpecObject): CustomResource['object'] {
   const { destination } = spec
-  if (!isIntentions(kind) || !isSpec(destination)) return { ...object, spec }
+  if (!isServiceIntentionsKind(kind) || !isSpecObject(destination)) return { ...object, spec }
   return { ...object, spec: { ...spec, destination: parseServiceReference(destination, 'name', '').renamed(name) } }
 }
 
-const qualifiedSpec = (resource: CustomResource, naming: ServiceNaming): Spec =>
-  rewriteReferences(resource.kind.entryKind, resource.object.spec ?? {}, (reference) => [
-    reference.renamed(qualifiedReference(reference, resource, naming)),
+const qualifiedSpec = (resource: CustomResource, naming: ServiceNaming): SpecObject =>
+  rewriteServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}, (reference) => [
+    reference.renamed(qualifyServiceReference(reference, resource, naming)),
   ])
 
 /**
@@ -143,13 +153,13 @@ const hasFlatForm = ({ name, namespace }: Pick<ServiceReference, 'name' | 'names
   name !== '*' || ['', '*', DEFAULT_NAMESPACE].includes(namespace)
 
 /** Rewrites a spec for one of the two entries that a resource has during a migration. */
-function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'flat' | 'qualified'): Spec {
+function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'flat' | 'qualified'): SpecObject {
   const { entryKind } = resource.kind
   const spec = resource.object.spec ?? {}
-  const bothNames = (reference: ServiceReference): readonly Spec[] => {
+  const bothNames = (reference: ServiceReference): readonly SpecObject[] => {
     const names = hasFlatForm(reference) ? [reference.name] : []
     try {
-      names.push(qualifiedReference(reference, resource, naming))
+      names.push(qualifyServiceReference(reference, resource, naming))
     } catch (error) {
       // Ignore the error for the flat entry, so that it keeps working. Building the qualified entry reports the error.
       if (form === 'qualified' || names.length === 0) throw error
@@ -161,29 +171,31 @@ function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'f
     const alias = distinct[naming.mode === 'prepare' ? 1 : 0]
     return distinct.map((name) => ({
       ...reference.renamed(name),
-      ...(name === alias ? { description: ALIAS_SOURCE_DESCRIPTION } : {}),
+      ...(name === alias ? { description: MIGRATION_ALIAS_DESCRIPTION } : {}),
     }))
   }
   // Callers with flat names and callers with qualified names reach the same destinations and terminating gateways, so
   // these entries list both names.
   if (entryKind === 'service-intentions' || entryKind === 'terminating-gateway') {
-    const both = rewriteReferences(entryKind, spec, bothNames)
+    const both = rewriteServiceReferences(entryKind, spec, bothNames)
     const key = entryKind === 'service-intentions' ? 'sources' : 'services'
     return Array.isArray(both[key]) ? { ...both, [key]: withoutDuplicates(both[key]) } : both
   }
-  if (form === 'flat') return rewriteReferences(entryKind, spec, (reference) => [reference.renamed(reference.name)])
+  if (form === 'flat')
+    return rewriteServiceReferences(entryKind, spec, (reference) => [reference.renamed(reference.name)])
   return entryKind === 'ingress-gateway' ? ingressSpecWithFlatHosts(resource, naming) : qualifiedSpec(resource, naming)
 }
 
 /** Deduplicates rules by name, keeping the most restrictive. Services in different namespaces can share a flat name. */
 function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
-  const strictness = ({ action, permissions }: Spec) => (action === 'deny' ? 2 : Array.isArray(permissions) ? 1 : 0)
+  const strictness = ({ action, permissions }: SpecObject) =>
+    action === 'deny' ? 2 : Array.isArray(permissions) ? 1 : 0
   const kept = new Map<unknown, unknown>()
   for (const item of items) {
-    if (!isSpec(item)) continue
+    if (!isSpecObject(item)) continue
     const key = foldCase(JSON.stringify([item['name'], item['peer'] ?? '', item['datacenter'] ?? '']))
     const other = kept.get(key)
-    if (!isSpec(other) || strictness(item) > strictness(other)) kept.set(key, item)
+    if (!isSpecObject(other) || strictness(item) > strictness(other)) kept.set(key, item)
   }
   return [...kept.values()]
 }
@@ -192,15 +204,15 @@ function withoutDuplicates(items: readonly unknown[]): readonly unknown[] {
  * Qualifies the service names of an ingress gateway. The default host, `<service>.ingress.*`, changes with the name, so
  * both the old and the new host are listed until the migration ends.
  */
-function ingressSpecWithFlatHosts(resource: CustomResource, naming: ServiceNaming): Spec {
+function ingressSpecWithFlatHosts(resource: CustomResource, naming: ServiceNaming): SpecObject {
   const spec = resource.object.spec ?? {}
   const listeners: readonly unknown[] = Array.isArray(spec['listeners']) ? spec['listeners'] : []
-  const isL7 = listeners.map((each) => isSpec(each) && isL7Protocol(String(each['protocol']).toLowerCase()))
+  const isL7 = listeners.map((each) => isSpecObject(each) && isL7Protocol(String(each['protocol']).toLowerCase()))
   const listenerOf = ({ field }: ServiceReference) => Number(/\d+/.exec(field)?.[0])
   const hostKeyOf = (reference: ServiceReference) => `${listenerOf(reference)} ${foldCase(reference.name)}`
   const byHost = Map.groupBy(findServiceReferences('ingress-gateway', spec), hostKeyOf)
-  return rewriteReferences('ingress-gateway', spec, (reference) => {
-    const name = qualifiedReference(reference, resource, naming)
+  return rewriteServiceReferences('ingress-gateway', spec, (reference) => {
+    const name = qualifyServiceReference(reference, resource, naming)
     const { hosts } = reference.rest
     const usesDefault = isL7[listenerOf(reference)] && !(Array.isArray(hosts) && hosts.length > 0)
     const keepsHost = usesDefault && name !== reference.name && byHost.get(hostKeyOf(reference))?.length === 1
@@ -215,10 +227,10 @@ function referenceWarnings(resource: CustomResource, naming: ServiceNaming): rea
   const impliesGateways = implied === DEFAULT_NAMESPACE || implied === naming.releaseNamespace
   return findServiceReferences(resource.kind.entryKind, resource.object.spec ?? {}).flatMap((reference) => {
     const { field, name, namespace } = reference
-    if (namespace === '' && !impliesGateways && isReservedName(name, naming)) {
+    if (namespace === '' && !impliesGateways && isReservedServiceName(name, naming)) {
       return `${field} refers to the service "${name}" in namespace "${implied}"; to refer to the chart's gateway instead, add "namespace: default"`
     }
-    return naming.mode === 'prepare' && isIntentions(resource.kind) && !hasFlatForm(reference)
+    return naming.mode === 'prepare' && isServiceIntentionsKind(resource.kind) && !hasFlatForm(reference)
       ? `${field} does not match callers in namespace "${namespace}" until the namespace migration reaches the step "switch"`
       : []
   })

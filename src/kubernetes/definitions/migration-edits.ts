@@ -2,25 +2,25 @@
  * Lists the objects that a user must edit before the migration step `switch`, because they mean something else once
  * service names are qualified. No I/O.
  */
-import { foldCase, messageOf } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { DEFAULT_NAMESPACE } from '#mesh'
-import { gatewayNamespaceProblem } from '../gateway-api/backends.ts'
+import { findGatewayNamespaceProblem } from '../gateway-api/backends.ts'
 import type { Gateway } from '../gateway-api/objects.ts'
 import type { Route } from '../gateway-api/route-objects.ts'
 import {
   type CustomResource,
-  configuredService,
   defaultReferenceNamespace,
-  isIntentions,
-  isMeshWide,
+  isMeshWideKind,
+  isServiceIntentionsKind,
   namespaceOf,
   qualifiedEntryName,
-  qualifiedReference,
+  qualifyServiceReference,
+  serviceConfiguredByResource,
 } from './namespace-rules.ts'
-import { isReservedName, type ServiceNaming } from './naming.ts'
+import { isReservedServiceName, type ServiceNaming } from './naming.ts'
 import { findServiceReferences, type ServiceReference } from './service-references.ts'
 
-export interface MigrationObjects {
+export interface NameMigrationInputs {
   readonly resources: readonly CustomResource[]
   /** For each case-folded flat service name, the namespaces whose pods are registered under it. */
   readonly podNamespaces: ReadonlyMap<string, ReadonlySet<string>>
@@ -29,7 +29,7 @@ export interface MigrationObjects {
   readonly routes?: readonly { readonly kind: string; readonly route: Route }[]
 }
 
-export interface MigrationEdit {
+export interface NameMigrationEdit {
   /** The object, such as `ServiceIntentions shop/api`. */
   readonly object: string
   /** `warning` if a service's namespace is unknown, so the object may be correct. */
@@ -38,14 +38,17 @@ export interface MigrationEdit {
   readonly text: string
 }
 
-type Finding = Omit<MigrationEdit, 'object'>
+type Finding = Omit<NameMigrationEdit, 'object'>
 /** Returns the namespaces that a service will be in once its flat name is qualified; empty if they are unknown. */
 type Locate = (name: string) => readonly string[]
 
 const problem = (text: string): readonly Finding[] => [{ level: 'problem', text }]
 const listed = (namespaces: readonly string[]) => namespaces.map((each) => `"${each}"`).join(' and ')
 
-export function findRequiredMigrationEdits(objects: MigrationObjects, naming: ServiceNaming): readonly MigrationEdit[] {
+export function findRequiredMigrationEdits(
+  objects: NameMigrationInputs,
+  naming: ServiceNaming,
+): readonly NameMigrationEdit[] {
   const { resources, gateways = [], routes = [] } = objects
   const locate = locator(objects, naming)
   const about = (kind: string, object: Pick<Route, 'metadata'>, findings: readonly Finding[]) =>
@@ -53,14 +56,14 @@ export function findRequiredMigrationEdits(objects: MigrationObjects, naming: Se
   return [
     ...resources.flatMap((each) => about(each.kind.kind, each.object, resourceFindings(each, locate, naming))),
     ...gateways.flatMap((gateway) => {
-      const text = gatewayNamespaceProblem(namespaceOf(gateway), naming)
+      const text = findGatewayNamespaceProblem(namespaceOf(gateway), naming)
       return about('Gateway', gateway, text === undefined ? [] : problem(text))
     }),
     ...routes.flatMap(({ kind, route }) => about(kind, route, routeFindings(route, locate))),
   ]
 }
 
-function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, naming: ServiceNaming): Locate {
+function locator({ resources, podNamespaces, gateways = [] }: NameMigrationInputs, naming: ServiceNaming): Locate {
   const gatewayNames = new Set(gateways.map(({ metadata }) => metadata.name))
   // An external destination has no pods. It is in the namespace of the ServiceDefaults resource that declares it.
   const destinations = Map.groupBy(
@@ -69,7 +72,7 @@ function locator({ resources, podNamespaces, gateways = [] }: MigrationObjects, 
   )
   return (name) => {
     const folded = foldCase(name)
-    if (isReservedName(name, naming)) return [DEFAULT_NAMESPACE, naming.releaseNamespace]
+    if (isReservedServiceName(name, naming)) return [DEFAULT_NAMESPACE, naming.releaseNamespace]
     if (gatewayNames.has(folded)) return [DEFAULT_NAMESPACE]
     const declared = destinations.get(folded)?.map(({ object }) => namespaceOf(object))
     return [...(podNamespaces.get(folded) ?? declared ?? [])].sort()
@@ -81,17 +84,17 @@ function resourceFindings(resource: CustomResource, locate: Locate, naming: Serv
   const references = findServiceReferences(kind.entryKind, object.spec ?? {})
   try {
     qualifiedEntryName(resource, naming)
-    for (const reference of references) qualifiedReference(reference, resource, naming)
+    for (const reference of references) qualifyServiceReference(reference, resource, naming)
   } catch (error) {
-    return problem(messageOf(error))
+    return problem(errorMessageOf(error))
   }
   const implied = defaultReferenceNamespace(resource)
-  const subject = configuredService(resource)
-  const places = isMeshWide(kind) || subject.namespace !== '' ? [] : locate(subject.name)
+  const subject = serviceConfiguredByResource(resource)
+  const places = isMeshWideKind(kind) || subject.namespace !== '' ? [] : locate(subject.name)
   if (places.length > 0 && !places.includes(implied)) {
     return problem(`service "${subject.name}" is in namespace ${listed(places)}: apply the resource there`)
   }
-  const wildcard = isIntentions(kind) && subject.name === '*' ? [subject] : []
+  const wildcard = isServiceIntentionsKind(kind) && subject.name === '*' ? [subject] : []
   return [...wildcard, ...references].flatMap((reference) => referenceFindings(reference, implied, locate))
 }
 

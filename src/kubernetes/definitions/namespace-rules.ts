@@ -5,14 +5,14 @@
 import type { ConfigEntry } from '#codec'
 import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, namespaceWildcard } from '#mesh'
 import { kubernetesError } from '../errors.ts'
-import { type CustomObject, type CustomResourceKind, entryNameOf } from './custom-resources.ts'
-import { isReservedName, meshServiceName, type ServiceNaming } from './naming.ts'
-import { isSpec, parseServiceReference, type ServiceReference } from './service-references.ts'
+import { type CustomResourceKind, type CustomResourceObject, configEntryNameForResource } from './custom-resources.ts'
+import { isReservedServiceName, meshServiceName, type ServiceNaming } from './naming.ts'
+import { isSpecObject, parseServiceReference, type ServiceReference } from './service-references.ts'
 
 /** A custom resource with its kind. */
 export interface CustomResource {
   readonly kind: CustomResourceKind
-  readonly object: CustomObject
+  readonly object: CustomResourceObject
 }
 
 /** The kinds whose entry belongs to one service. All others, including any kind added later, are mesh-wide. */
@@ -24,22 +24,27 @@ const SERVICE_KINDS: ReadonlySet<ConfigEntry['Kind']> = new Set([
   'service-intentions',
 ])
 
-export const isMeshWide = ({ entryKind }: CustomResourceKind): boolean => !SERVICE_KINDS.has(entryKind)
-export const isIntentions = ({ entryKind }: CustomResourceKind): boolean => entryKind === 'service-intentions'
-export const namespaceOf = ({ metadata }: Pick<CustomObject, 'metadata'>): string =>
+export const isMeshWideKind = ({ entryKind }: CustomResourceKind): boolean => !SERVICE_KINDS.has(entryKind)
+export const isServiceIntentionsKind = ({ entryKind }: CustomResourceKind): boolean =>
+  entryKind === 'service-intentions'
+export const namespaceOf = ({ metadata }: Pick<CustomResourceObject, 'metadata'>): string =>
   metadata.namespace || DEFAULT_NAMESPACE
 
 const violation = (problem: string, fix: string) => kubernetesError('NAMESPACE_RULE', { problem, fix })
 
 /** The service that a resource configures, with its name and namespace exactly as written in the resource. */
-export function configuredService({
+export function serviceConfiguredByResource({
   kind,
   object,
 }: CustomResource): Pick<ServiceReference, 'field' | 'name' | 'namespace'> {
   const destination = object.spec?.['destination']
-  const name = entryNameOf(kind, object)
-  if (!isIntentions(kind)) return { field: 'metadata', name, namespace: '' }
-  const { field, namespace } = parseServiceReference(isSpec(destination) ? destination : {}, 'name', 'spec.destination')
+  const name = configEntryNameForResource(kind, object)
+  if (!isServiceIntentionsKind(kind)) return { field: 'metadata', name, namespace: '' }
+  const { field, namespace } = parseServiceReference(
+    isSpecObject(destination) ? destination : {},
+    'name',
+    'spec.destination',
+  )
   return { field, name, namespace }
 }
 
@@ -48,7 +53,7 @@ export function configuredService({
  * intention source defaults to the destination's namespace.
  */
 export const defaultReferenceNamespace = (resource: CustomResource): string =>
-  configuredService(resource).namespace.toLowerCase() || namespaceOf(resource.object)
+  serviceConfiguredByResource(resource).namespace.toLowerCase() || namespaceOf(resource.object)
 
 /** @throws NAMESPACE_RULE */
 function qualify(field: string, namespace: string, name: string, naming: ServiceNaming): string {
@@ -72,10 +77,10 @@ function qualify(field: string, namespace: string, name: string, naming: Service
 export function qualifiedEntryName(resource: CustomResource, naming: ServiceNaming): string {
   const { kind, object } = resource
   const own = namespaceOf(object)
-  const { field, name } = configuredService(resource)
+  const { field, name } = serviceConfiguredByResource(resource)
   const release = `the release's namespace "${naming.releaseNamespace}"`
   const isTenant = own !== naming.releaseNamespace
-  if (isMeshWide(kind)) {
+  if (isMeshWideKind(kind)) {
     if (!isTenant) return name
     throw violation(
       `${kind.kind} affects all namespaces, so it is not allowed in namespace "${own}"`,
@@ -98,7 +103,7 @@ export function qualifiedEntryName(resource: CustomResource, naming: ServiceNami
       `use the name of the Kubernetes Service; for a service outside Kubernetes, apply this resource in ${release} with ${field}.namespace "default"`,
     )
   }
-  if (isReservedName(qualified, naming)) {
+  if (isReservedServiceName(qualified, naming)) {
     throw violation(
       `"${name}" is reserved for the servers or for one of the chart's gateways`,
       `apply this resource in ${release}`,
@@ -111,18 +116,18 @@ export function qualifiedEntryName(resource: CustomResource, naming: ServiceNami
  * Returns the qualified name of the service that a reference denotes; empty for the resource's own service.
  * @throws NAMESPACE_RULE
  */
-export function qualifiedReference(
+export function qualifyServiceReference(
   reference: ServiceReference,
   resource: CustomResource,
   naming: ServiceNaming,
 ): string {
   const { field, rest } = reference
   // Only routing entries may omit the service. Elsewhere the entry's validation reports the missing name.
-  const isRouting = !isMeshWide(resource.kind) && !/^service-(?:intentions|defaults)$/.test(resource.kind.entryKind)
+  const isRouting = !isMeshWideKind(resource.kind) && !/^service-(?:intentions|defaults)$/.test(resource.kind.entryKind)
   const name = reference.name || (isRouting && reference.namespace !== '' ? resource.object.metadata.name : '')
   if (name === '' || (name === '*' && rest['peer'])) return name
   const namespace = reference.namespace.toLowerCase() || defaultReferenceNamespace(resource)
-  if (name === '*' && namespace !== '*' && !isIntentions(resource.kind)) {
+  if (name === '*' && namespace !== '*' && !isServiceIntentionsKind(resource.kind)) {
     throw violation(
       `${field} selects all services of namespace "${namespace}", which only intentions can do`,
       `list the services, or set ${field}.namespace to "*" for all namespaces`,

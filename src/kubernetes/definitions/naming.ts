@@ -5,7 +5,7 @@
 import { foldCase } from '#base'
 import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { SYSTEM_SERVICES } from '../registration/pod-authorization.ts'
+import { SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
 
 export interface ServiceNaming {
   /** `prepare` and `switch` are the steps of a migration from `flat` to `qualified`. */
@@ -16,16 +16,21 @@ export interface ServiceNaming {
   readonly reservedNames: readonly string[]
 }
 
-export const FLAT_NAMING: ServiceNaming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
+export const FLAT_SERVICE_NAMING: ServiceNaming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
 
-export function serviceNamingOf({ injection, namespace, meshGateway, gateways }: ControllerSettings): ServiceNaming {
+export function serviceNamingFromSettings({
+  injection,
+  namespace,
+  meshGateway,
+  gateways,
+}: ControllerSettings): ServiceNaming {
   const { qualifiedNames, nameMigration } = injection
   const step = nameMigration === 'prepare' || nameMigration === 'switch' ? nameMigration : 'qualified'
-  const names = [...SYSTEM_SERVICES, meshGateway.service, ...gateways.map(({ name }) => name)]
+  const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
   return { mode: qualifiedNames ? step : 'flat', releaseNamespace: namespace, reservedNames: names.map(foldCase) }
 }
 
-export const isReservedName = (name: string, { reservedNames }: ServiceNaming): boolean =>
+export const isReservedServiceName = (name: string, { reservedNames }: ServiceNaming): boolean =>
   reservedNames.includes(foldCase(name))
 
 /**
@@ -33,4 +38,4 @@ export const isReservedName = (name: string, { reservedNames }: ServiceNaming): 
  * unqualified.
  */
 export const meshServiceName = (namespace: string, name: string, naming: ServiceNaming): string =>
-  namespace === naming.releaseNamespace && isReservedName(name, naming) ? name : qualifiedName(namespace, name)
+  namespace === naming.releaseNamespace && isReservedServiceName(name, naming) ? name : qualifiedName(namespace, name)

@@ -5,7 +5,7 @@
  */
 import type { ConfigEntry } from '#codec'
 
-export type Spec = Readonly<Record<string, unknown>>
+export type SpecObject = Readonly<Record<string, unknown>>
 
 /** An object in a spec that names a service. */
 export interface ServiceReference {
@@ -16,9 +16,9 @@ export interface ServiceReference {
   /** The service's namespace; empty if the reference omits it. */
   readonly namespace: string
   /** The object's other fields. */
-  readonly rest: Spec
+  readonly rest: SpecObject
   /** Returns the object with another service name and no namespace. */
-  renamed(name: string): Spec
+  renamed(name: string): SpecObject
 }
 
 const EXTENSION_TARGETS = [
@@ -44,7 +44,7 @@ const REFERENCE_PATHS: Partial<Record<ConfigEntry['Kind'], readonly string[]>> =
   'terminating-gateway': ['services.name'],
 }
 
-export const isSpec = (value: unknown): value is Spec =>
+export const isSpecObject = (value: unknown): value is SpecObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /**
@@ -55,10 +55,10 @@ const isKey = (key: string, wanted: string): boolean =>
   wanted === '*' || key.replaceAll('_', '').toLowerCase() === wanted.toLowerCase()
 
 /** Returns the objects that replace a reference. Only a list item can be replaced by several. */
-type Rewrite = (reference: ServiceReference) => readonly Spec[]
+type Rewrite = (reference: ServiceReference) => readonly SpecObject[]
 
 /** Reads the reference in an object whose field `nameKey` holds the service name. */
-export function parseServiceReference(object: Spec, nameKey: string, field: string): ServiceReference {
+export function parseServiceReference(object: SpecObject, nameKey: string, field: string): ServiceReference {
   const fields = Object.entries(object)
   const textOf = (wanted: string) => String(fields.findLast(([key]) => isKey(key, wanted))?.[1] ?? '')
   const rest = Object.fromEntries(fields.filter(([key]) => !isKey(key, nameKey) && !isKey(key, 'namespace')))
@@ -68,7 +68,7 @@ export function parseServiceReference(object: Spec, nameKey: string, field: stri
 
 function rewriteAt(value: unknown, path: readonly string[], field: string, rewrite: Rewrite): readonly unknown[] {
   if (Array.isArray(value)) return [value.flatMap((item, at) => rewriteAt(item, path, `${field}[${at}]`, rewrite))]
-  if (!isSpec(value)) return [value]
+  if (!isSpecObject(value)) return [value]
   const [next = '', ...below] = path
   if (below.length === 0) return rewrite(parseServiceReference(value, next, field))
   const fields = Object.entries(value).map(([key, inside]) => [
@@ -79,16 +79,16 @@ function rewriteAt(value: unknown, path: readonly string[], field: string, rewri
 }
 
 /** Returns a copy of a spec in which every reference is rewritten. An intention's destination is not a reference. */
-export function rewriteReferences(kind: ConfigEntry['Kind'], spec: Spec, rewrite: Rewrite): Spec {
+export function rewriteServiceReferences(kind: ConfigEntry['Kind'], spec: SpecObject, rewrite: Rewrite): SpecObject {
   return (REFERENCE_PATHS[kind] ?? []).reduce(
-    (current, path) => rewriteAt(current, path.split('.'), 'spec', rewrite)[0] as Spec,
+    (current, path) => rewriteAt(current, path.split('.'), 'spec', rewrite)[0] as SpecObject,
     spec,
   )
 }
 
-export function findServiceReferences(kind: ConfigEntry['Kind'], spec: Spec): readonly ServiceReference[] {
+export function findServiceReferences(kind: ConfigEntry['Kind'], spec: SpecObject): readonly ServiceReference[] {
   const found: ServiceReference[] = []
-  rewriteReferences(kind, spec, (reference) => {
+  rewriteServiceReferences(kind, spec, (reference) => {
     found.push(reference)
     return [reference.renamed(reference.name)]
   })

@@ -5,19 +5,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
 import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficStats } from '#codec'
-import { entryFromValue, normalizeEntry, suggestIntentions } from '#mesh'
-import { clusterIntentions } from '../commands/cluster-intentions.ts'
-import { runInServer } from '../commands/server-shell.ts'
+import { decodeEntryValue, normalizeEntry, suggestIntentions } from '#mesh'
+import { readClusterIntentions } from '../commands/cluster-intentions.ts'
+import { runHanseInServerPod } from '../commands/server-shell.ts'
 import { FakeCluster } from '../commands/testing/fake-cluster.ts'
 import { crdManifest } from './crd-manifests.ts'
-import { CUSTOM_RESOURCES, type CustomObject } from './custom-resources.ts'
-import { desiredEntries, resourceKey } from './desired-entries.ts'
-import { isIntentions } from './namespace-rules.ts'
-import { FLAT_NAMING, type ServiceNaming } from './naming.ts'
-import { isSpec } from './service-references.ts'
-import { resourcesYaml, suggestedResources, type TargetCluster } from './suggested-resources.ts'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from './custom-resources.ts'
+import { buildDesiredConfigEntries, resourceKey } from './desired-entries.ts'
+import { isServiceIntentionsKind } from './namespace-rules.ts'
+import { FLAT_SERVICE_NAMING, type ServiceNaming } from './naming.ts'
+import { isSpecObject } from './service-references.ts'
+import { renderResourcesAsYaml, suggestIntentionResources, type TargetCluster } from './suggested-resources.ts'
 
-const kind = CUSTOM_RESOURCES.find(isIntentions)!
+const kind = CUSTOM_RESOURCE_KINDS.find(isServiceIntentionsKind)!
 const QUALIFIED: ServiceNaming = { mode: 'qualified', releaseNamespace: 'consul', reservedNames: ['ingress-gateway'] }
 const at = (value: unknown, path: string): unknown =>
   path.split('.').reduce((inside, key) => (inside as Record<string, unknown> | undefined)?.[key], value)
@@ -26,13 +26,13 @@ const SPEC_SCHEMA = at(crdManifest(kind), 'spec.versions.0.schema.openAPIV3Schem
 function assertDeclared(value: unknown, schema: unknown, path: string): void {
   assert.ok(schema, `the CRD has no field ${path}`)
   if (Array.isArray(value)) for (const item of value) assertDeclared(item, at(schema, 'items'), path)
-  else if (isSpec(value))
+  else if (isSpecObject(value))
     for (const [key, inside] of Object.entries(value))
       assertDeclared(inside, at(schema, `properties.${key}`), `${path}.${key}`)
 }
 
-const stored = (object: CustomObject, naming: ServiceNaming, datacenter = 'dc1') =>
-  desiredEntries({ kind, object }, datacenter, naming).entries[0]?.entry as ServiceIntentions
+const stored = (object: CustomResourceObject, naming: ServiceNaming, datacenter = 'dc1') =>
+  buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries[0]?.entry as ServiceIntentions
 const service = (Namespace: string, Service: string) => KubernetesService.of({ Namespace, Service })
 
 /** Suggests resources for calls such as `web>api`, and checks what the controller makes of their YAML. */
@@ -56,13 +56,13 @@ function resourcesFor(calls: readonly string[], naming: ServiceNaming, given: Pa
     routes: [],
     observedOnly: false,
   })
-  const { resources, warnings } = suggestedResources(entries, cluster)
-  const documents = parseAllDocuments(resourcesYaml(resources), { version: '1.1' })
-  const objects: CustomObject[] = documents.map((each) => each.toJS())
+  const { resources, warnings } = suggestIntentionResources(entries, cluster)
+  const documents = parseAllDocuments(renderResourcesAsYaml(resources), { version: '1.1' })
+  const objects: CustomResourceObject[] = documents.map((each) => each.toJS())
   const essence = ({ Name, Sources, JWT }: ServiceIntentions) => ({ Name, JWT, Sources: new Set(Sources) })
   for (const object of objects) {
     assertDeclared(object.spec, SPEC_SCHEMA, 'spec')
-    assert.equal(desiredEntries({ kind, object }, 'dc1', naming).rejection, undefined)
+    assert.equal(buildDesiredConfigEntries({ kind, object }, 'dc1', naming).rejection, undefined)
     const written = stored(object, naming)
     const wanted = entries.find(({ entry }) => entry.Name === written.Name)?.entry
     assert.ok(wanted, `unexpected entry ${written.Name}`)
@@ -71,7 +71,7 @@ function resourcesFor(calls: readonly string[], naming: ServiceNaming, given: Pa
   return { objects, warnings, keys: objects.map((object) => resourceKey({ object })) }
 }
 
-const EXISTING: CustomObject = {
+const EXISTING: CustomResourceObject = {
   metadata: {
     ...{ name: 'api-callers', namespace: 'shop', labels: { team: 'shop' } },
     annotations: { 'kubectl.kubernetes.io/last-applied-configuration': '{}' },
@@ -108,29 +108,31 @@ test('a new resource is next to its Service, or else in the namespace of the rel
 })
 
 test('without a sign of qualified names, a resource is valid in both modes', () => {
-  for (const naming of [FLAT_NAMING, QUALIFIED]) {
+  for (const naming of [FLAT_SERVICE_NAMING, QUALIFIED]) {
     const { keys } = resourcesFor(['my_vm>api', 'api>my_db'], naming, { services: [service('default', 'api')] })
     assert.deepEqual(keys, ['default/api', 'consul/my-db'])
   }
-  assert.deepEqual(resourcesFor(['web>api'], FLAT_NAMING, { services: [service('shop', 'api')] }).keys, ['shop/api'])
+  assert.deepEqual(resourcesFor(['web>api'], FLAT_SERVICE_NAMING, { services: [service('shop', 'api')] }).keys, [
+    'shop/api',
+  ])
 })
 
 test('an existing resource keeps its name and its rules', () => {
   const calls = ['shop_cart>shop_api']
   const { keys, warnings } = resourcesFor(calls, QUALIFIED, { entries: [stored(EXISTING, QUALIFIED)] })
   assert.deepEqual([keys, warnings], [['shop/api-callers'], []])
-  const flat = resourcesFor(['cart>api'], FLAT_NAMING, { entries: [stored(EXISTING, FLAT_NAMING)] })
+  const flat = resourcesFor(['cart>api'], FLAT_SERVICE_NAMING, { entries: [stored(EXISTING, FLAT_SERVICE_NAMING)] })
   assert.match(flat.warnings.join(), /assumes consul\/api: pass -context/)
 })
 
 test('with the Kubernetes API, an existing resource also keeps its labels, with either kind of name', async () => {
   for (const [naming, call] of [
     [QUALIFIED, 'shop_cart>shop_api'],
-    [FLAT_NAMING, 'cart>api'],
+    [FLAT_SERVICE_NAMING, 'cart>api'],
   ] as const) {
     const cluster = new FakeCluster({ qualifiedNames: naming === QUALIFIED })
     cluster.objects['serviceintentions.consul.hashicorp.com'] = [EXISTING]
-    const known = await clusterIntentions(undefined, cluster)
+    const known = await readClusterIntentions(undefined, cluster)
     const { objects, warnings } = resourcesFor([call], naming, { entries: [stored(EXISTING, naming)], known })
     assert.deepEqual(objects[0]?.metadata, { name: 'api-callers', namespace: 'shop', labels: { team: 'shop' } })
     assert.deepEqual(warnings, [])
@@ -143,7 +145,7 @@ test('an entry of the API is adopted, and one of another cluster is left to that
     { Name: '*', Peer: 'partner', Action: 'deny' },
   ]
   const written = normalizeEntry(
-    entryFromValue({ Kind: 'service-intentions', Name: 'shop_db', Sources }),
+    decodeEntryValue({ Kind: 'service-intentions', Name: 'shop_db', Sources }),
   ) as ServiceIntentions
   const given = { entries: [written, stored(EXISTING, QUALIFIED, 'dc2')], services: [service('shop', 'shop_db')] }
   const { objects, warnings } = resourcesFor(['web>shop_db', 'shop_cart>shop_api'], QUALIFIED, given)
@@ -162,21 +164,24 @@ test('no resources are suggested during a migration of names', () => {
 test('a command in a server pod gets its arguments as they are, and its failure names the pod', async () => {
   const cluster = new FakeCluster()
   cluster.exec = async (script) => ({ script })
-  const answer = await runInServer(['traffic', '-service=a b;c'], undefined, cluster)
+  const answer = await runHanseInServerPod(['traffic', '-service=a b;c'], undefined, cluster)
   assert.match(String(at(answer, 'script')), / hanse traffic '-service=a b;c' /)
   cluster.exec = async () => 'no'
-  await assert.rejects(runInServer(['traffic'], undefined, cluster), /Failed to run "hanse traffic" in pod server/)
+  await assert.rejects(
+    runHanseInServerPod(['traffic'], undefined, cluster),
+    /Failed to run "hanse traffic" in pod server/,
+  )
   // The output of 1fa59881.
   const output = 'Run "traffic": there is no such command\nhint: `hanse help` lists the commands\n'
   const kubectl = cluster.kubectl.bind(cluster)
   cluster.kubectl = async (args) => (args[0] === 'exec' ? output : kubectl(args))
-  await assert.rejects(runInServer(['traffic'], undefined, cluster), /the server runs an earlier release/)
+  await assert.rejects(runHanseInServerPod(['traffic'], undefined, cluster), /the server runs an earlier release/)
 })
 
 test('text with Unicode line breaks or invisible characters stays one visible scalar', () => {
   const description = 'x\u2028kind:\u2028 Other\u2029\u0085\u009b\u202e\u{e0041}\t\n'
   const resource = { metadata: { name: 'api' }, spec: { sources: [{ name: 'a\u2028b', description }] } }
-  const yaml = resourcesYaml([resource])
+  const yaml = renderResourcesAsYaml([resource])
   assert.match(yaml, /^[ -~\n]+$/)
   assert.deepEqual(parseAllDocuments(yaml, { version: '1.1' })[0]?.toJS(), resource)
 })
@@ -197,8 +202,8 @@ test("the output does not silently replace another destination's resource", () =
   const entries = [own, { ...own, Name: 'blog_db' }]
   for (const known of [undefined, { naming: QUALIFIED, objects: [EXISTING] }])
     assert.deepEqual(resourcesFor(['shop_cart>blog_db'], QUALIFIED, { entries, known }).keys, ['consul/blog-db'])
-  const flat = resourcesFor(['web>api-callers'], FLAT_NAMING, {
-    entries: [stored(EXISTING, FLAT_NAMING)],
+  const flat = resourcesFor(['web>api-callers'], FLAT_SERVICE_NAMING, {
+    entries: [stored(EXISTING, FLAT_SERVICE_NAMING)],
     services: [service('shop', 'api-callers')],
   })
   assert.match(flat.warnings.join(), /the new shop\/api-callers may overwrite an existing resource/)

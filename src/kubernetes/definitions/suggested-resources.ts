@@ -5,27 +5,32 @@ import { createHash } from 'node:crypto'
 import { Document, visit } from 'yaml'
 import { DEFAULT_NAMESPACE, foldCase, parseNamespaceWildcard, qualifiedName, splitQualifiedName } from '#base'
 import { JwtRequirement, type KubernetesService, type ServiceIntentions, SourceIntention } from '#codec'
-import { ALIAS_SOURCE_DESCRIPTION, type SuggestedEntry } from '#mesh'
+import { MIGRATION_ALIAS_DESCRIPTION, type SuggestedIntentionsEntry } from '#mesh'
 import { kubernetesError } from '../errors.ts'
-import { specName } from './crd-manifests.ts'
+import { toCrdFieldName } from './crd-manifests.ts'
 import {
-  CUSTOM_RESOURCES,
-  type CustomObject,
-  DATACENTER_META,
-  GROUP,
-  KUBERNETES_SOURCE,
-  SOURCE_META,
+  CONSUL_API_GROUP,
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+  EXTERNAL_SOURCE_KUBERNETES,
+  EXTERNAL_SOURCE_META_KEY,
+  SOURCE_DATACENTER_META_KEY,
 } from './custom-resources.ts'
-import { desiredEntries, RESOURCE_META, resourceKey } from './desired-entries.ts'
-import { defaultReferenceNamespace, isIntentions, namespaceOf, qualifiedReference } from './namespace-rules.ts'
-import { isReservedName, type ServiceNaming } from './naming.ts'
-import { isSpec, parseServiceReference, type Spec } from './service-references.ts'
+import { buildDesiredConfigEntries, resourceKey, SOURCE_RESOURCE_META_KEY } from './desired-entries.ts'
+import {
+  defaultReferenceNamespace,
+  isServiceIntentionsKind,
+  namespaceOf,
+  qualifyServiceReference,
+} from './namespace-rules.ts'
+import { isReservedServiceName, type ServiceNaming } from './naming.ts'
+import { isSpecObject, parseServiceReference, type SpecObject } from './service-references.ts'
 
 /** A cluster's ServiceIntentions resources and naming mode, as read from the Kubernetes API. */
 export interface ClusterIntentions {
   readonly naming: ServiceNaming
   /** All ServiceIntentions resources. */
-  readonly objects: readonly CustomObject[]
+  readonly objects: readonly CustomResourceObject[]
 }
 
 /** The cluster in which the resources will be applied. */
@@ -38,28 +43,30 @@ export interface TargetCluster {
   readonly known: ClusterIntentions | undefined
 }
 
-/** The result of `suggestedResources()`. */
-export interface SuggestedResources {
-  readonly resources: readonly CustomObject[]
+/** The result of `suggestIntentionResources()`. */
+export interface SuggestedIntentionResources {
+  readonly resources: readonly CustomResourceObject[]
   readonly warnings: readonly string[]
 }
 
-const KIND = CUSTOM_RESOURCES.find(isIntentions)!
-const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
+const KIND = CUSTOM_RESOURCE_KINDS.find(isServiceIntentionsKind)!
+const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
 const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
 /** Source fields that the servers fill in. */
 const COMPUTED = /^(?:Legacy.*|Precedence|Type)$/
 
 /** Returns the datacenter whose cluster has the entry's resource, or undefined if no resource manages the entry. */
-export const managingDatacenter = (entry: ServiceIntentions | undefined, local: string): string | undefined =>
-  entry?.Meta?.[SOURCE_META] === KUBERNETES_SOURCE ? (entry.Meta[DATACENTER_META] ?? local) : undefined
+export const datacenterManagingEntry = (entry: ServiceIntentions | undefined, local: string): string | undefined =>
+  entry?.Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES
+    ? (entry.Meta[SOURCE_DATACENTER_META_KEY] ?? local)
+    : undefined
 
 /** Converts the keys of an entry's JSON to the CRD's camelCase. Intentions have no maps, so every key is a field. */
 function inSpecCase(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inSpecCase)
-  if (!isSpec(value)) return value
+  if (!isSpecObject(value)) return value
   const fields = Object.entries(value).filter(([key, inside]) => !COMPUTED.test(key) && inside !== null)
-  return Object.fromEntries(fields.map(([key, inside]) => [specName(key), inSpecCase(inside)]))
+  return Object.fromEntries(fields.map(([key, inside]) => [toCrdFieldName(key), inSpecCase(inside)]))
 }
 
 /**
@@ -70,14 +77,14 @@ function inSpecCase(value: unknown): unknown {
  * @throws NAMES_MIGRATING
  */
 function usesQualifiedNames({ known, entries, services, datacenter }: TargetCluster): boolean {
-  const own = entries.filter((entry) => managingDatacenter(entry, datacenter) === datacenter)
+  const own = entries.filter((entry) => datacenterManagingEntry(entry, datacenter) === datacenter)
   const isMigrating = known
     ? known.naming.mode === 'prepare' || known.naming.mode === 'switch'
-    : own.some(({ Sources }) => Sources?.some((each) => each?.Description === ALIAS_SOURCE_DESCRIPTION))
+    : own.some(({ Sources }) => Sources?.some((each) => each?.Description === MIGRATION_ALIAS_DESCRIPTION))
   if (isMigrating) throw kubernetesError('NAMES_MIGRATING', {})
   if (known) return known.naming.mode === 'qualified'
   return (
-    own.some(({ Meta }) => Meta?.[RESOURCE_META] !== undefined) ||
+    own.some(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] !== undefined) ||
     services.some(({ Namespace, Service }) => Service.startsWith(`${Namespace}_`))
   )
 }
@@ -98,7 +105,7 @@ class ResourceWriter {
   readonly #cluster: TargetCluster
   readonly #isQualified: boolean
   /** The existing resources by the case-folded name of their entry. Of duplicates, the controller uses the oldest. */
-  readonly #objects = new Map<string, CustomObject>()
+  readonly #objects = new Map<string, CustomResourceObject>()
   /** The `namespace/name` of every resource, existing or suggested. */
   readonly #taken: Set<string>
   /** The entries that this cluster's resources manage. */
@@ -110,17 +117,17 @@ class ResourceWriter {
     const { known, entries, datacenter } = cluster
     this.#cluster = cluster
     this.#isQualified = usesQualifiedNames(cluster)
-    this.#ownEntries = entries.filter((entry) => managingDatacenter(entry, datacenter) === datacenter)
-    this.#hasUnnamedResources = this.#ownEntries.some(({ Meta }) => Meta?.[RESOURCE_META] === undefined)
+    this.#ownEntries = entries.filter((entry) => datacenterManagingEntry(entry, datacenter) === datacenter)
+    this.#hasUnnamedResources = this.#ownEntries.some(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] === undefined)
     const objects = known?.objects ?? []
-    const age = ({ metadata }: CustomObject) => metadata.creationTimestamp ?? ''
+    const age = ({ metadata }: CustomResourceObject) => metadata.creationTimestamp ?? ''
     for (const object of objects.toSorted((a, b) => age(b).localeCompare(age(a)))) {
-      const desired = known ? desiredEntries({ kind: KIND, object }, datacenter, known.naming).entries : []
+      const desired = known ? buildDesiredConfigEntries({ kind: KIND, object }, datacenter, known.naming).entries : []
       for (const { name } of desired) this.#objects.set(foldCase(name), object)
     }
     this.#taken = new Set([
       ...objects.map((object) => resourceKey({ object })),
-      ...entries.flatMap(({ Meta }) => Meta?.[RESOURCE_META] ?? []),
+      ...entries.flatMap(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] ?? []),
     ])
   }
 
@@ -128,10 +135,10 @@ class ResourceWriter {
    * Builds the ServiceIntentions resource for a suggested entry. Returns an empty list if the change must be made in
    * another cluster.
    */
-  resourcesFor(suggested: SuggestedEntry): CustomObject[] {
+  resourcesFor(suggested: SuggestedIntentionsEntry): CustomResourceObject[] {
     const { before, entry } = suggested
     const { datacenter, known } = this.#cluster
-    const owner = managingDatacenter(before, datacenter)
+    const owner = datacenterManagingEntry(before, datacenter)
     if (owner !== undefined && owner !== datacenter) {
       this.warnings.push(
         `the output omits ${entry.Name}, whose ServiceIntentions resource is in the cluster of ${owner}: run this command for that cluster too`,
@@ -168,9 +175,11 @@ class ResourceWriter {
    * forge its Meta, so the value is ignored if several entries claim the same resource.
    */
   #recordedKey(entry: ServiceIntentions | undefined): string | undefined {
-    const key = entry?.Meta?.[RESOURCE_META]
+    const key = entry?.Meta?.[SOURCE_RESOURCE_META_KEY]
     if (key === undefined || !/^[a-z0-9-]+\/[a-z0-9.-]+$/.test(key)) return undefined
-    return this.#ownEntries.filter(({ Meta }) => Meta?.[RESOURCE_META] === key).length === 1 ? key : undefined
+    return this.#ownEntries.filter(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] === key).length === 1
+      ? key
+      : undefined
   }
 
   #reference(qualified: string): { readonly name: string; readonly namespace: string } {
@@ -181,7 +190,8 @@ class ResourceWriter {
     if (namespace !== undefined) return { name: '*', namespace }
     const { known, releaseNamespace } = this.#cluster
     // In the release's namespace, the name of one of the chart's gateways would denote that gateway.
-    const mayBeGateway = split.namespace === releaseNamespace && (!known || isReservedName(split.name, known.naming))
+    const mayBeGateway =
+      split.namespace === releaseNamespace && (!known || isReservedServiceName(split.name, known.naming))
     // Split the name only if it round-trips: the controller lower-cases namespaces, but certificates preserve case.
     return !mayBeGateway && qualifiedName(split.namespace.toLowerCase(), split.name) === qualified
       ? split
@@ -189,15 +199,15 @@ class ResourceWriter {
   }
 
   /** @param implied - the default namespace for a source that omits `namespace` */
-  #sourceOf(source: SourceIntention, implied: string): Spec {
+  #sourceOf(source: SourceIntention, implied: string): SpecObject {
     const { name, namespace } = this.#reference(source.Name)
     const json = inSpecCase(SourceIntention.toJson(source))
     const isImplied = namespace === implied || (name === '*' && source.Peer !== '')
-    const { name: _, ...rest } = isSpec(json) ? json : {}
+    const { name: _, ...rest } = isSpecObject(json) ? json : {}
     return { name, ...(isImplied ? {} : { namespace }), ...rest }
   }
 
-  #specOf({ Name, Sources, JWT }: ServiceIntentions, own: string): Spec {
+  #specOf({ Name, Sources, JWT }: ServiceIntentions, own: string): SpecObject {
     const { name, namespace } = this.#reference(Name)
     const isImplied = namespace === own || (!this.#isQualified && own !== this.#cluster.releaseNamespace)
     return {
@@ -217,7 +227,7 @@ class ResourceWriter {
     const beside = services.find(({ Service, Namespace }) =>
       this.#isQualified ? Namespace === reference.namespace : foldCase(Service) === foldCase(destination),
     )
-    const isForTenant = !reference.name.includes('_') && !(known && isReservedName(destination, known.naming))
+    const isForTenant = !reference.name.includes('_') && !(known && isReservedServiceName(destination, known.naming))
     const namespace = beside && isForTenant ? beside.Namespace : releaseNamespace
     const wanted = namespace === reference.namespace ? reference.name : destination
     const plain = wanted
@@ -235,10 +245,14 @@ class ResourceWriter {
    * Applies the suggested changes to an existing resource and preserves everything else. Labels and annotations are
    * copied too, because `kubectl apply` would remove any that are omitted.
    */
-  #amended(object: CustomObject, { before, changes }: SuggestedEntry, naming: ServiceNaming): CustomObject[] {
+  #amended(
+    object: CustomResourceObject,
+    { before, changes }: SuggestedIntentionsEntry,
+    naming: ServiceNaming,
+  ): CustomResourceObject[] {
     const { metadata, spec = {} } = object
     const resource = { kind: KIND, object }
-    const { rejection, entries } = desiredEntries(resource, this.#cluster.datacenter, naming)
+    const { rejection, entries } = buildDesiredConfigEntries(resource, this.#cluster.datacenter, naming)
     if (rejection !== undefined) {
       this.warnings.push(
         `the output omits the invalid ServiceIntentions resource ${resourceKey(resource)}: ${rejection}`,
@@ -254,11 +268,11 @@ class ResourceWriter {
       )
       return []
     }
-    const sources = (Array.isArray(spec['sources']) ? spec['sources'] : []).filter(isSpec)
+    const sources = (Array.isArray(spec['sources']) ? spec['sources'] : []).filter(isSpecObject)
     const keyOf = (...parts: readonly unknown[]) => foldCase(JSON.stringify(parts))
     const keys = sources.map((source) => {
       const reference = parseServiceReference(source, 'name', '')
-      const name = this.#isQualified ? qualifiedReference(reference, resource, naming) : reference.name
+      const name = this.#isQualified ? qualifyServiceReference(reference, resource, naming) : reference.name
       return keyOf(name, source['datacenter'] ?? '', source['peer'] ?? '')
     })
     const implied = this.#isQualified ? defaultReferenceNamespace(resource) : DEFAULT_NAMESPACE
@@ -275,7 +289,7 @@ class ResourceWriter {
   }
 }
 
-const resourceOf = (metadata: CustomObject['metadata'], spec: Spec): CustomObject => ({
+const resourceOf = (metadata: CustomResourceObject['metadata'], spec: SpecObject): CustomResourceObject => ({
   apiVersion: `${KIND.group}/${KIND.version}`,
   kind: KIND.kind,
   metadata,
@@ -286,7 +300,10 @@ const resourceOf = (metadata: CustomObject['metadata'], spec: Spec): CustomObjec
  * Returns the resources to apply in one cluster, and warnings about anything omitted.
  * @throws NAMES_MIGRATING
  */
-export function suggestedResources(entries: readonly SuggestedEntry[], cluster: TargetCluster): SuggestedResources {
+export function suggestIntentionResources(
+  entries: readonly SuggestedIntentionsEntry[],
+  cluster: TargetCluster,
+): SuggestedIntentionResources {
   const writer = new ResourceWriter(cluster)
   return { resources: entries.flatMap((entry) => writer.resourcesFor(entry)), warnings: writer.warnings }
 }
@@ -302,7 +319,7 @@ function yamlEscape(character: string): string {
   return hex.length > 4 ? `\\U${hex.padStart(8, '0')}` : `\\u${hex.padStart(4, '0')}`
 }
 
-function resourceYaml(resource: CustomObject): string {
+function resourceYaml(resource: CustomResourceObject): string {
   const document = new Document(resource, { version: '1.1', aliasDuplicateObjects: false })
   visit(document, {
     Scalar(_, scalar) {
@@ -314,4 +331,5 @@ function resourceYaml(resource: CustomObject): string {
 }
 
 /** Renders resources for kubectl, which reads YAML 1.1 and would parse an unquoted service name `no` as a boolean. */
-export const resourcesYaml = (resources: readonly CustomObject[]): string => resources.map(resourceYaml).join('---\n')
+export const renderResourcesAsYaml = (resources: readonly CustomResourceObject[]): string =>
+  resources.map(resourceYaml).join('---\n')

@@ -16,7 +16,7 @@ export function gatewayServiceAddresses(
   )
 }
 
-export interface AddressPlan {
+export interface GatewayAddressPlan {
   /** Why the Gateway is not accepted. */
   readonly rejection?: string
   /** Why the gateway does not have the requested addresses. */
@@ -53,11 +53,11 @@ const canonical = (address: string): string =>
  * @param mayRequest - whether the Service is in the Gateway's namespace. A Gateway must not claim an address for a
  *   Service in the release's namespace.
  */
-export function planAddresses(
+export function planGatewayAddresses(
   { spec }: Gateway,
   assigned: readonly string[],
   { mayRequest, isRunning }: { readonly mayRequest: boolean; readonly isRunning: boolean },
-): AddressPlan {
+): GatewayAddressPlan {
   const wanted = (spec.addresses ?? []).map(({ type = 'IPAddress', value = '' }) => ({ type, value: canonical(value) }))
   const missing = wanted.filter(({ value }) => !assigned.map(canonical).includes(value))
   const other = missing.find(({ type }) => type !== 'IPAddress' && type !== 'Hostname')

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { secretData } from '../api/resources.ts'
-import { MAX_LISTENERS } from './listener-sets.ts'
-import { type Condition, GATEWAY_GROUP, type Gateway, type GatewayListener, type ListenerSet } from './objects.ts'
-import { type GatewayApiObjects, planGateways } from './plan.ts'
-import { type GatewayState, gatewayStatus, listenerSetStatus } from './statuses.ts'
+import { encodeSecretData } from '../api/resources.ts'
+import { MAX_LISTENERS_PER_GATEWAY } from './listener-sets.ts'
+import { type Condition, GATEWAY_API_GROUP, type Gateway, type GatewayListener, type ListenerSet } from './objects.ts'
+import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
+import { buildGatewayStatus, buildListenerSetStatus, type ObservedGatewayState } from './statuses.ts'
 import { CA_PEM, LEAF, lookupOf, TLS_DATA } from './testing/certificates.ts'
 import { buildGatewayWorkloads, gatewayListenerPorts } from './workloads.ts'
 
@@ -28,15 +28,15 @@ const listenerSet = (name: string, day: number, listeners: GatewayListener[], na
 })
 const grant = (kind: string, namespace: string) => ({
   metadata: { name: 'grant', namespace },
-  spec: { from: [{ group: GATEWAY_GROUP, kind, namespace: 'shop' }], to: [{ group: '', kind: 'Secret' }] },
+  spec: { from: [{ group: GATEWAY_API_GROUP, kind, namespace: 'shop' }], to: [{ group: '', kind: 'Secret' }] },
 })
-const MALFORMED = secretData({ 'tls.crt': LEAF.certPem, 'tls.key': 'not-a-key' })
+const MALFORMED = encodeSecretData({ 'tls.crt': LEAF.certPem, 'tls.key': 'not-a-key' })
 const SECRETS = { 'shop/cert': TLS_DATA, 'vault/cert': TLS_DATA, 'consul/cert': TLS_DATA, 'shop/malformed': MALFORMED }
-const READY: GatewayState = {
+const READY: ObservedGatewayState = {
   ...{ service: { metadata: { name: '' }, spec: { clusterIP: '10.0.0.1' } }, readyPods: [[]], isPublished: true },
 }
 
-function planned(source: Gateway, objects: Partial<GatewayApiObjects> = {}) {
+function planned(source: Gateway, objects: Partial<GatewayApiPlanInputs> = {}) {
   const all = planGateways({
     ...{ datacenter: 'dc1', namespace: 'consul', allNamespaces: true, gateways: [source], grants: [] },
     ...{ labelsOf: (name) => ({ name }), rejectionReason: () => undefined, secretOf: lookupOf('Secret', SECRETS) },
@@ -44,7 +44,7 @@ function planned(source: Gateway, objects: Partial<GatewayApiObjects> = {}) {
     ...objects,
   })
   const plan = all.gateways[0] ?? assert.fail()
-  return { ...all, plan, status: gatewayStatus(plan, READY, '') }
+  return { ...all, plan, status: buildGatewayStatus(plan, READY, '') }
 }
 
 /** The reasons of the conditions that are not the usual ones. */
@@ -87,7 +87,7 @@ test('a certificate is served only if it is permitted and valid, and only Secret
   const { records, plan, status } = listenerWith({}, {}, 'consul')
   assert.partialDeepStrictEqual(records[0]?.Certificates, [{ PrivateKey: '/consul/certificates/cert/..data/tls.key' }])
   assert.deepEqual(status.listeners.map(reasons), ['Programmed=False:Pending'])
-  assert.deepEqual(gatewayStatus(plan, { ...READY, readyPods: [['cert']] }, '').listeners.map(reasons), [''])
+  assert.deepEqual(buildGatewayStatus(plan, { ...READY, readyPods: [['cert']] }, '').listeners.map(reasons), [''])
 })
 
 test('a listener that needs client certificates is served with a valid CA or not at all', () => {
@@ -145,7 +145,7 @@ test('an invalid backend client certificate is reported, and the gateway is stil
 
 function withSets(spec: object, listenerSets: readonly ListenerSet[], objects = {}) {
   const all = planned(gateway(spec), { listenerSets, ...objects })
-  const statuses = all.plan.listenerSets.map((set) => listenerSetStatus(set, all.plan, READY, ''))
+  const statuses = all.plan.listenerSets.map((set) => buildListenerSetStatus(set, all.plan, READY, ''))
   return { ...all, statuses, names: all.records[0]?.Listeners?.map(({ Name }) => Name) }
 }
 const FROM_ALL = { allowedListeners: { namespaces: { from: 'All' } } }
@@ -193,9 +193,9 @@ test("a ListenerSet can neither use its Gateway's grants nor make its Gateway to
   assert.deepEqual(withSets(FROM_ALL, sets, { grants: [grant('Gateway', 'vault')] }).names, ['http'])
   assert.deepEqual(withSets(FROM_ALL, sets, { grants: [grant('ListenerSet', 'vault')] }).names, ['http', 'shop/a/a'])
 
-  const many = Array.from({ length: MAX_LISTENERS }, (_, at) => http(`l${at}`, `h${at}.test`))
+  const many = Array.from({ length: MAX_LISTENERS_PER_GATEWAY }, (_, at) => http(`l${at}`, `h${at}.test`))
   const { names, statuses } = withSets(FROM_ALL, [listenerSet('many', 1, many)])
-  assert.equal(names?.length, MAX_LISTENERS)
+  assert.equal(names?.length, MAX_LISTENERS_PER_GATEWAY)
   assert.match(statuses[0]?.listeners.map(reasons).at(-1) ?? '', /^Accepted=False:TooManyListeners/)
 })
 
@@ -225,7 +225,7 @@ test('an address with a zone affects only its own Gateway', () => {
 test('Programmed waits for the servers, but is not withdrawn by a controller that has not reached them yet', () => {
   const { plan, status } = planned(gateway())
   const programmed = (source: Gateway) =>
-    reasons(gatewayStatus({ ...plan, gateway: source }, { ...READY, isPublished: false }, ''))
+    reasons(buildGatewayStatus({ ...plan, gateway: source }, { ...READY, isPublished: false }, ''))
   assert.equal(programmed(plan.gateway), 'Programmed=False:Pending')
   assert.equal(programmed({ ...plan.gateway, status }), '')
   assert.equal(
@@ -258,7 +258,7 @@ test("a gateway's pods need nothing from the release's namespace, and a tenant's
   ])
   assert.deepEqual(pod.labels, {
     ...{ team: 'shop', gateway: 'edge' },
-    ...{ [`${GATEWAY_GROUP}/gateway-name`]: 'edge', [`${GATEWAY_GROUP}/gateway-class-name`]: 'consul' },
+    ...{ [`${GATEWAY_API_GROUP}/gateway-name`]: 'edge', [`${GATEWAY_API_GROUP}/gateway-class-name`]: 'consul' },
   })
   assert.deepEqual(pod.annotations, {
     note: 'a',

@@ -7,24 +7,24 @@ import type { GatewayBackendTls } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ReferencedObjectLookup } from '../controller/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
-import { caBundleOf, isReferenceProblem } from './certificates.ts'
+import { extractCaBundle, isReferenceProblem } from './certificates.ts'
 import {
   acceptedCondition,
-  byAge,
   type Condition,
-  condition,
-  GATEWAY_GROUP,
+  compareOldestFirst,
+  createCondition,
+  GATEWAY_API_GROUP,
   gatewayApiResource,
   ignoredFieldsConditions,
   type ObjectReference,
 } from './objects.ts'
 import type { ParentReference } from './route-objects.ts'
 import type { RouteParent } from './route-parents.ts'
-import { type FieldAllowlist, fields, findUnsupportedFields } from './supported-fields.ts'
+import { allowFields, type FieldAllowlist, findUnsupportedFields } from './supported-fields.ts'
 
 export const BACKEND_TLS_POLICIES = gatewayApiResource('backendtlspolicies', 'BackendTLSPolicy')
 
-export interface AncestorStatus {
+export interface PolicyAncestorStatus {
   readonly ancestorRef: ParentReference
   readonly controllerName: string
   readonly conditions: readonly Condition[]
@@ -40,7 +40,7 @@ export interface BackendTlsPolicy extends KubeObject {
       readonly subjectAltNames?: readonly { readonly type: string; readonly hostname?: string; readonly uri?: string }[]
     }
   }
-  readonly status?: { readonly ancestors?: readonly AncestorStatus[] }
+  readonly status?: { readonly ancestors?: readonly PolicyAncestorStatus[] }
 }
 
 export interface BackendTlsPolicyInputs {
@@ -55,11 +55,11 @@ export interface BackendTlsPolicyPlan {
 }
 
 const FIELDS: FieldAllowlist = {
-  targetRefs: fields('group', 'kind', 'name', 'sectionName'),
+  targetRefs: allowFields('group', 'kind', 'name', 'sectionName'),
   validation: {
-    ...fields('hostname', 'wellKnownCACertificates'),
-    caCertificateRefs: fields('group', 'kind', 'name'),
-    subjectAltNames: fields('type', 'hostname', 'uri'),
+    ...allowFields('hostname', 'wellKnownCACertificates'),
+    caCertificateRefs: allowFields('group', 'kind', 'name'),
+    subjectAltNames: allowFields('type', 'hostname', 'uri'),
   },
   options: 'ignored',
 }
@@ -79,9 +79,9 @@ interface PolicyState {
   readonly gateways: Map<RouteParent, Condition | undefined>
 }
 
-const refused = (reason: string, message: string) => condition('Accepted', false, reason, message)
+const refused = (reason: string, message: string) => createCondition('Accepted', false, reason, message)
 
-export class BackendTlsPolicies {
+export class BackendTlsPolicyResolver {
   readonly #configMapOf: ReferencedObjectLookup
   readonly #states: readonly PolicyState[]
   /** The policies that target each Service, oldest first, keyed by the Service's `namespace/name`. */
@@ -91,7 +91,7 @@ export class BackendTlsPolicies {
 
   constructor({ policies = [], configMapOf }: BackendTlsPolicyInputs, parents: readonly RouteParent[]) {
     this.#configMapOf = configMapOf ?? ((namespace, name) => `ConfigMap "${namespace}/${name}" does not exist`)
-    this.#states = policies.toSorted(byAge).map((policy) => ({ policy, gateways: new Map() }))
+    this.#states = policies.toSorted(compareOldestFirst).map((policy) => ({ policy, gateways: new Map() }))
     const targets = this.#states.flatMap((state) =>
       (state.policy.spec.targetRefs ?? [])
         .filter(({ group = '', kind }) => group === '' && kind === 'Service')
@@ -139,7 +139,7 @@ export class BackendTlsPolicies {
       policy: state.policy,
       ancestors: [...state.gateways].map(([{ namespace, name }, refusal]) => {
         const { accepted, others } = this.#validationOf(state)
-        const parentRef = { group: GATEWAY_GROUP, kind: 'Gateway', namespace, name }
+        const parentRef = { group: GATEWAY_API_GROUP, kind: 'Gateway', namespace, name }
         return { parentRef, conditions: [refusal ?? accepted, ...others] }
       }),
     }))
@@ -157,7 +157,7 @@ function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: ReferencedO
   const found = caCertificateRefs.map((ref) => certificatesOf(metadata.namespace ?? '', ref, configMapOf))
   const bundles = found.filter((each) => typeof each === 'string')
   const problem = found.find((each) => typeof each !== 'string')
-  const others = [problem ?? condition('ResolvedRefs', true, 'ResolvedRefs'), ...ignoredFieldsConditions(ignored)]
+  const others = [problem ?? createCondition('ResolvedRefs', true, 'ResolvedRefs'), ...ignoredFieldsConditions(ignored)]
   const invalid = (reason: string, message: string) => ({ tls: undefined, accepted: refused(reason, message), others })
   if (rejected[0] !== undefined) return invalid('Invalid', `${rejected[0]} is not supported`)
   if (problem !== undefined && bundles.length === 0) return invalid('NoValidCACertificate', problem.message)
@@ -180,16 +180,16 @@ function certificatesOf(
   configMapOf: ReferencedObjectLookup,
 ): string | Condition {
   if (group !== '' || kind !== 'ConfigMap') {
-    return condition(
+    return createCondition(
       'ResolvedRefs',
       false,
       'InvalidKind',
       `a CA certificate must be in a ConfigMap, not in a "${kind}"`,
     )
   }
-  const invalid = (message: string) => condition('ResolvedRefs', false, 'InvalidCACertificateRef', message)
+  const invalid = (message: string) => createCondition('ResolvedRefs', false, 'InvalidCACertificateRef', message)
   const configMap = configMapOf(namespace, name)
   if (typeof configMap === 'string') return invalid(configMap)
-  const bundle = caBundleOf(configMap)
+  const bundle = extractCaBundle(configMap)
   return isReferenceProblem(bundle) ? invalid(bundle.message) : bundle.pem
 }

@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService, ServiceConfigResponse } from '#codec'
-import { routeTargetResolver } from '#mesh'
+import { createRouteTargetResolver } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { TestCluster, testPod, testService } from '../registration/testing/cluster-fixture.ts'
-import { backendResolver } from './backends.ts'
+import { createBackendResolver } from './backends.ts'
 import type { ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
-import type { Backend } from './route-objects.ts'
+import type { RouteBackendRef } from './route-objects.ts'
 
 const namingIn = (mode: ServiceNaming['mode']): ServiceNaming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
 const grant: ReferenceGrant = {
@@ -22,8 +22,8 @@ const grant: ReferenceGrant = {
 }
 const services = [{ metadata: { name: 'api', namespace: 'shop' }, spec: { ports: [{ port: 80 }, { port: 90 }] } }]
 
-const resolve = (backend: Backend, mode: ServiceNaming['mode'] = 'qualified', namespace = 'shop') =>
-  backendResolver({ grants: [grant], services, naming: namingIn(mode) })(
+const resolve = (backend: RouteBackendRef, mode: ServiceNaming['mode'] = 'qualified', namespace = 'shop') =>
+  createBackendResolver({ grants: [grant], services, naming: namingIn(mode) })(
     'HTTPRoute',
     { metadata: { name: 'route', namespace }, spec: {} },
     backend,
@@ -78,10 +78,13 @@ test("with flat names, a backend's port leads to its targetPort and not to the p
   const cluster = new TestCluster().put(service, pod)
   const [sidecar] = cluster.sidecars('shop/web-1')
   const route = { metadata: { name: 'route', namespace: 'shop' }, spec: {} }
-  const { target } = backendResolver({ grants: [], services: [service] })('HTTPRoute', route, { name: 'web', port: 80 })
+  const { target } = createBackendResolver({ grants: [], services: [service] })('HTTPRoute', route, {
+    name: 'web',
+    port: 80,
+  })
   const proxy = NodeService.of({ Kind: 'api-gateway', Service: 'edge' })
   const context = { datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of(), proxy }
   const kubernetesServices = { ofService: () => cluster.published.get('shop/web') ?? [] }
-  const query = routeTargetResolver(context, { kubernetesServices }, () => undefined)(target, 'HTTPRoute')
+  const query = createRouteTargetResolver(context, { kubernetesServices }, () => undefined)(target, 'HTTPRoute')
   assert.equal(sidecar?.proxy.LocalServicePorts?.find(({ Name }) => Name === query?.port)?.Port, 8080)
 })

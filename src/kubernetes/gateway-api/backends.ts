@@ -8,12 +8,12 @@
 import { foldCase } from '#base'
 import { GatewayTarget } from '#codec'
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { FLAT_NAMING, meshServiceName, type ServiceNaming } from '../definitions/naming.ts'
-import { type Condition, condition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
-import type { Backend, Route } from './route-objects.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import { FLAT_SERVICE_NAMING, meshServiceName, type ServiceNaming } from '../definitions/naming.ts'
+import { type Condition, createCondition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
+import type { Route, RouteBackendRef } from './route-objects.ts'
 
-export const BACKEND_IMPORTS: Resource = {
+export const BACKEND_SERVICE_IMPORTS: KubeResourceType = {
   ...{ group: 'multicluster.x-k8s.io', version: 'v1beta1' },
   ...{ plural: 'serviceimports', kind: 'ServiceImport', namespaced: true },
 }
@@ -41,7 +41,7 @@ export function trimBackendService({ metadata, spec }: BackendService): BackendS
   return { metadata: { name, namespace, creationTimestamp }, spec: { type, clusterIP, ports } }
 }
 
-export interface BackendObjects {
+export interface BackendResolverInputs {
   readonly grants: readonly ReferenceGrant[]
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
@@ -72,11 +72,11 @@ export interface ResolvedBackend {
 export type BackendResolver = (
   kind: string,
   route: Route,
-  backend: Backend,
+  backend: RouteBackendRef,
   grantless?: readonly string[],
 ) => ResolvedBackend
 
-const unresolved = (reason: string, message: string) => condition('ResolvedRefs', false, reason, message)
+const unresolved = (reason: string, message: string) => createCondition('ResolvedRefs', false, reason, message)
 const invalid = (reason: string, message: string): ResolvedBackend => ({
   target: GatewayTarget.of({}),
   problem: unresolved(reason, message),
@@ -92,20 +92,23 @@ const portFields = (port: BackendPort | undefined) =>
  * Returns why a namespace cannot have a Gateway when names are qualified. A gateway's identity is its unqualified name,
  * so a Gateway in any other namespace could impersonate a service of `default`.
  */
-export function gatewayNamespaceProblem(namespace: string, { releaseNamespace }: ServiceNaming): string | undefined {
+export function findGatewayNamespaceProblem(
+  namespace: string,
+  { releaseNamespace }: ServiceNaming,
+): string | undefined {
   if (namespace === releaseNamespace || namespace === DEFAULT_NAMESPACE) return undefined
   return `with global.enableConsulNamespaces, namespace "${namespace}" cannot have a Gateway. Create the Gateway in the release's namespace "${releaseNamespace}" and admit routes with allowedRoutes. Alternatively, set connectInject.apiGateway.allNamespaces`
 }
 
-export function backendResolver(objects: BackendObjects): BackendResolver {
-  const { grants, services = [], imports, podNamespaces, naming = FLAT_NAMING } = objects
+export function createBackendResolver(objects: BackendResolverInputs): BackendResolver {
+  const { grants, services = [], imports, podNamespaces, naming = FLAT_SERVICE_NAMING } = objects
   const isQualified = naming.mode === 'switch' || naming.mode === 'qualified'
   const byName = Map.groupBy(services, ({ metadata }) => metadata.name)
   const importsByName = imports && Map.groupBy(imports, ({ metadata }) => metadata.name)
   return (routeKind, route, backend, grantless = []) => {
     const from = { kind: routeKind, namespace: route.metadata.namespace ?? '' }
     const { group = '', kind = 'Service', name, namespace = from.namespace, port } = backend
-    const isImport = group === BACKEND_IMPORTS.group && kind === BACKEND_IMPORTS.kind
+    const isImport = group === BACKEND_SERVICE_IMPORTS.group && kind === BACKEND_SERVICE_IMPORTS.kind
     if (!isImport && (group !== '' || kind !== 'Service')) {
       const given = group === '' ? kind : `${kind}.${group}`
       return invalid('InvalidKind', `a backend must be a Service or a ServiceImport, not a "${given}"`)

@@ -3,21 +3,21 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { GatewayCertificate, KubernetesGateway, KubernetesListener } from '#codec'
-import { kubernetesGatewayEnvoyProblem } from '#mesh'
-import type { Resource } from '../api/kube-api.ts'
-import { secretValue } from '../api/resources.ts'
+import { findGatewayForEnvoyProblem } from '#mesh'
+import type { KubeResourceType } from '../api/kube-api.ts'
+import { decodeSecretValue } from '../api/resources.ts'
 import type { ReferencedObjectLookup, SecretOrConfigMap } from '../controller/referenced-objects.ts'
 import { isReferenceGranted, type ObjectReference, type ReferenceGrant } from './objects.ts'
 
-export const CONFIG_MAPS: Resource = {
+export const CONFIG_MAPS: KubeResourceType = {
   ...{ group: '', version: 'v1', plural: 'configmaps', kind: 'ConfigMap', namespaced: true },
 }
-export const CA_KEY = 'ca.crt'
-export const CERTIFICATE_KEYS = ['tls.crt', 'tls.key'] as const
+export const CA_BUNDLE_DATA_KEY = 'ca.crt'
+export const TLS_SECRET_DATA_KEYS = ['tls.crt', 'tls.key'] as const
 /** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
 export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
 
-export interface CertificateObjects {
+export interface CertificateResolverInputs {
   /** The release's namespace. */
   readonly namespace: string
   readonly grants: readonly ReferenceGrant[]
@@ -50,7 +50,7 @@ function find(
   wanted: 'Secret' | 'ConfigMap',
   { group = '', kind = wanted, name, namespace }: ObjectReference,
   from: CertificateReferrer,
-  objects: CertificateObjects,
+  objects: CertificateResolverInputs,
 ): SecretOrConfigMap | ReferenceProblem {
   if (group !== '' || kind !== wanted) {
     return { cause: 'kind', message: `"${name}" must be a ${wanted}, not a "${kind}${group && `.${group}`}"` }
@@ -68,11 +68,11 @@ const parsedSecrets = new WeakMap<SecretOrConfigMap, GatewayCertificate | Refere
 const parsedBundles = new WeakMap<SecretOrConfigMap, { readonly pem: string } | ReferenceProblem>()
 
 const envoyProblem = (fields: Partial<KubernetesGateway>) =>
-  kubernetesGatewayEnvoyProblem(KubernetesGateway.of({ Service: 'gateway', Namespace: 'default', ...fields }))
+  findGatewayForEnvoyProblem(KubernetesGateway.of({ Service: 'gateway', Namespace: 'default', ...fields }))
 
 function parseSecret(secret: SecretOrConfigMap): GatewayCertificate | ReferenceProblem {
   const Name = `${secret.metadata.namespace}/${secret.metadata.name}`
-  const [Certificate, PrivateKey] = CERTIFICATE_KEYS.map((key) => secretValue(secret, key))
+  const [Certificate, PrivateKey] = TLS_SECRET_DATA_KEYS.map((key) => decodeSecretValue(secret, key))
   if (Certificate === undefined || PrivateKey === undefined) {
     return { cause: 'content', message: `Secret "${Name}" lacks tls.crt or tls.key` }
   }
@@ -85,7 +85,7 @@ function parseSecret(secret: SecretOrConfigMap): GatewayCertificate | ReferenceP
 export function resolveCertificate(
   ref: ObjectReference,
   from: CertificateReferrer,
-  objects: CertificateObjects,
+  objects: CertificateResolverInputs,
 ): GatewayCertificate | ReferenceProblem {
   const secret = find('Secret', ref, from, objects)
   if (isReferenceProblem(secret)) return secret
@@ -101,16 +101,19 @@ export function resolveCertificate(
 }
 
 /** Returns the certificates in a ConfigMap's `ca.crt`, without any other text. */
-export function caBundleOf(configMap: SecretOrConfigMap): { readonly pem: string } | ReferenceProblem {
+export function extractCaBundle(configMap: SecretOrConfigMap): { readonly pem: string } | ReferenceProblem {
   const parsed = parsedBundles.get(configMap) ?? parseBundle(configMap)
   parsedBundles.set(configMap, parsed)
   return parsed
 }
 
 function parseBundle({ metadata, data }: SecretOrConfigMap): { readonly pem: string } | ReferenceProblem {
-  const blocks = data?.[CA_KEY]?.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
+  const blocks = data?.[CA_BUNDLE_DATA_KEY]?.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
   const what = `ConfigMap "${metadata.namespace}/${metadata.name}"`
-  const invalid = { cause: 'content', message: `${what} has no valid PEM certificates in ${CA_KEY}` } as const
+  const invalid = {
+    cause: 'content',
+    message: `${what} has no valid PEM certificates in ${CA_BUNDLE_DATA_KEY}`,
+  } as const
   try {
     const pem = blocks.map((block) => new X509Certificate(block).toString()).join('')
     const listener = KubernetesListener.of({ Name: 'https', Port: 443, Protocol: 'HTTPS', ClientCAs: pem })
@@ -124,8 +127,8 @@ function parseBundle({ metadata, data }: SecretOrConfigMap): { readonly pem: str
 export function resolveCaBundle(
   ref: ObjectReference,
   from: CertificateReferrer,
-  objects: CertificateObjects,
+  objects: CertificateResolverInputs,
 ): { readonly pem: string } | ReferenceProblem {
   const configMap = find('ConfigMap', ref, from, objects)
-  return isReferenceProblem(configMap) ? configMap : caBundleOf(configMap)
+  return isReferenceProblem(configMap) ? configMap : extractCaBundle(configMap)
 }

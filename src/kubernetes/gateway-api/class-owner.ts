@@ -2,7 +2,7 @@
  * Decides which release serves a GatewayClass. All releases in a cluster have the same `controllerName`. No I/O.
  */
 import type { KubeObject } from '../api/kube-api.ts'
-import { CONTROLLER_NAME } from './statuses.ts'
+import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'
 
 export interface GatewayClassObject extends KubeObject {
   readonly spec?: { readonly controllerName?: string }
@@ -12,9 +12,13 @@ export interface GatewayClassObject extends KubeObject {
  * Returns the name of the other Helm release that owns a GatewayClass, if any. The `release` label counts only together
  * with `app=consul`, because unrelated charts use a `release` label too.
  */
-export function otherOwningRelease({ metadata: { labels = {} } }: KubeObject, release: string): string | undefined {
+export function findOtherOwningHelmRelease(
+  { metadata: { labels = {} } }: KubeObject,
+  release: string,
+): string | undefined {
   return labels['app'] === 'consul' && labels['release'] !== release ? labels['release'] : undefined
 }
 
 export const isGatewayClassOfRelease = (gatewayClass: GatewayClassObject, release: string): boolean =>
-  gatewayClass.spec?.controllerName === CONTROLLER_NAME && otherOwningRelease(gatewayClass, release) === undefined
+  gatewayClass.spec?.controllerName === GATEWAY_CONTROLLER_NAME &&
+  findOtherOwningHelmRelease(gatewayClass, release) === undefined

@@ -3,34 +3,43 @@
  */
 import { foldCase } from '#base'
 import type { ConfigEntry } from '#codec'
-import { entryFromValue, entryHash, findIntroducedEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
+import { decodeEntryValue, entryHash, findIntroducedEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
-import { DATACENTER_META, KUBERNETES_SOURCE, SOURCE_META } from '../definitions/custom-resources.ts'
+import {
+  EXTERNAL_SOURCE_KUBERNETES,
+  EXTERNAL_SOURCE_META_KEY,
+  SOURCE_DATACENTER_META_KEY,
+} from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 
 /** Meta key that marks entries generated from the Gateway API. */
-export const GATEWAY_API_META = 'hanse/gateway-api'
+export const GATEWAY_API_META_KEY = 'hanse/gateway-api'
 
-export interface EntryContext {
+export interface ConfigEntryBuildContext {
   readonly datacenter: string
-  /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
+  /** The config entries that an operator or another cluster wrote, by `configEntryKey()`. */
   readonly foreignEntries?: ReadonlySet<string>
 }
 
-export const entryKey = (kind: string, name: string): string => `${kind}/${foldCase(name)}`
+export const configEntryKey = (kind: string, name: string): string => `${kind}/${foldCase(name)}`
 
-const metaOf = ({ datacenter }: EntryContext) => ({
-  [SOURCE_META]: KUBERNETES_SOURCE,
-  [DATACENTER_META]: datacenter,
-  [GATEWAY_API_META]: 'true',
+const metaOf = ({ datacenter }: ConfigEntryBuildContext) => ({
+  [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES,
+  [SOURCE_DATACENTER_META_KEY]: datacenter,
+  [GATEWAY_API_META_KEY]: 'true',
 })
 
 /**
  * Builds and validates a config entry, with Meta that marks it as this controller's.
  * @throws ENTRY_DECODE, ENTRY_INVALID
  */
-export function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects: EntryContext): ConfigEntry {
-  const made = normalizeEntry(entryFromValue({ Kind, Name, ...fields, Meta: metaOf(objects) }))
+export function buildManagedConfigEntry(
+  Kind: ConfigEntry['Kind'],
+  Name: string,
+  fields: object,
+  objects: ConfigEntryBuildContext,
+): ConfigEntry {
+  const made = normalizeEntry(decodeEntryValue({ Kind, Name, ...fields, Meta: metaOf(objects) }))
   validateEntry(made)
   return made
 }
@@ -42,8 +51,12 @@ export function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, o
 const envoyChecks = new WeakMap<KubeObject, { readonly hash: bigint; readonly problem: string | undefined }>()
 
 /** Throws if an operator or another cluster already wrote a config entry with this name. @throws ENTRY_TAKEN */
-export function assertEntryNameAvailable(kind: string, name: string, { foreignEntries }: EntryContext): void {
-  const key = entryKey(kind, name)
+export function assertEntryNameAvailable(
+  kind: string,
+  name: string,
+  { foreignEntries }: ConfigEntryBuildContext,
+): void {
+  const key = configEntryKey(kind, name)
   if (foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
 }
 
@@ -53,7 +66,11 @@ export function assertEntryNameAvailable(kind: string, name: string, { foreignEn
  *
  * @throws the problem as an Error
  */
-export function assertEnvoyAccepts(source: KubeObject, made: ConfigEntry, objects: EntryContext): ConfigEntry {
+export function assertEnvoyAccepts(
+  source: KubeObject,
+  made: ConfigEntry,
+  objects: ConfigEntryBuildContext,
+): ConfigEntry {
   const hash = entryHash(made)
   const last = envoyChecks.get(source)
   const problem = last?.hash === hash ? last.problem : findIntroducedEnvoyProblem(made, undefined, objects.datacenter)

@@ -8,7 +8,7 @@ import type { KubeObject } from '../api/kube-api.ts'
 const MAX_LABEL_LENGTH = 63
 const HASH_LENGTH = 10
 
-export interface PlacementSettings {
+export interface GatewayNamingSettings {
   /** The release's namespace. */
   readonly namespace: string
   /** The name prefix of the release's objects. */
@@ -16,7 +16,7 @@ export interface PlacementSettings {
   readonly allNamespaces?: boolean
 }
 
-export interface GatewayPlacement {
+export interface GatewayWorkloadNames {
   /** The gateway's mesh identity. */
   readonly service: string
   /** The namespace of the gateway's Deployment, Service and ServiceAccount. */
@@ -38,7 +38,10 @@ export function toUniqueDnsLabel(name: string, maxLength = MAX_LABEL_LENGTH): st
   return `${stem}-${hash('sha256', name).slice(0, HASH_LENGTH)}`
 }
 
-export function gatewayPlacement({ metadata }: KubeObject, settings: PlacementSettings): GatewayPlacement {
+export function deriveGatewayWorkloadNames(
+  { metadata }: KubeObject,
+  settings: GatewayNamingSettings,
+): GatewayWorkloadNames {
   const { name, namespace = '' } = metadata
   const { prefix, allNamespaces = false } = settings
   const shortName = toUniqueDnsLabel(name, MAX_LABEL_LENGTH - prefix.length - 1)

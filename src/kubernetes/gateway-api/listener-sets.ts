@@ -4,13 +4,13 @@
  * The Gateway's listeners take precedence over those of ListenerSets, and an older ListenerSet over a newer one.
  */
 import { GATEWAY_API_LIMITS } from '#mesh'
-import type { CertificateObjects } from './certificates.ts'
+import type { CertificateResolverInputs } from './certificates.ts'
 import { findListenerConflict, type ListenerPlan, planListener } from './listeners.ts'
 import {
-  byAge,
   type Condition,
-  condition,
-  GATEWAY_GROUP,
+  compareOldestFirst,
+  createCondition,
+  GATEWAY_API_GROUP,
   type Gateway,
   type ListenerSet,
   matchesLabelSelector,
@@ -19,7 +19,7 @@ import {
 import { unsupportedListenerFields, unsupportedListenerSetFields } from './supported-fields.ts'
 
 /** Maximum number of listeners per Gateway, including the listeners of its ListenerSets. */
-export const MAX_LISTENERS = 512
+export const MAX_LISTENERS_PER_GATEWAY = 512
 /** Upper bound on the encoded size of one listener or certificate, excluding PEM data. */
 const FIXED_BYTES = 700
 /** Size budget for all listeners of a gateway: the record size limit, minus room for the backend client certificate. */
@@ -34,15 +34,15 @@ export interface ListenerSetPlan {
   readonly ignored: readonly string[]
 }
 
-export interface ListenerSetObjects extends CertificateObjects {
+export interface ListenerSetPlanInputs extends CertificateResolverInputs {
   readonly labelsOf: NamespaceLabelLookup
   readonly allNamespaces?: boolean
 }
 
 /** The `namespace/name` of a ListenerSet's Gateway; empty if its parent is of another kind. */
 export function parentGatewayKey({ metadata, spec }: ListenerSet): string {
-  const { group = GATEWAY_GROUP, kind = 'Gateway', name, namespace = metadata.namespace } = spec.parentRef
-  return group === GATEWAY_GROUP && kind === 'Gateway' ? `${namespace}/${name}` : ''
+  const { group = GATEWAY_API_GROUP, kind = 'Gateway', name, namespace = metadata.namespace } = spec.parentRef
+  return group === GATEWAY_API_GROUP && kind === 'Gateway' ? `${namespace}/${name}` : ''
 }
 
 export const rejectedListenerSetPlan = (
@@ -50,7 +50,7 @@ export const rejectedListenerSetPlan = (
   reason: string,
   message: string,
 ): ListenerSetPlan => ({
-  ...{ listenerSet, refusal: condition('Accepted', false, reason, message), listeners: [], ignored: [] },
+  ...{ listenerSet, refusal: createCondition('Accepted', false, reason, message), listeners: [], ignored: [] },
 })
 
 function isAllowed({ metadata, spec }: Gateway, namespace: string, labelsOf: NamespaceLabelLookup): boolean {
@@ -74,7 +74,7 @@ class RecordBudget {
       ...fresh.flatMap(({ Certificate, PrivateKey }) => [Certificate, PrivateKey]),
     ]
     const bytes = texts.reduce((sum, text) => sum + Buffer.byteLength(text) + 8, (1 + fresh.length) * FIXED_BYTES)
-    if (this.#listeners >= MAX_LISTENERS || this.#bytes + bytes > LISTENER_BYTES) return false
+    if (this.#listeners >= MAX_LISTENERS_PER_GATEWAY || this.#bytes + bytes > LISTENER_BYTES) return false
     this.#listeners++
     this.#bytes += bytes
     for (const { Name } of fresh) this.#certificates.add(Name)
@@ -90,13 +90,13 @@ export function planListenerSets(
   gateway: Gateway,
   own: readonly ListenerPlan[],
   listenerSets: readonly ListenerSet[],
-  objects: ListenerSetObjects,
+  objects: ListenerSetPlanInputs,
 ): readonly ListenerSetPlan[] {
   const budget = new RecordBudget()
   for (const plan of own) budget.add(plan)
   // A listener keeps its port and hostname while its certificate is invalid, so that no newer one can take them.
   const claimed = own.map(({ listener }) => listener)
-  return listenerSets.toSorted(byAge).map((listenerSet) => {
+  return listenerSets.toSorted(compareOldestFirst).map((listenerSet) => {
     const { name, namespace = '' } = listenerSet.metadata
     if (!isAllowed(gateway, namespace, objects.labelsOf)) {
       const message = `spec.allowedListeners of the Gateway does not allow namespace "${namespace}"`
@@ -116,11 +116,14 @@ export function planListenerSets(
         // The other listener may belong to another tenant, so the message does not name it.
         const message = `a listener with higher precedence has the same port ${conflict.what}`
         const { reason } = conflict
-        return rejected(condition('Accepted', false, reason, message), condition('Conflicted', true, reason, message))
+        return rejected(
+          createCondition('Accepted', false, reason, message),
+          createCondition('Conflicted', true, reason, message),
+        )
       }
       if (!budget.add(plan)) {
-        const message = `the Gateway has reached the limit of ${MAX_LISTENERS} listeners or ${LISTENER_BYTES} bytes of certificates`
-        return rejected(condition('Accepted', false, TOO_MANY_LISTENERS, message))
+        const message = `the Gateway has reached the limit of ${MAX_LISTENERS_PER_GATEWAY} listeners or ${LISTENER_BYTES} bytes of certificates`
+        return rejected(createCondition('Accepted', false, REASON_TOO_MANY_LISTENERS, message))
       }
       claimed.push(listener)
       return plan
@@ -130,4 +133,4 @@ export function planListenerSets(
   })
 }
 
-export const TOO_MANY_LISTENERS = 'TooManyListeners'
+export const REASON_TOO_MANY_LISTENERS = 'TooManyListeners'

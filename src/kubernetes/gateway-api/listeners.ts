@@ -2,19 +2,19 @@
  * Validates the listeners of a Gateway or ListenerSet, resolves their certificates, and finds their conflicts. No I/O.
  */
 import type { GatewayCertificate } from '#codec'
-import { hostNameProblem, hostnameCovers } from '#mesh'
+import { findHostNameProblem, hostnamePatternMatches } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
-  type CertificateObjects,
   type CertificateReferrer,
+  type CertificateResolverInputs,
   isReferenceProblem,
   resolveCaBundle,
   resolveCertificate,
 } from './certificates.ts'
 import {
   type Condition,
-  condition,
-  GATEWAY_GROUP,
+  createCondition,
+  GATEWAY_API_GROUP,
   type Gateway,
   type GatewayListener,
   type RouteKind,
@@ -47,7 +47,7 @@ const PROTOCOLS: ReadonlyMap<string, { readonly isHttp: boolean; readonly tls: b
   ['TLS', { isHttp: false, tls: true }],
 ])
 
-export const isHttp = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.isHttp === true
+export const isHttpListener = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.isHttp === true
 const hasTls = ({ protocol }: GatewayListener): boolean => PROTOCOLS.get(protocol)?.tls === true
 
 export const isSupportedListener = (listener: GatewayListener): boolean =>
@@ -57,8 +57,8 @@ export const isSupportedListener = (listener: GatewayListener): boolean =>
  * Returns why a listener's hostname is invalid, if so. The CRDs allow hostnames that DNS does not, such as those with a
  * label of more than 63 characters.
  */
-export const hostnameProblemOf = ({ hostname }: GatewayListener): string | undefined =>
-  hostname ? hostNameProblem(hostname, { wildcard: true }) : undefined
+export const validateListenerHostname = ({ hostname }: GatewayListener): string | undefined =>
+  hostname ? findHostNameProblem(hostname, { wildcard: true }) : undefined
 
 export const isListenerServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
@@ -71,7 +71,7 @@ export const listenerTlsVersions = ({ tls }: GatewayListener) => ({
 export function planListeners(
   gateway: Gateway,
   from: CertificateReferrer,
-  objects: CertificateObjects,
+  objects: CertificateResolverInputs,
 ): readonly ListenerPlan[] {
   const { listeners } = gateway.spec
   return listeners.map((listener) => {
@@ -80,8 +80,8 @@ export function planListeners(
     if (found === undefined) return plan
     const message = `listener "${found.other.name}" has the same port ${found.what}`
     const conflict = [
-      condition('Accepted', false, 'PortUnavailable', message),
-      condition('Conflicted', true, found.reason, message),
+      createCondition('Accepted', false, 'PortUnavailable', message),
+      createCondition('Conflicted', true, found.reason, message),
     ]
     return { ...plan, problems: [...conflict, ...plan.problems] }
   })
@@ -94,7 +94,8 @@ export function findListenerConflict(listener: GatewayListener, others: readonly
     if (other === listener || other.port !== listener.port || !isSupportedListener(other)) continue
     const conflict = (reason: string, what: string) => ({ other, reason, what })
     if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
-    if (!isHttp(listener)) return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
+    if (!isHttpListener(listener))
+      return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
     if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
     const [ours, theirs] = [listenerTlsVersions(listener), listenerTlsVersions(other)]
     if (ours.MinVersion !== theirs.MinVersion || ours.MaxVersion !== theirs.MaxVersion) {
@@ -109,7 +110,7 @@ export function planListener(
   listener: GatewayListener,
   gateway: Gateway,
   from: CertificateReferrer,
-  objects: CertificateObjects,
+  objects: CertificateResolverInputs,
 ): ListenerPlan {
   const { kinds, warnings } = routeKindsOf(listener)
   const problems = [...fieldProblems(listener)]
@@ -129,16 +130,16 @@ export function planListener(
   return { ...plan, ...validation, certificates: [...new Map(valid).values()] }
 }
 
-const unresolved = (reason: string, message: string) => condition('ResolvedRefs', false, reason, message)
+const unresolved = (reason: string, message: string) => createCondition('ResolvedRefs', false, reason, message)
 
 function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[]; warnings: Condition[] } {
   const possible: readonly RouteKind[] = !isSupportedListener(listener)
     ? []
-    : isHttp(listener)
+    : isHttpListener(listener)
       ? HTTP_KINDS
       : ['TCPRoute']
-  const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_GROUP, kind }) =>
-    group === GATEWAY_GROUP ? kind : `${kind}.${group}`,
+  const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_API_GROUP, kind }) =>
+    group === GATEWAY_API_GROUP ? kind : `${kind}.${group}`,
   )
   const invalid = listed.find((name) => !possible.some((kind) => kind === name))
   const message = `a listener with the protocol ${listener.protocol} cannot serve a "${invalid}"`
@@ -150,16 +151,22 @@ function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[];
 
 function* fieldProblems(listener: GatewayListener): Generator<Condition> {
   const { protocol, tls, port } = listener
-  const unsupported = (reason: string, what: string) => condition('Accepted', false, reason, `${what} is not supported`)
+  const unsupported = (reason: string, what: string) =>
+    createCondition('Accepted', false, reason, `${what} is not supported`)
   if (!isSupportedListener(listener)) {
     const what = PROTOCOLS.has(protocol) ? `tls.mode "${tls?.mode}"` : `protocol "${protocol}"`
     return yield unsupported('UnsupportedProtocol', what)
   }
   if (port === SIDECAR_PORTS.ready) {
-    yield condition('Accepted', false, 'PortUnavailable', `port ${port} is reserved for the gateway's readiness probe`)
+    yield createCondition(
+      'Accepted',
+      false,
+      'PortUnavailable',
+      `port ${port} is reserved for the gateway's readiness probe`,
+    )
   }
-  const badHostname = hostnameProblemOf(listener)
-  if (badHostname !== undefined) yield condition('Accepted', false, 'UnsupportedValue', `hostname ${badHostname}`)
+  const badHostname = validateListenerHostname(listener)
+  if (badHostname !== undefined) yield createCondition('Accepted', false, 'UnsupportedValue', `hostname ${badHostname}`)
   const [field] =
     !hasTls(listener) && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
@@ -173,13 +180,13 @@ const CA_REASONS = { kind: 'InvalidCACertificateKind', grant: 'RefNotPermitted',
 const INSECURE_MODE = 'AllowInsecureFallback'
 
 /** Whether some port of a Gateway admits clients whose certificates are invalid. */
-export function hasInsecureFallback({ spec }: Gateway): boolean {
+export function allowsInvalidClientCerts({ spec }: Gateway): boolean {
   const { default: usual, perPort = [] } = spec.tls?.frontend ?? {}
   return [usual, ...perPort.map(({ tls }) => tls)].some((each) => each?.validation?.mode === INSECURE_MODE)
 }
 
 /** Resolves the Gateway's `tls.frontend` for a port. It also applies to the listeners of ListenerSets. */
-function clientValidationOf(port: number, { metadata, spec }: Gateway, objects: CertificateObjects) {
+function clientValidationOf(port: number, { metadata, spec }: Gateway, objects: CertificateResolverInputs) {
   const { default: usual, perPort = [] } = spec.tls?.frontend ?? {}
   const { validation } = perPort.find((each) => each.port === port)?.tls ?? usual ?? {}
   if (validation === undefined) return { clientCAs: '', allowsInsecureClients: false, conditions: [] }
@@ -191,23 +198,23 @@ function clientValidationOf(port: number, { metadata, spec }: Gateway, objects: 
     .map(({ cause, message }) => unresolved(CA_REASONS[cause], message))
   if (clientCAs === '') {
     const message = `spec.tls.frontend of the Gateway has no valid CA certificate for port ${port}`
-    conditions.push(condition('Accepted', false, 'NoValidCACertificate', message))
+    conditions.push(createCondition('Accepted', false, 'NoValidCACertificate', message))
   }
   return { clientCAs, allowsInsecureClients: validation.mode === INSECURE_MODE, conditions }
 }
 
 /** Adds a warning to each HTTPS listener that can match the same hostname as another one on its port. */
-export function withOverlapWarning(plan: ListenerPlan, all: readonly ListenerPlan[]): ListenerPlan {
+export function withHostnameOverlapWarning(plan: ListenerPlan, all: readonly ListenerPlan[]): ListenerPlan {
   const { protocol, port, hostname = '' } = plan.listener
   const overlaps = (other: ListenerPlan) => {
     const { port: otherPort, hostname: name = '' } = other.listener
     if (otherPort !== port || name === hostname || !isListenerServed(other)) return false
-    return hostnameCovers(name, hostname) || hostnameCovers(hostname, name)
+    return hostnamePatternMatches(name, hostname) || hostnamePatternMatches(hostname, name)
   }
   if (protocol !== 'HTTPS' || !isListenerServed(plan) || !all.some(overlaps)) return plan
   const message = `the hostname overlaps with that of another listener on port ${port}`
   return {
     ...plan,
-    warnings: [...plan.warnings, condition('OverlappingTLSConfig', true, 'OverlappingHostnames', message)],
+    warnings: [...plan.warnings, createCondition('OverlappingTLSConfig', true, 'OverlappingHostnames', message)],
   }
 }

@@ -6,7 +6,7 @@
  */
 import type { KubernetesRoute } from '#codec'
 import { estimateRouteBytesPerHost } from '#mesh'
-import { type Condition, condition } from './objects.ts'
+import { type Condition, createCondition } from './objects.ts'
 
 const MAX_BYTES = 8 * 1024 * 1024
 const MAX_BACKENDS = 2_000
@@ -19,7 +19,7 @@ function backendsOf({ Rules }: KubernetesRoute): readonly string[] {
   })
 }
 
-export class MeshRouteBudget {
+export class MeshRouteSizeLimiter {
   readonly #used = new Map<string, { readonly bytes: number; readonly backends: Set<string> }>()
 
   /**
@@ -34,7 +34,12 @@ export class MeshRouteBudget {
     const bytes = used.bytes + ports * estimateRouteBytesPerHost(route)
     const added = new Set(backendsOf(route).filter((backend) => !used.backends.has(backend)))
     const exceeded = (what: string) =>
-      condition('Accepted', false, 'LimitExceeded', `the mesh routes of namespace "${route.Namespace}" would ${what}`)
+      createCondition(
+        'Accepted',
+        false,
+        'LimitExceeded',
+        `the mesh routes of namespace "${route.Namespace}" would ${what}`,
+      )
     if (bytes > MAX_BYTES)
       return exceeded(`take up ${bytes} bytes of a sidecar's configuration; the limit is ${MAX_BYTES}`)
     if (used.backends.size + added.size > MAX_BACKENDS) return exceeded(`have more than ${MAX_BACKENDS} backends`)

@@ -3,12 +3,17 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 
-export const GATEWAY_GROUP = 'gateway.networking.k8s.io'
+export const GATEWAY_API_GROUP = 'gateway.networking.k8s.io'
 
-export const gatewayApiResource = (plural: string, kind: string, version = 'v1', namespaced = true): Resource => ({
-  ...{ group: GATEWAY_GROUP, version, plural, kind, namespaced },
+export const gatewayApiResource = (
+  plural: string,
+  kind: string,
+  version = 'v1',
+  namespaced = true,
+): KubeResourceType => ({
+  ...{ group: GATEWAY_API_GROUP, version, plural, kind, namespaced },
 })
 export const GATEWAY_CLASSES = gatewayApiResource('gatewayclasses', 'GatewayClass', 'v1', false)
 export const GATEWAYS = gatewayApiResource('gateways', 'Gateway')
@@ -57,19 +62,26 @@ export interface Condition {
   readonly lastTransitionTime?: string
 }
 
-export const condition = (type: string, status: boolean, reason: string, message = ''): Condition => ({
+export const createCondition = (type: string, status: boolean, reason: string, message = ''): Condition => ({
   ...{ type, status: status ? 'True' : 'False', reason, message },
 })
 
-export const acceptedCondition = (): Condition => condition('Accepted', true, 'Accepted')
+export const acceptedCondition = (): Condition => createCondition('Accepted', true, 'Accepted')
 
 /** Type of the condition that lists an accepted object's ignored fields. The condition is omitted if there are none. */
-export const FIELDS_SUPPORTED = 'consul.hashicorp.com/FieldsSupported'
+export const FIELDS_SUPPORTED_CONDITION = 'consul.hashicorp.com/FieldsSupported'
 
 export const ignoredFieldsConditions = (fields: readonly string[]): readonly Condition[] =>
   fields.length === 0
     ? []
-    : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `ignored fields: ${fields.slice(0, 8).join(', ')}`)]
+    : [
+        createCondition(
+          FIELDS_SUPPORTED_CONDITION,
+          false,
+          'FieldsIgnored',
+          `ignored fields: ${fields.slice(0, 8).join(', ')}`,
+        ),
+      ]
 
 export type RouteKind = 'HTTPRoute' | 'GRPCRoute' | 'TCPRoute'
 
@@ -147,7 +159,8 @@ export function isReferenceGranted(
     ({ metadata, spec }) =>
       metadata.namespace === to.namespace &&
       spec.from.some(
-        ({ group, kind, namespace }) => group === GATEWAY_GROUP && kind === from.kind && namespace === from.namespace,
+        ({ group, kind, namespace }) =>
+          group === GATEWAY_API_GROUP && kind === from.kind && namespace === from.namespace,
       ) &&
       spec.to.some(
         ({ group, kind, name }) => group === (to.group ?? '') && kind === to.kind && (name ?? to.name) === to.name,
@@ -156,7 +169,7 @@ export function isReferenceGranted(
 }
 
 /** Sorts the oldest object first, and objects of the same age by namespace and name. */
-export function byAge({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
+export function compareOldestFirst({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
   const keyOf = ({ creationTimestamp = '', namespace = '', name }: typeof a) =>
     `${creationTimestamp} ${namespace}/${name}`
   return keyOf(a) < keyOf(b) ? -1 : 1

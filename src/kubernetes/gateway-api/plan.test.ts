@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ApiGateway } from '#codec'
 import type { Gateway, GatewayListener } from './objects.ts'
-import { type GatewayApiObjects, planGateways } from './plan.ts'
-import { gatewayStatus } from './statuses.ts'
+import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
+import { buildGatewayStatus } from './statuses.ts'
 import { secretsWith } from './testing/certificates.ts'
 import { buildGatewayWorkloads, gatewayListenerPorts } from './workloads.ts'
 
@@ -21,7 +21,7 @@ const HTTP: GatewayListener = {
   allowedRoutes: { namespaces: { from: 'All' } },
 }
 
-const planned = (objects: Partial<GatewayApiObjects>) =>
+const planned = (objects: Partial<GatewayApiPlanInputs>) =>
   planGateways({
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])] },
     ...{ grants: [], labelsOf: () => ({}), secretOf: secretsWith(), rejectionReason: () => undefined, ...objects },
@@ -62,7 +62,7 @@ const TLS = { certificateRefs: [{ name: 'cert' }] }
 const HTTPS = { ...HTTP, name: 'https', port: 443, protocol: 'HTTPS', tls: TLS }
 
 /** Plans one Gateway, and returns its plan, its failing conditions and its entry's listeners. */
-function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
+function gatewayWith(spec: object, objects: Partial<GatewayApiPlanInputs> = {}) {
   const { metadata, spec: usual } = gateway('api', [HTTPS], 'consul')
   const all = planned({
     gateways: [{ metadata, spec: { ...usual, ...spec } }],
@@ -71,7 +71,7 @@ function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
   })
   const plan = all.gateways[0] ?? assert.fail()
   const service = { metadata, spec: { clusterIP: '10.0.0.1' } }
-  const status = gatewayStatus(plan, { service, readyPods: [['cert']], isPublished: true }, '')
+  const status = buildGatewayStatus(plan, { service, readyPods: [['cert']], isPublished: true }, '')
   const wrong = [status, ...(status.listeners ?? [])]
     .flatMap(({ conditions }) => conditions)
     .filter(({ type, status: is }) => type !== 'Programmed' && (is === 'True') === (type === 'Conflicted'))

@@ -3,43 +3,49 @@
  *
  * Intentions refer to a gateway by its mesh identity. If several Gateways have the same identity, the oldest wins.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { type ConfigEntry, type GatewayCertificate, KubernetesGateway } from '#codec'
-import { GATEWAY_API_LIMITS, kubernetesGatewayEnvoyProblem, kubernetesGatewayProblem } from '#mesh'
+import { findGatewayForEnvoyProblem, findKubernetesGatewayProblem, GATEWAY_API_LIMITS } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
-import { type AddressPlan, planAddresses } from './addresses.ts'
-import { gatewayNamespaceProblem } from './backends.ts'
+import { type GatewayAddressPlan, planGatewayAddresses } from './addresses.ts'
+import { findGatewayNamespaceProblem } from './backends.ts'
 import {
   CERTIFICATES_MOUNT_PATH,
   type CertificateReferrer,
   isReferenceProblem,
   resolveCertificate,
 } from './certificates.ts'
-import { assertEntryNameAvailable, assertEnvoyAccepts, type EntryContext, entry, entryKey } from './entries.ts'
-import { type GatewayPlacement, gatewayPlacement } from './gateway-names.ts'
 import {
-  type ListenerSetObjects,
+  assertEntryNameAvailable,
+  assertEnvoyAccepts,
+  buildManagedConfigEntry,
+  type ConfigEntryBuildContext,
+  configEntryKey,
+} from './entries.ts'
+import { deriveGatewayWorkloadNames, type GatewayWorkloadNames } from './gateway-names.ts'
+import {
   type ListenerSetPlan,
+  type ListenerSetPlanInputs,
   parentGatewayKey,
   planListenerSets,
   rejectedListenerSetPlan,
 } from './listener-sets.ts'
-import { isListenerServed, type ListenerPlan, planListeners, withOverlapWarning } from './listeners.ts'
-import { byAge, type Condition, condition, type Gateway, type ListenerSet } from './objects.ts'
+import { isListenerServed, type ListenerPlan, planListeners, withHostnameOverlapWarning } from './listeners.ts'
+import { type Condition, compareOldestFirst, createCondition, type Gateway, type ListenerSet } from './objects.ts'
 import type { RouteParent } from './route-parents.ts'
 import {
-  certificatesOf,
   isExpressibleInConfigEntry,
-  servedListeners,
+  listenerCertificates,
+  selectListenersToServe,
   toConfigEntryListener,
-  toRecordListener,
+  toKubernetesListener,
 } from './served-listeners.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
 const REPLACED = 'the api-gateway config entry for this Gateway was written by an operator or another cluster'
 
 /** All inputs of planGateways(). */
-export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
+export interface GatewayApiPlanInputs extends ConfigEntryBuildContext, ListenerSetPlanInputs {
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
   /** The name prefix of the release's objects; defaults to `consul`. */
@@ -48,25 +54,25 @@ export interface GatewayApiObjects extends EntryContext, ListenerSetObjects {
   readonly gateways: readonly Gateway[]
   readonly listenerSets?: readonly ListenerSet[]
   /** Returns the reason to reject a Gateway, if any. */
-  readonly rejectionReason: (gateway: Gateway, placement: GatewayPlacement) => string | undefined
+  readonly rejectionReason: (gateway: Gateway, placement: GatewayWorkloadNames) => string | undefined
   /** Whether a gateway has a Deployment. */
-  readonly isRunning?: (placement: GatewayPlacement) => boolean
+  readonly isRunning?: (placement: GatewayWorkloadNames) => boolean
   /** Returns the addresses of a gateway's Service. */
-  readonly addressesOf?: (placement: GatewayPlacement) => readonly string[]
+  readonly addressesOf?: (placement: GatewayWorkloadNames) => readonly string[]
 }
 
 export interface GatewayPlan {
   readonly gateway: Gateway
   /** The gateway's mesh identity. */
   readonly name: string
-  readonly placement: GatewayPlacement
+  readonly placement: GatewayWorkloadNames
   /** Why the Gateway is rejected; undefined if it is accepted. */
   readonly problem: string | undefined
   /** The `reason` of the `Accepted` condition if the Gateway is rejected. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
   /** The Gateway's fields that are set but have no effect. */
   readonly ignored: readonly string[]
-  readonly addresses: AddressPlan
+  readonly addresses: GatewayAddressPlan
   /** The Gateway's own listeners. */
   readonly listeners: readonly ListenerPlan[]
   readonly listenerSets: readonly ListenerSetPlan[]
@@ -89,12 +95,12 @@ export interface GatewayApiPlan {
 }
 
 /** Computes the records, config entries and statuses for all Gateways. */
-export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
+export function planGateways(objects: GatewayApiPlanInputs): GatewayApiPlan {
   const listenerSets = Map.groupBy(objects.listenerSets ?? [], parentGatewayKey)
   const claims = new NameClaims()
-  const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
+  const gateways = objects.gateways.toSorted(compareOldestFirst).map((gateway) => {
     const { name, namespace = '' } = gateway.metadata
-    const placement = gatewayPlacement(gateway, { prefix: 'consul', ...objects })
+    const placement = deriveGatewayWorkloadNames(gateway, { prefix: 'consul', ...objects })
     // A rejected Gateway does not reserve its name.
     const rejection =
       objects.rejectionReason(gateway, placement) ??
@@ -114,8 +120,8 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
   }
 }
 
-const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiObjects): string | undefined =>
-  naming?.mode === 'qualified' && !allNamespaces ? gatewayNamespaceProblem(namespace, naming) : undefined
+const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiPlanInputs): string | undefined =>
+  naming?.mode === 'qualified' && !allNamespaces ? findGatewayNamespaceProblem(namespace, naming) : undefined
 
 /** Tracks the mesh service names and object names already taken. Gateways claim their names oldest first. */
 class NameClaims {
@@ -126,7 +132,7 @@ class NameClaims {
   /** Reserves a Gateway's names. @returns an error message if a name is taken or a Gateway limit is reached */
   claim(
     namespace: string,
-    { service, namespace: place, objectName, isNamespaced }: GatewayPlacement,
+    { service, namespace: place, objectName, isNamespaced }: GatewayWorkloadNames,
   ): string | undefined {
     if (this.#services.has(service) || this.#objects.has(`${place}/${objectName}`)) {
       return isNamespaced
@@ -153,7 +159,7 @@ function routeParentsOf({
   listenerSets,
   entry,
 }: GatewayPlan): readonly RouteParent[] {
-  const shadowed = servedListeners(listeners, isExpressibleInConfigEntry).flatMap(({ plan, source }) =>
+  const shadowed = selectListenersToServe(listeners, isExpressibleInConfigEntry).flatMap(({ plan, source }) =>
     plan === source ? [] : [plan],
   )
   const parentListeners = (plans: readonly ListenerPlan[], hasEntry: boolean) =>
@@ -176,10 +182,10 @@ function routeParentsOf({
 
 function gatewayPlan(
   gateway: Gateway,
-  placement: GatewayPlacement,
+  placement: GatewayWorkloadNames,
   listenerSets: readonly ListenerSet[],
   rejection: string | undefined,
-  objects: GatewayApiObjects,
+  objects: GatewayApiPlanInputs,
 ): GatewayPlan {
   const { service: name, isNamespaced } = placement
   const from = { kind: 'Gateway', namespace: gateway.metadata.namespace ?? '', mountsSecrets: !isNamespaced } as const
@@ -192,7 +198,7 @@ function gatewayPlan(
   const ignored = [...fields.ignored, ...own.flatMap(({ listener }) => unsupportedListenerFields(listener).ignored)]
   const isRunning = objects.isRunning?.(placement) === true
   const assigned = objects.addressesOf?.(placement) ?? []
-  const addresses = planAddresses(gateway, assigned, { mayRequest: isNamespaced, isRunning })
+  const addresses = planGatewayAddresses(gateway, assigned, { mayRequest: isNamespaced, isRunning })
   const { certificate, unresolved } = clientCertificateOf(gateway, from, readable)
   const plan = { gateway, name, placement, ignored, addresses, unresolved }
   const rejected = (reason: GatewayPlan['reason'], problem: string): GatewayPlan => ({
@@ -209,14 +215,14 @@ function gatewayPlan(
   }
   // An `api-gateway` config entry written by an operator or another cluster overrides this Gateway's record. That entry
   // supports neither client certificates nor ListenerSets.
-  const isReplaced = objects.foreignEntries?.has(entryKey('api-gateway', name)) === true
+  const isReplaced = objects.foreignEntries?.has(configEntryKey('api-gateway', name)) === true
   const sets = isReplaced
     ? listenerSets.map((each) =>
         rejectedListenerSetPlan(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`),
       )
     : planListenerSets(gateway, own, listenerSets, objects)
   const all = [...own, ...sets.flatMap(({ listeners }) => listeners)]
-  const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withOverlapWarning(each, all))
+  const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withHostnameOverlapWarning(each, all))
   try {
     // Reject the Gateway if someone else wrote an `api-gateway` config entry with the same name, because routes bind to
     // a gateway by name alone. A gateway that is already running is exempt: the entry may come from the same Gateway in
@@ -231,17 +237,17 @@ function gatewayPlan(
       secrets: (record.Certificates ?? []).flatMap(({ Name, AreFiles }) => (AreFiles ? [Name] : [])).sort(),
     }
   } catch (error) {
-    return rejected('Invalid', messageOf(error))
+    return rejected('Invalid', errorMessageOf(error))
   }
 }
 
 /** Resolves the certificate that a gateway presents to backends that have a BackendTLSPolicy. */
-function clientCertificateOf({ spec }: Gateway, from: CertificateReferrer, objects: GatewayApiObjects) {
+function clientCertificateOf({ spec }: Gateway, from: CertificateReferrer, objects: GatewayApiPlanInputs) {
   const ref = spec.tls?.backend?.clientCertificateRef
   const resolved = ref && resolveCertificate(ref, from, objects)
   if (resolved === undefined || !isReferenceProblem(resolved)) return { certificate: resolved, unresolved: undefined }
   const reason = resolved.cause === 'grant' ? 'RefNotPermitted' : 'InvalidClientCertificateRef'
-  return { certificate: undefined, unresolved: condition('ResolvedRefs', false, reason, resolved.message) }
+  return { certificate: undefined, unresolved: createCondition('ResolvedRefs', false, reason, resolved.message) }
 }
 
 /** Builds a Gateway's KubernetesGateway record. @throws if the servers would reject the record */
@@ -251,19 +257,19 @@ function recordOf(
   listeners: readonly ListenerPlan[],
   clientCertificate: GatewayCertificate | undefined,
 ): KubernetesGateway {
-  const served = servedListeners(listeners)
-  const certificates = [...certificatesOf(served), ...(clientCertificate ? [clientCertificate] : [])]
+  const served = selectListenersToServe(listeners)
+  const certificates = [...listenerCertificates(served), ...(clientCertificate ? [clientCertificate] : [])]
   const record = KubernetesGateway.of({
     ...{ Service, Namespace: metadata.namespace ?? '', Name: metadata.name },
-    Listeners: served.map(toRecordListener),
+    Listeners: served.map(toKubernetesListener),
     Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
     ClientCertificate: clientCertificate?.Name ?? '',
   })
   // Omit the certificates from the Envoy check: they were already validated, with caching, when they were resolved.
   const Listeners = record.Listeners?.map((each) => ({ ...each, Certificates: [], ClientCAs: '' })) ?? null
   const problem =
-    kubernetesGatewayProblem(record) ??
-    kubernetesGatewayEnvoyProblem({ ...record, Listeners, Certificates: [], ClientCertificate: '' })
+    findKubernetesGatewayProblem(record) ??
+    findGatewayForEnvoyProblem({ ...record, Listeners, Certificates: [], ClientCertificate: '' })
   if (problem !== undefined) throw new Error(problem)
   return record
 }
@@ -273,14 +279,14 @@ function entryOf(
   gateway: Gateway,
   name: string,
   own: readonly ListenerPlan[],
-  objects: GatewayApiObjects,
+  objects: GatewayApiPlanInputs,
 ): ConfigEntry {
-  const Listeners = servedListeners(own, isExpressibleInConfigEntry).map(toConfigEntryListener)
-  return assertEnvoyAccepts(gateway, entry('api-gateway', name, { Listeners }, objects), objects)
+  const Listeners = selectListenersToServe(own, isExpressibleInConfigEntry).map(toConfigEntryListener)
+  return assertEnvoyAccepts(gateway, buildManagedConfigEntry('api-gateway', name, { Listeners }, objects), objects)
 }
 
-const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEntry =>
-  entry(
+const certificateEntry = (secret: string, objects: GatewayApiPlanInputs): ConfigEntry =>
+  buildManagedConfigEntry(
     'file-system-certificate',
     secret,
     {

@@ -6,7 +6,7 @@ import type { Condition, RouteKind } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 
 /** One of a route's parentRefs that this controller is responsible for, with the route's conditions for that parent. */
-export interface ParentPlan {
+export interface RouteParentPlan {
   readonly parentRef: ParentReference
   readonly conditions: readonly Condition[]
   /** The mesh service of the parent, if that is a Gateway or a ListenerSet. */
@@ -18,7 +18,7 @@ export interface ParentPlan {
 export interface RoutePlan {
   readonly kind: RouteKind
   readonly route: Route
-  readonly parents: readonly ParentPlan[]
+  readonly parents: readonly RouteParentPlan[]
   /** The record to store on the servers; undefined if no parent serves the route. */
   readonly record?: KubernetesRoute | undefined
   readonly entry?: ConfigEntry | undefined

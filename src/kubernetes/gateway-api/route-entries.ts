@@ -6,12 +6,17 @@
  * a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
-import { assertEntryNameAvailable, assertEnvoyAccepts, type EntryContext, entry } from './entries.ts'
+import {
+  assertEntryNameAvailable,
+  assertEnvoyAccepts,
+  buildManagedConfigEntry,
+  type ConfigEntryBuildContext,
+} from './entries.ts'
 import type { RouteKind } from './objects.ts'
-import type { Backend, RequestMatch, Route, RouteFilter, RouteRule } from './route-objects.ts'
+import type { RequestMatch, Route, RouteBackendRef, RouteFilter, RouteRule } from './route-objects.ts'
 
 /** A listener of an `api-gateway` entry. */
-export interface EntryParent {
+export interface ConfigEntryParentRef {
   readonly Name: string
   readonly SectionName: string
 }
@@ -23,19 +28,19 @@ const inexpressible = (what: string): Error => new Error(`a config entry cannot 
  *
  * @param nameOf - returns a backend's mesh service, or undefined if an entry cannot refer to the backend
  */
-export function routeEntry(
+export function buildRouteConfigEntry(
   kind: RouteKind,
   route: Route,
-  parents: readonly EntryParent[],
-  nameOf: (backend: Backend) => string | undefined,
-  context: EntryContext,
+  parents: readonly ConfigEntryParentRef[],
+  nameOf: (backend: RouteBackendRef) => string | undefined,
+  context: ConfigEntryBuildContext,
 ): ConfigEntry | undefined {
   if (kind === 'GRPCRoute' || parents.length === 0) return undefined
   const Name = `${route.metadata.namespace ?? ''}.${route.metadata.name}`
   const Parents = parents.map((parent) => ({ Kind: 'api-gateway', ...parent }))
   const { rules = [], hostnames = [] } = route.spec
   const backends = rules.flatMap(({ backendRefs = [] }) => backendRefs).filter(({ weight = 1 }) => weight > 0)
-  const serviceOf = (backend: Backend) => {
+  const serviceOf = (backend: RouteBackendRef) => {
     const name = nameOf(backend)
     if (name === undefined) throw inexpressible(`backend "${backend.name}"`)
     return name
@@ -45,7 +50,12 @@ export function routeEntry(
       kind === 'HTTPRoute'
         ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
         : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
-    const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, context)
+    const made = buildManagedConfigEntry(
+      kind === 'HTTPRoute' ? 'http-route' : 'tcp-route',
+      Name,
+      { Parents, ...fields },
+      context,
+    )
     assertEntryNameAvailable(made.Kind, Name, context)
     return assertEnvoyAccepts(route, made, context)
   } catch {
@@ -59,7 +69,7 @@ const NO_TIMEOUT = '-1s'
 const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
 
 /** @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it */
-function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Backend) => string): readonly object[] {
+function entryRules(rules: readonly RouteRule[], serviceOf: (backend: RouteBackendRef) => string): readonly object[] {
   return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
     const prefix = newPrefix(filters)
     const Services = backendRefs

@@ -4,34 +4,38 @@
 import type { RouteKind } from './objects.ts'
 import type { Route, RouteRule } from './route-objects.ts'
 import {
+  allowFields,
   type FieldAllowlist,
-  fields,
   findUnsupportedFields,
   OBJECT_REFERENCE_FIELDS,
   type UnsupportedFields,
 } from './supported-fields.ts'
 
-const HEADER_CHANGES: FieldAllowlist = { set: fields('name', 'value'), add: fields('name', 'value'), remove: true }
-const PATH_MODIFIER = fields('type', 'replacePrefixMatch', 'replaceFullPath')
+const HEADER_CHANGES: FieldAllowlist = {
+  set: allowFields('name', 'value'),
+  add: allowFields('name', 'value'),
+  remove: true,
+}
+const PATH_MODIFIER = allowFields('type', 'replacePrefixMatch', 'replaceFullPath')
 const FILTER: FieldAllowlist = {
   type: true,
   requestHeaderModifier: HEADER_CHANGES,
   responseHeaderModifier: HEADER_CHANGES,
   urlRewrite: { hostname: true, path: PATH_MODIFIER },
-  requestRedirect: { ...fields('scheme', 'hostname', 'port', 'statusCode'), path: PATH_MODIFIER },
+  requestRedirect: { ...allowFields('scheme', 'hostname', 'port', 'statusCode'), path: PATH_MODIFIER },
   requestMirror: {
     backendRef: { ...OBJECT_REFERENCE_FIELDS, port: true },
     percent: true,
-    fraction: fields('numerator', 'denominator'),
+    fraction: allowFields('numerator', 'denominator'),
   },
-  cors: fields('allowOrigins', 'allowMethods', 'allowHeaders', 'exposeHeaders', 'allowCredentials', 'maxAge'),
+  cors: allowFields('allowOrigins', 'allowMethods', 'allowHeaders', 'exposeHeaders', 'allowCredentials', 'maxAge'),
   extensionRef: true,
 }
-const BACKEND: FieldAllowlist = { ...OBJECT_REFERENCE_FIELDS, ...fields('port', 'weight') }
-const VALUE_MATCH = fields('type', 'name', 'value')
+const BACKEND: FieldAllowlist = { ...OBJECT_REFERENCE_FIELDS, ...allowFields('port', 'weight') }
+const VALUE_MATCH = allowFields('type', 'name', 'value')
 const ROUTE: FieldAllowlist = {
-  parentRefs: { ...OBJECT_REFERENCE_FIELDS, ...fields('sectionName', 'port') },
-  ...fields('useDefaultGateways', 'hostnames', 'rules'),
+  parentRefs: { ...OBJECT_REFERENCE_FIELDS, ...allowFields('sectionName', 'port') },
+  ...allowFields('useDefaultGateways', 'hostnames', 'rules'),
 }
 const REQUEST_RULE: FieldAllowlist = {
   name: true,
@@ -43,11 +47,11 @@ const REQUEST_RULE: FieldAllowlist = {
 const RULES: Readonly<Record<RouteKind, FieldAllowlist>> = {
   HTTPRoute: {
     ...REQUEST_RULE,
-    matches: { path: fields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
-    timeouts: fields('request', 'backendRequest'),
-    retry: fields('attempts', 'codes', 'backoff'),
+    matches: { path: allowFields('type', 'value'), headers: VALUE_MATCH, queryParams: VALUE_MATCH, method: true },
+    timeouts: allowFields('request', 'backendRequest'),
+    retry: allowFields('attempts', 'codes', 'backoff'),
   },
-  GRPCRoute: { ...REQUEST_RULE, matches: { method: fields('type', 'service', 'method'), headers: VALUE_MATCH } },
+  GRPCRoute: { ...REQUEST_RULE, matches: { method: allowFields('type', 'service', 'method'), headers: VALUE_MATCH } },
   TCPRoute: { name: true, backendRefs: BACKEND },
 }
 

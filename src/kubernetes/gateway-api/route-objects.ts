@@ -3,26 +3,26 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { type Condition, gatewayApiResource, type ObjectReference, type RouteKind } from './objects.ts'
 
 export const ROUTE_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute', 'TCPRoute']
 
 /** The supported API versions of each route kind, in order of preference. */
-export const ROUTE_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> = {
+export const ROUTE_API_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> = {
   HTTPRoute: ['v1'],
   GRPCRoute: ['v1', 'v1alpha2'],
   TCPRoute: ['v1', 'v1alpha2'],
 }
 
-export const routeResource = (kind: RouteKind): Resource => gatewayApiResource(`${kind.toLowerCase()}s`, kind)
+export const routeResource = (kind: RouteKind): KubeResourceType => gatewayApiResource(`${kind.toLowerCase()}s`, kind)
 
 export interface ParentReference extends ObjectReference {
   readonly sectionName?: string
   readonly port?: number
 }
 
-export interface HeaderChanges {
+export interface HttpHeaderFilter {
   readonly set?: readonly { readonly name: string; readonly value: string }[]
   readonly add?: readonly { readonly name: string; readonly value: string }[]
   readonly remove?: readonly string[]
@@ -30,8 +30,8 @@ export interface HeaderChanges {
 
 export interface RouteFilter {
   readonly type: string
-  readonly requestHeaderModifier?: HeaderChanges
-  readonly responseHeaderModifier?: HeaderChanges
+  readonly requestHeaderModifier?: HttpHeaderFilter
+  readonly responseHeaderModifier?: HttpHeaderFilter
   readonly urlRewrite?: { readonly hostname?: string; readonly path?: PathModifier }
   readonly requestRedirect?: {
     readonly scheme?: string
@@ -41,7 +41,7 @@ export interface RouteFilter {
     readonly statusCode?: number
   }
   readonly requestMirror?: {
-    readonly backendRef: Backend
+    readonly backendRef: RouteBackendRef
     readonly percent?: number
     readonly fraction?: { readonly numerator: number; readonly denominator?: number }
   }
@@ -62,7 +62,7 @@ export interface PathModifier {
   readonly replaceFullPath?: string
 }
 
-export interface Backend extends ObjectReference {
+export interface RouteBackendRef extends ObjectReference {
   readonly port?: number
   readonly weight?: number
   readonly filters?: readonly RouteFilter[]
@@ -92,12 +92,12 @@ export interface RouteRule {
   readonly name?: string
   readonly matches?: readonly RequestMatch[]
   readonly filters?: readonly RouteFilter[]
-  readonly backendRefs?: readonly Backend[]
+  readonly backendRefs?: readonly RouteBackendRef[]
   readonly timeouts?: { readonly request?: string; readonly backendRequest?: string }
   readonly retry?: { readonly attempts?: number; readonly codes?: readonly number[]; readonly backoff?: string }
 }
 
-export interface ParentStatus {
+export interface RouteParentStatus {
   readonly parentRef: ParentReference
   readonly controllerName: string
   readonly conditions: readonly Condition[]
@@ -110,5 +110,5 @@ export interface Route extends KubeObject {
     readonly hostnames?: readonly string[]
     readonly rules?: readonly RouteRule[]
   }
-  readonly status?: { readonly parents?: readonly ParentStatus[] }
+  readonly status?: { readonly parents?: readonly RouteParentStatus[] }
 }

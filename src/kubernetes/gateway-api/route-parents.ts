@@ -1,10 +1,10 @@
 /**
  * Finds the listeners of a Gateway or ListenerSet that accept a route. No I/O.
  */
-import { hostnameCovers } from '#mesh'
+import { hostnamePatternMatches } from '#mesh'
 import {
   type Condition,
-  condition,
+  createCondition,
   type GatewayListener,
   matchesLabelSelector,
   type NamespaceLabelLookup,
@@ -49,7 +49,7 @@ export function findAttachableListeners(
 ): { readonly listeners: readonly ParentListener[]; readonly refusal: Condition | undefined } {
   const none = (reason: string, message: string) => ({
     listeners: [],
-    refusal: condition('Accepted', false, reason, message),
+    refusal: createCondition('Accepted', false, reason, message),
   })
   if (problem !== undefined) return none('NoMatchingParent', `the ${parentKind} is not accepted: ${problem}`)
   const named = listeners.filter(
@@ -81,4 +81,5 @@ export function findAttachableListeners(
   return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
 }
 
-const overlap = (one: string, other: string): boolean => hostnameCovers(one, other) || hostnameCovers(other, one)
+const overlap = (one: string, other: string): boolean =>
+  hostnamePatternMatches(one, other) || hostnamePatternMatches(other, one)

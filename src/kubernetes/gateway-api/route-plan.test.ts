@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HttpRoute } from '#codec'
 import type { Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
-import { type GatewayApiObjects, planGateways } from './plan.ts'
+import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
 import type { Route, RouteRule } from './route-objects.ts'
-import { planRoutes, type RouteObjects } from './route-plan.ts'
+import { planRoutes, type RoutePlanInputs } from './route-plan.ts'
 
 const gateway = (name: string, listeners: readonly GatewayListener[], namespace = 'edge', age = 1): Gateway => ({
   metadata: { name, namespace, creationTimestamp: `2026-01-0${age}T00:00:00Z` },
@@ -25,7 +25,7 @@ const route = (rules: readonly RouteRule[], more: Partial<Route['spec']> = {}, n
 })
 const TO_CART: RouteRule = { backendRefs: [{ name: 'cart', port: 80 }] }
 
-type Objects = Partial<GatewayApiObjects & RouteObjects & Record<'httpRoutes' | 'tcpRoutes', readonly Route[]>>
+type Objects = Partial<GatewayApiPlanInputs & RoutePlanInputs & Record<'httpRoutes' | 'tcpRoutes', readonly Route[]>>
 
 const planned = (objects: Objects) => {
   const all = {
@@ -118,7 +118,7 @@ const grantOf = (namespace: string, kind: string): ReferenceGrant => ({
 
 for (const kind of ['HTTPRoute', 'TCPRoute']) {
   test(`${kind} reaches the service of another namespace only by a ReferenceGrant`, () => {
-    const outcome = (objects: Partial<RouteObjects>, backend: object = {}) => {
+    const outcome = (objects: Partial<RoutePlanInputs>, backend: object = {}) => {
       const { metadata, spec } = route([{ backendRefs: [{ name: 'pay', port: 80, ...backend }] }])
       const plan = planned({
         gateways: [gateway('api', [HTTP, { ...HTTP, name: 'tcp', port: 81, protocol: 'TCP' }])],

@@ -1,35 +1,40 @@
 /**
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
-import type { GatewayTarget, ServiceParent } from '#codec'
+import type { GatewayTarget, ServiceParentRef } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
-import { BackendTlsPolicies, type BackendTlsPolicyInputs, type BackendTlsPolicyPlan } from './backend-tls.ts'
-import { type BackendObjects, type BackendResolver, backendResolver, type ResolvedBackend } from './backends.ts'
-import type { EntryContext } from './entries.ts'
-import { MeshRouteBudget } from './mesh-route-budget.ts'
+import { type BackendTlsPolicyInputs, type BackendTlsPolicyPlan, BackendTlsPolicyResolver } from './backend-tls.ts'
+import {
+  type BackendResolver,
+  type BackendResolverInputs,
+  createBackendResolver,
+  type ResolvedBackend,
+} from './backends.ts'
+import type { ConfigEntryBuildContext } from './entries.ts'
+import { MeshRouteSizeLimiter } from './mesh-route-budget.ts'
 import {
   acceptedCondition,
-  byAge,
   type Condition,
-  condition,
-  GATEWAY_GROUP,
+  compareOldestFirst,
+  createCondition,
+  GATEWAY_API_GROUP,
   ignoredFieldsConditions,
   type NamespaceLabelLookup,
   type RouteKind,
 } from './objects.ts'
 import type { RoutePlan } from './planned-route.ts'
 import { enforceRouteSizeLimits } from './route-budgets.ts'
-import { routeEntry } from './route-entries.ts'
-import { type Backend, type ParentReference, ROUTE_KINDS, type Route } from './route-objects.ts'
+import { buildRouteConfigEntry } from './route-entries.ts'
+import { type ParentReference, ROUTE_KINDS, type Route, type RouteBackendRef } from './route-objects.ts'
 import { findAttachableListeners, type ParentListener, type RouteParent } from './route-parents.ts'
 import { translateRoute } from './route-record.ts'
 
 /** The result of attaching a route to a parent that is a Service or a ServiceImport. */
-export interface ServiceAttachment {
+export interface ServiceRouteAttachment {
   /**
    * The Service ports that the route attaches to, stored in `KubernetesRoute.Services`. Ignored if `refusal` is set.
    */
-  readonly services: readonly ServiceParent[]
+  readonly services: readonly ServiceParentRef[]
   /** The route's `Accepted` condition, if the parent does not accept the route. */
   readonly refusal?: Condition | undefined
   /**
@@ -43,7 +48,7 @@ export interface ServiceAttachment {
   readonly isPending?: boolean
 }
 
-export interface RouteObjects extends BackendObjects, EntryContext, BackendTlsPolicyInputs {
+export interface RoutePlanInputs extends BackendResolverInputs, ConfigEntryBuildContext, BackendTlsPolicyInputs {
   readonly routes: Readonly<Partial<Record<RouteKind, readonly Route[]>>>
   readonly labelsOf: NamespaceLabelLookup
   /**
@@ -51,56 +56,56 @@ export interface RouteObjects extends BackendObjects, EntryContext, BackendTlsPo
    * controller's. It is called for the oldest route first.
    */
   readonly attachToService?:
-    | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceAttachment | undefined)
+    | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceRouteAttachment | undefined)
     | undefined
   /** Whether the mesh has a service of this name; undefined while that is not known. Defaults to false. */
   readonly isMeshService?: (name: string) => boolean | undefined
 }
 
-export interface RoutesPlan {
+export interface RoutePlanningResult {
   readonly routes: readonly RoutePlan[]
   readonly policies: readonly BackendTlsPolicyPlan[]
 }
 
-interface Attachment extends ServiceAttachment {
+interface Attachment extends ServiceRouteAttachment {
   readonly parentRef: ParentReference
   readonly parent?: RouteParent
   readonly listeners: readonly ParentListener[]
 }
 
 interface Context {
-  readonly objects: RouteObjects
+  readonly objects: RoutePlanInputs
   readonly parents: ReadonlyMap<string, RouteParent>
   readonly resolve: BackendResolver
-  readonly policies: BackendTlsPolicies
+  readonly policies: BackendTlsPolicyResolver
   /** The number of records so far, by namespace. The empty key has the total. */
   readonly counts: Map<string, number>
-  readonly meshBudget: MeshRouteBudget
+  readonly meshBudget: MeshRouteSizeLimiter
 }
 
 const MAX_LISTED_PROBLEMS = 8
 
 /** Plans all routes, and updates each listener's count of attached routes. */
-export function planRoutes(parents: readonly RouteParent[], objects: RouteObjects): RoutesPlan {
+export function planRoutes(parents: readonly RouteParent[], objects: RoutePlanInputs): RoutePlanningResult {
   for (const { listeners } of parents) for (const { plan } of listeners) plan.routes = 0
   const context: Context = {
     objects,
     parents: new Map(parents.map((parent) => [`${parent.kind}/${parent.namespace}/${parent.name}`, parent])),
-    resolve: backendResolver(objects),
-    policies: new BackendTlsPolicies(objects, parents),
+    resolve: createBackendResolver(objects),
+    policies: new BackendTlsPolicyResolver(objects, parents),
     counts: new Map(),
-    meshBudget: new MeshRouteBudget(),
+    meshBudget: new MeshRouteSizeLimiter(),
   }
   const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
-    .sort((a, b) => byAge(a.route, b.route))
+    .sort((a, b) => compareOldestFirst(a.route, b.route))
     .map(({ kind, route }) => planRoute(kind, route, context))
   return { routes: enforceRouteSizeLimits(routes, parents), policies: context.policies.plans() }
 }
 
 function attachmentsOf(kind: RouteKind, route: Route, { objects, parents }: Context): readonly Attachment[] {
   return (route.spec.parentRefs ?? []).flatMap((parentRef): readonly Attachment[] => {
-    const { group = GATEWAY_GROUP, kind: of = 'Gateway', name, namespace = route.metadata.namespace } = parentRef
-    if (group !== GATEWAY_GROUP) {
+    const { group = GATEWAY_API_GROUP, kind: of = 'Gateway', name, namespace = route.metadata.namespace } = parentRef
+    if (group !== GATEWAY_API_GROUP) {
       const attachment = objects.attachToService?.(kind, route, parentRef)
       return attachment ? [{ ...attachment, parentRef, listeners: [] }] : []
     }
@@ -156,7 +161,9 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   return {
     ...plan,
     record: Gateways.length + Services.length > 0 ? { ...translated.record, Gateways, Services } : undefined,
-    entry: translated.partial ? undefined : routeEntry(kind, route, entryParents, references.nameOf, context.objects),
+    entry: translated.partial
+      ? undefined
+      : buildRouteConfigEntry(kind, route, entryParents, references.nameOf, context.objects),
   }
 }
 
@@ -165,14 +172,14 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
   const { isMeshService = () => false } = context.objects
   const gateways = accepted.flatMap(({ parent }) => parent ?? [])
   const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
-  const resolved = new Map<Backend, ResolvedBackend>()
+  const resolved = new Map<RouteBackendRef, ResolvedBackend>()
   const problems: Condition[] = []
   const pending: string[] = []
   return {
     problems,
     pending,
     report: (problem: Condition) => void problems.push(problem),
-    targetOf(backend: Backend): GatewayTarget {
+    targetOf(backend: RouteBackendRef): GatewayTarget {
       const found = context.resolve(kind, route, backend, grantless)
       const { target, problem, service, port } = found
       resolved.set(backend, found)
@@ -184,7 +191,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       const TLS = context.policies.use(service, port, gateways)
       return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }
     },
-    nameOf(backend: Backend): string | undefined {
+    nameOf(backend: RouteBackendRef): string | undefined {
       const found = resolved.get(backend)
       return found?.fitsEntry ? found.target.Service : undefined
     },
@@ -192,7 +199,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
 }
 
 function resolvedCondition(problems: readonly Condition[]): Condition {
-  if (problems[0] === undefined) return condition('ResolvedRefs', true, 'ResolvedRefs')
+  if (problems[0] === undefined) return createCondition('ResolvedRefs', true, 'ResolvedRefs')
   const messages = [...new Set(problems.map(({ message }) => message))]
   return { ...problems[0], message: messages.slice(0, MAX_LISTED_PROBLEMS).join('; ') }
 }
@@ -204,7 +211,7 @@ function takeRecord({ metadata: { namespace = '' } }: Route, counts: Map<string,
     { key: '', limit: GATEWAY_API_LIMITS.routes, place: 'the cluster' },
   ]
   const full = limits.find(({ key, limit }) => (counts.get(key) ?? 0) >= limit)
-  if (full) return condition('Accepted', false, 'LimitExceeded', `${full.place} has ${full.limit} older routes`)
+  if (full) return createCondition('Accepted', false, 'LimitExceeded', `${full.place} has ${full.limit} older routes`)
   for (const { key } of limits) counts.set(key, (counts.get(key) ?? 0) + 1)
   return undefined
 }

@@ -6,13 +6,13 @@ import { test } from 'node:test'
 import { systemClock } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { BackendTlsPolicy } from './backend-tls.ts'
-import { condition, GATEWAY_GROUP, type RouteKind } from './objects.ts'
-import type { ParentPlan } from './planned-route.ts'
+import { createCondition, GATEWAY_API_GROUP, type RouteKind } from './objects.ts'
+import type { RouteParentPlan } from './planned-route.ts'
 import { ROUTE_KINDS, type Route, type RouteRule } from './route-objects.ts'
 import type { RouteParent } from './route-parents.ts'
-import { planRoutes, type RouteObjects } from './route-plan.ts'
-import { routeStatus } from './route-status.ts'
-import { CONTROLLER_NAME } from './statuses.ts'
+import { planRoutes, type RoutePlanInputs } from './route-plan.ts'
+import { computeRouteStatusUpdate } from './route-status.ts'
+import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'
 
 const parentOf = (kind: RouteParent['kind'], recordName: string): RouteParent => ({
   ...{ kind, namespace: 'shop', name: 'edge', problem: undefined, service: 'shop_edge' },
@@ -29,12 +29,12 @@ const ports = [
 ]
 const CART = { name: 'cart', port: 80 }
 const TO_CART: RouteRule = { backendRefs: [CART] }
-const summary = ({ conditions }: ParentPlan) =>
+const summary = ({ conditions }: RouteParentPlan) =>
   conditions.map(({ type, status, reason }) => (type === reason ? type : `${type}=${status} ${reason}`)).join(', ')
 
 function planned(
   rules: readonly RouteRule[],
-  objects: Partial<RouteObjects> = {},
+  objects: Partial<RoutePlanInputs> = {},
   kind: RouteKind = 'HTTPRoute',
   spec: Route['spec'] = {},
 ) {
@@ -163,7 +163,7 @@ test('a ServiceImport is a backend in all clusters, and needs a ReferenceGrant o
   const group = 'multicluster.x-k8s.io'
   const rules = [{ backendRefs: [{ group, kind: 'ServiceImport', name: 'pay', namespace: 'bank', port: 443 }] }]
   const imports = [{ metadata: { name: 'pay', namespace: 'bank' }, spec: { ports } }]
-  const from = [{ group: GATEWAY_GROUP, kind: 'HTTPRoute', namespace: 'shop' }]
+  const from = [{ group: GATEWAY_API_GROUP, kind: 'HTTPRoute', namespace: 'shop' }]
   const grantsFor = (to: { group: string; kind: string }) => [
     { metadata: { name: 'a', namespace: 'bank' }, spec: { from, to: [to] } },
   ]
@@ -212,22 +212,25 @@ test('the oldest BackendTLSPolicy of a port applies, and the requests fail if it
 
 test("a route's status keeps the entries and conditions of other controllers in their places", () => {
   const { route, parents } = planned([TO_CART])
-  const foreign = condition('example.com/Checked', true, 'Checked')
+  const foreign = createCondition('example.com/Checked', true, 'Checked')
   const entry = (name: string, controllerName: string) => ({
     parentRef: { name },
     controllerName,
     conditions: [foreign],
   })
   const other = entry('edge', 'example.com/other')
-  const stale = { ...entry('edge', CONTROLLER_NAME), conditions: [foreign, condition('PartiallyInvalid', true, 'A')] }
+  const stale = {
+    ...entry('edge', GATEWAY_CONTROLLER_NAME),
+    conditions: [foreign, createCondition('PartiallyInvalid', true, 'A')],
+  }
   const before = {
     ...route,
     metadata: { ...route.metadata, generation: 2 },
-    status: { parents: [stale, other, entry('gone', CONTROLLER_NAME)] },
+    status: { parents: [stale, other, entry('gone', GATEWAY_CONTROLLER_NAME)] },
   }
-  const status = routeStatus({ route: before, parents }, 'now') ?? assert.fail()
+  const status = computeRouteStatusUpdate({ route: before, parents }, 'now') ?? assert.fail()
   const observed = (type: string) => ({
-    ...condition(type, true, type),
+    ...createCondition(type, true, type),
     observedGeneration: 2,
     lastTransitionTime: 'now',
   })
@@ -235,7 +238,10 @@ test("a route's status keeps the entries and conditions of other controllers in 
     { ...stale, conditions: [foreign, observed('Accepted'), observed('ResolvedRefs')] },
     other,
   ])
-  assert.equal(routeStatus({ route: { ...before, status }, parents }, 'later'), undefined)
+  assert.equal(computeRouteStatusUpdate({ route: { ...before, status }, parents }, 'later'), undefined)
   const ofOtherRelease = new Set([`Gateway/${route.metadata.namespace}/gone`])
-  assert.deepEqual(routeStatus({ route: before, parents }, 'now', ofOtherRelease)?.parents[2], before.status.parents[2])
+  assert.deepEqual(
+    computeRouteStatusUpdate({ route: before, parents }, 'now', ofOtherRelease)?.parents[2],
+    before.status.parents[2],
+  )
 })

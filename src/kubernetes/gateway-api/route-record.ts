@@ -3,11 +3,11 @@
  * No I/O.
  */
 import { GatewayRule, KubernetesRoute } from '#codec'
-import { kubernetesRouteEnvoyProblem, kubernetesRouteProblem } from '#mesh'
-import { type Condition, condition, type RouteKind } from './objects.ts'
+import { findKubernetesRouteProblem, findRouteForEnvoyProblem } from '#mesh'
+import { type Condition, createCondition, type RouteKind } from './objects.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
-import { buildGatewayRule, InvalidRuleError, type RuleReferences, translateRuleMatches } from './route-rules.ts'
+import { buildGatewayRule, InvalidRuleError, type RuleBackendResolver, translateRuleMatches } from './route-rules.ts'
 
 export interface TranslatedRoute {
   /** The record without its parents. */
@@ -26,7 +26,7 @@ export interface TranslatedRoute {
  */
 const checks = new WeakMap<Route, ReadonlyMap<string, string | undefined>>()
 
-export function translateRoute(kind: RouteKind, route: Route, references: RuleReferences): TranslatedRoute {
+export function translateRoute(kind: RouteKind, route: Route, references: RuleBackendResolver): TranslatedRoute {
   const { name: Name, namespace: Namespace = '', creationTimestamp: CreatedAt = '' } = route.metadata
   const { hostnames: Hostnames = [], rules = kind === 'HTTPRoute' ? [{}] : [] } = route.spec
   const base = KubernetesRoute.of({ ID: `${kind}/${Namespace}/${Name}`, Kind: kind, Namespace, Name, CreatedAt })
@@ -37,7 +37,7 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
     const record = { ...base, ...part }
     const problem = before?.has(key)
       ? before.get(key)
-      : (kubernetesRouteProblem(record) ?? kubernetesRouteEnvoyProblem(record))
+      : (findKubernetesRouteProblem(record) ?? findRouteForEnvoyProblem(record))
     results.set(key, problem)
     return problem
   }
@@ -58,8 +58,9 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleRe
   const dropped = faults.map(({ path, problem }) => `${path}: ${problem.message}`).join('; ')
   return {
     record: { ...base, Hostnames, Rules },
-    rejection: fatal && condition('Accepted', false, fatal.reason, fatal.message),
-    partial: faults[0] && condition('PartiallyInvalid', true, faults[0].problem.reason, `Dropped Rule ${dropped}`),
+    rejection: fatal && createCondition('Accepted', false, fatal.reason, fatal.message),
+    partial:
+      faults[0] && createCondition('PartiallyInvalid', true, faults[0].problem.reason, `Dropped Rule ${dropped}`),
     ignored,
   }
 }
@@ -74,7 +75,7 @@ function translateRule(
   source: RouteRule,
   path: string,
   rejected: readonly string[],
-  references: RuleReferences,
+  references: RuleBackendResolver,
   problemOf: (part: Partial<KubernetesRoute>) => string | undefined,
 ): { readonly rule: GatewayRule | undefined; readonly problem?: InvalidRuleError } {
   const check = (rule: GatewayRule, field: string | undefined) => {

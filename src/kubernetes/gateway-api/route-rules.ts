@@ -11,12 +11,12 @@ import {
   type GatewayTarget,
   type GatewayValueMatch,
 } from '#codec'
-import { type Condition, condition, type RouteKind } from './objects.ts'
+import { type Condition, createCondition, type RouteKind } from './objects.ts'
 import type {
-  Backend,
   GrpcMethod,
-  HeaderChanges,
+  HttpHeaderFilter,
   PathModifier,
+  RouteBackendRef,
   RouteFilter,
   RouteRule,
   ValueMatch,
@@ -35,8 +35,8 @@ export class InvalidRuleError extends Error {
 
 const unsupported = (what: string) => new InvalidRuleError(`${what} is not supported`)
 
-export interface RuleReferences {
-  targetOf(backend: Backend): GatewayTarget
+export interface RuleBackendResolver {
+  targetOf(backend: RouteBackendRef): GatewayTarget
   /** Reports an unresolvable reference as a `ResolvedRefs=False` condition. */
   report(problem: Condition): void
 }
@@ -97,7 +97,7 @@ const segmentPattern = (pattern: string): string =>
 export function buildGatewayRule(
   rule: RouteRule,
   Matches: readonly GatewayRouteMatch[],
-  references: RuleReferences,
+  references: RuleBackendResolver,
 ): GatewayRule {
   const { name: Name = '', filters = [], backendRefs = [], timeouts = {}, retry } = rule
   const Backends = backendRefs.map((backend) => {
@@ -134,12 +134,14 @@ function millisecondsOf(duration: string): number {
 function filtersOf(
   filters: readonly RouteFilter[],
   matches: readonly GatewayRouteMatch[],
-  references: RuleReferences,
+  references: RuleBackendResolver,
 ): GatewayFilters | undefined {
   const custom = filters.find(({ type }) => type === 'ExtensionRef')
   if (custom !== undefined) {
     const { kind = '', name = '' } = custom.extensionRef ?? {}
-    references.report(condition('ResolvedRefs', false, 'InvalidKind', `the filter ${kind} "${name}" is not supported`))
+    references.report(
+      createCondition('ResolvedRefs', false, 'InvalidKind', `the filter ${kind} "${name}" is not supported`),
+    )
     return undefined
   }
   const types = filters.map(({ type }) => type)
@@ -157,7 +159,7 @@ function filterFields(
   filter: RouteFilter,
   { Mirrors }: GatewayFilters,
   matches: readonly GatewayRouteMatch[],
-  references: RuleReferences,
+  references: RuleBackendResolver,
 ): Partial<GatewayFilters> {
   switch (filter.type) {
     case 'RequestHeaderModifier':
@@ -198,7 +200,7 @@ function filterFields(
   }
 }
 
-function headerFilterOf({ set = [], add = [], remove = [] }: HeaderChanges = {}): GatewayHeaderFilter {
+function headerFilterOf({ set = [], add = [], remove = [] }: HttpHeaderFilter = {}): GatewayHeaderFilter {
   const headers = (all: typeof set) => firstOfEachHeader(all).map(({ name, value }) => ({ Name: name, Value: value }))
   return { Set: headers(set), Add: headers(add), Remove: remove }
 }

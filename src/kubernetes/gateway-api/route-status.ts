@@ -4,14 +4,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { BackendTlsPolicyPlan } from './backend-tls.ts'
-import { entryKey } from './entries.ts'
-import { type Condition, condition, FIELDS_SUPPORTED } from './objects.ts'
-import type { ParentPlan, RoutePlan } from './planned-route.ts'
+import { configEntryKey } from './entries.ts'
+import { type Condition, createCondition, FIELDS_SUPPORTED_CONDITION } from './objects.ts'
+import type { RouteParentPlan, RoutePlan } from './planned-route.ts'
 import type { ParentReference } from './route-objects.ts'
-import { CONTROLLER_NAME, type ConditionObservation, withTransitionTimes } from './statuses.ts'
+import { type ConditionTimeAndGeneration, GATEWAY_CONTROLLER_NAME, withTransitionTimes } from './statuses.ts'
 
 /** The condition types that this controller sets and removes. */
-const OWN_TYPES: readonly string[] = ['Accepted', 'ResolvedRefs', 'PartiallyInvalid', FIELDS_SUPPORTED]
+const OWN_TYPES: readonly string[] = ['Accepted', 'ResolvedRefs', 'PartiallyInvalid', FIELDS_SUPPORTED_CONDITION]
 /** The CRDs' limits. The API server rejects a status that exceeds one. */
 const MAX_PARENTS = 32
 const MAX_ANCESTORS = 16
@@ -31,7 +31,7 @@ export function applyServerRejection(plan: RoutePlan, reason: string | undefined
 export interface RouteRecordSupport {
   /** Whether the servers are too old to support KubernetesRoute records. */
   readonly areServersOld: boolean
-  /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
+  /** The config entries that an operator or another cluster wrote, by `configEntryKey()`. */
   readonly foreignEntries: ReadonlySet<string>
   /** Whether the controller writes the planned config entries. */
   readonly writesEntries: boolean
@@ -42,7 +42,7 @@ export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSuppor
   const parents = plan.parents.map((parent) => {
     const { gateway, isInEntry } = parent
     if (isInEntry && plan.entry !== undefined && gaps.writesEntries) return parent
-    if (gateway !== undefined && gaps.foreignEntries.has(entryKey('api-gateway', gateway))) {
+    if (gateway !== undefined && gaps.foreignEntries.has(configEntryKey('api-gateway', gateway))) {
       const message = `an operator or another cluster wrote the api-gateway config entry "${gateway}", so the gateway serves only routes that are stored as config entries. This route has no config entry of its own`
       return markParentNotAccepted(parent, 'UnsupportedValue', message)
     }
@@ -56,10 +56,12 @@ export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSuppor
 /**
  * Sets a route's `Accepted` condition to false for one parent. If it is already false, the existing reason is retained.
  */
-export function markParentNotAccepted(parent: ParentPlan, reason: string, message: string): ParentPlan {
+export function markParentNotAccepted(parent: RouteParentPlan, reason: string, message: string): RouteParentPlan {
   const changed = (each: Condition) => {
     if (each.type === 'PartiallyInvalid') return []
-    return each.type === 'Accepted' && each.status === 'True' ? condition('Accepted', false, reason, message) : each
+    return each.type === 'Accepted' && each.status === 'True'
+      ? createCondition('Accepted', false, reason, message)
+      : each
   }
   return { ...parent, conditions: parent.conditions.flatMap(changed) }
 }
@@ -76,7 +78,7 @@ const isAmong =
  * Returns a route's new status; undefined if nothing has changed.
  * @param theirs - the parents that other releases serve. Their entries have the same `controllerName`, and must stay.
  */
-export function routeStatus(
+export function computeRouteStatusUpdate(
   { route, parents: planned }: Pick<RoutePlan, 'route' | 'parents'>,
   now: string,
   theirs?: ParentKeys,
@@ -87,7 +89,11 @@ export function routeStatus(
 }
 
 /** Returns a policy's new status; undefined if nothing has changed. */
-export function policyStatus({ policy, ancestors: planned }: BackendTlsPolicyPlan, now: string, theirs?: ParentKeys) {
+export function computePolicyStatusUpdate(
+  { policy, ancestors: planned }: BackendTlsPolicyPlan,
+  now: string,
+  theirs?: ParentKeys,
+) {
   const moment = { now, generation: policy.metadata.generation ?? 0 }
   const ancestors = merged(
     'ancestorRef',
@@ -107,20 +113,20 @@ export function policyStatus({ policy, ancestors: planned }: BackendTlsPolicyPla
 function merged<K extends string>(
   key: K,
   before: readonly Entry<K>[],
-  planned: readonly ParentPlan[],
+  planned: readonly RouteParentPlan[],
   limit: number,
-  moment: ConditionObservation,
+  moment: ConditionTimeAndGeneration,
   isTheirs: (parent: ParentReference) => boolean,
 ): readonly Entry<K>[] | undefined {
   const left = new Set(planned)
-  const entryOf = ({ parentRef, conditions }: ParentPlan, old: readonly Condition[] = []) =>
+  const entryOf = ({ parentRef, conditions }: RouteParentPlan, old: readonly Condition[] = []) =>
     ({
       [key]: parentRef,
-      controllerName: CONTROLLER_NAME,
+      controllerName: GATEWAY_CONTROLLER_NAME,
       conditions: mergedConditions(conditions, old, moment),
     }) as Entry<K>
   const kept = before.flatMap((entry) => {
-    if (entry.controllerName !== CONTROLLER_NAME) return [entry]
+    if (entry.controllerName !== GATEWAY_CONTROLLER_NAME) return [entry]
     const plan = [...left].find(({ parentRef }) => isDeepStrictEqual(parentRef, entry[key]))
     if (plan === undefined) return isTheirs(entry[key]) ? [entry] : []
     left.delete(plan)
@@ -130,7 +136,11 @@ function merged<K extends string>(
   return isDeepStrictEqual(all, before) ? undefined : all
 }
 
-function mergedConditions(planned: readonly Condition[], old: readonly Condition[], moment: ConditionObservation) {
+function mergedConditions(
+  planned: readonly Condition[],
+  old: readonly Condition[],
+  moment: ConditionTimeAndGeneration,
+) {
   const short = planned.map((each) => ({ ...each, message: each.message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() }))
   const own = withTransitionTimes(short, old, moment)
   return [

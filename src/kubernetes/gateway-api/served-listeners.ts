@@ -2,9 +2,15 @@
  * Translates planned listeners to those of a KubernetesGateway record and of an `api-gateway` config entry. No I/O.
  */
 import { type GatewayCertificate, KubernetesListener } from '#codec'
-import { hostnameCovers } from '#mesh'
-import { TOO_MANY_LISTENERS } from './listener-sets.ts'
-import { hostnameProblemOf, isHttp, isListenerServed, type ListenerPlan, listenerTlsVersions } from './listeners.ts'
+import { hostnamePatternMatches } from '#mesh'
+import { REASON_TOO_MANY_LISTENERS } from './listener-sets.ts'
+import {
+  isHttpListener,
+  isListenerServed,
+  type ListenerPlan,
+  listenerTlsVersions,
+  validateListenerHostname,
+} from './listeners.ts'
 
 /**
  * A listener that the gateway serves: either a valid listener, or a placeholder that returns 404 for an invalid one.
@@ -22,17 +28,21 @@ export interface ServedListener {
  * another listener on the same port would otherwise receive its hostname's requests. Those requests then get a 404
  * instead of matching another namespace's routes.
  */
-export function servedListeners(all: readonly ListenerPlan[], canServe = isListenerServed): readonly ServedListener[] {
+export function selectListenersToServe(
+  all: readonly ListenerPlan[],
+  canServe = isListenerServed,
+): readonly ServedListener[] {
   const served = all.filter(canServe)
   const hosts = new Set(served.map(({ listener }) => `${listener.hostname ?? ''}:${listener.port}`))
   return all.flatMap((plan) => {
     if (canServe(plan)) return [{ plan, source: plan }]
     const { hostname, port } = plan.listener
     if (hostname === undefined || hosts.has(`${hostname}:${port}`) || !claimsHostname(plan)) return []
-    if (hostnameProblemOf(plan.listener) !== undefined) return []
+    if (validateListenerHostname(plan.listener) !== undefined) return []
     hosts.add(`${hostname}:${port}`)
     const source = served.find(
-      ({ listener }) => listener.port === port && isHttp(listener) && hostnameCovers(listener.hostname ?? '', hostname),
+      ({ listener }) =>
+        listener.port === port && isHttpListener(listener) && hostnamePatternMatches(listener.hostname ?? '', hostname),
     )
     return source ? [{ plan, source }] : []
   })
@@ -44,16 +54,16 @@ export function servedListeners(all: readonly ListenerPlan[], canServe = isListe
  */
 const claimsHostname = ({ problems, listener, recordName }: ListenerPlan): boolean =>
   recordName === listener.name ||
-  !problems.some(({ type, reason }) => type === 'Conflicted' || reason === TOO_MANY_LISTENERS)
+  !problems.some(({ type, reason }) => type === 'Conflicted' || reason === REASON_TOO_MANY_LISTENERS)
 
-export const certificatesOf = (listeners: readonly ServedListener[]): readonly GatewayCertificate[] =>
+export const listenerCertificates = (listeners: readonly ServedListener[]): readonly GatewayCertificate[] =>
   listeners.flatMap(({ source }) => source.certificates)
 
-export const toRecordListener = ({ plan, source }: ServedListener): KubernetesListener =>
+export const toKubernetesListener = ({ plan, source }: ServedListener): KubernetesListener =>
   KubernetesListener.of({
     Name: plan.recordName,
     Port: plan.listener.port,
-    Protocol: isHttp(source.listener) ? source.listener.protocol : 'TCP',
+    Protocol: isHttpListener(source.listener) ? source.listener.protocol : 'TCP',
     Hostname: plan.listener.hostname ?? '',
     // A placeholder listener only returns 404, so it needs just one certificate.
     Certificates: source.certificates.slice(0, plan === source ? undefined : 1).map(({ Name }) => Name),
@@ -70,5 +80,5 @@ export function toConfigEntryListener({ plan, source }: ServedListener): object 
   const { name, hostname = '', port } = plan.listener
   const Certificates = source.certificates.map(({ Name }) => ({ Kind: 'file-system-certificate', Name }))
   const TLS = { Certificates, ...listenerTlsVersions(source.listener) }
-  return { Name: name, Hostname: hostname, Port: port, Protocol: isHttp(source.listener) ? 'http' : 'tcp', TLS }
+  return { Name: name, Hostname: hostname, Port: port, Protocol: isHttpListener(source.listener) ? 'http' : 'tcp', TLS }
 }

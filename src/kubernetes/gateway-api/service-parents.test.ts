@@ -8,7 +8,7 @@ import type { BackendPort, BackendService } from './backends.ts'
 import type { RoutePlan } from './planned-route.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import { planRoutes } from './route-plan.ts'
-import { createServiceRouteAttacher, type ServiceParentObjects } from './service-parents.ts'
+import { createServiceRouteAttacher, type ServiceRouteAttacherInputs } from './service-parents.ts'
 
 const PORTS: readonly BackendPort[] = [
   { name: 'web', port: 80, appProtocol: 'http' },
@@ -36,8 +36,8 @@ const route = (parentRefs: readonly ParentReference[], namespace = 'shop'): Rout
   spec: { parentRefs, rules: [{ backendRefs: [{ name: 'vault', namespace: 'bank', port: 80 }] }] },
 })
 
-function planned(routes: ServiceParentObjects['routes'], more: Partial<ServiceParentObjects> = {}) {
-  const objects: ServiceParentObjects = {
+function planned(routes: ServiceRouteAttacherInputs['routes'], more: Partial<ServiceRouteAttacherInputs> = {}) {
+  const objects: ServiceRouteAttacherInputs = {
     ...{ routes, services: SERVICES, overridingKindOf: () => '' },
     recordsOf: (ID) => [
       KubernetesService.of({
@@ -56,7 +56,7 @@ function planned(routes: ServiceParentObjects['routes'], more: Partial<ServicePa
   }
   return planRoutes([], { ...objects, ...rest }).routes
 }
-const planOf = (one: Route, more?: Partial<ServiceParentObjects>) => planned({ HTTPRoute: [one] }, more)[0]!
+const planOf = (one: Route, more?: Partial<ServiceRouteAttacherInputs>) => planned({ HTTPRoute: [one] }, more)[0]!
 const accepted = ({ parents }: RoutePlan) => {
   const { status, reason, message } = parents[0]!.conditions[0]!
   return `${status} ${reason}: ${message}`

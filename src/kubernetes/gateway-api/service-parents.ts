@@ -8,15 +8,15 @@
  *
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
-import { GatewayTarget, type KubernetesService, ServiceParent } from '#codec'
+import { GatewayTarget, type KubernetesService, ServiceParentRef } from '#codec'
 import { qualifiedName } from '#mesh'
-import { BACKEND_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
-import { type Condition, condition, type RouteKind } from './objects.ts'
+import { BACKEND_SERVICE_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
+import { type Condition, createCondition, type RouteKind } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
-import type { RouteObjects, ServiceAttachment } from './route-plan.ts'
+import type { RoutePlanInputs, ServiceRouteAttachment } from './route-plan.ts'
 import { translateRoute } from './route-record.ts'
 
-export interface ServiceParentObjects extends Pick<RouteObjects, 'routes' | 'services' | 'imports'> {
+export interface ServiceRouteAttacherInputs extends Pick<RoutePlanInputs, 'routes' | 'services' | 'imports'> {
   /** Returns the records that the controller publishes for the Service `<namespace>/<name>`. */
   recordsOf(key: string): readonly KubernetesService[]
   /**
@@ -32,8 +32,8 @@ const HTTP_PROTOCOLS: ReadonlySet<string> = new Set([
 ])
 
 const keyOf = ({ metadata }: BackendService): string => `${metadata.namespace}/${metadata.name}`
-const notAccepted = (reason: string, message: string) => condition('Accepted', false, reason, message)
-const refused = (reason: string, message: string): ServiceAttachment => ({
+const notAccepted = (reason: string, message: string) => createCondition('Accepted', false, reason, message)
+const refused = (reason: string, message: string): ServiceRouteAttachment => ({
   services: [],
   refusal: notAccepted(reason, message),
 })
@@ -41,15 +41,15 @@ const refused = (reason: string, message: string): ServiceAttachment => ({
 function parentKindOf({ group, kind }: ParentReference): 'Service' | 'ServiceImport' | undefined {
   // The CRDs default `group` to the Gateway API's, so the core group is always spelled out. Other meshes accept `core`.
   if (kind === 'Service' && (group === '' || group === 'core')) return kind
-  return group === BACKEND_IMPORTS.group && kind === 'ServiceImport' ? kind : undefined
+  return group === BACKEND_SERVICE_IMPORTS.group && kind === 'ServiceImport' ? kind : undefined
 }
 
 /** Returns the function that attaches a route to a Service or ServiceImport. */
 export function createServiceRouteAttacher(
-  objects: ServiceParentObjects,
-): NonNullable<RouteObjects['attachToService']> {
+  objects: ServiceRouteAttacherInputs,
+): NonNullable<RoutePlanInputs['attachToService']> {
   const resolve = parentResolver(objects)
-  const portKey = ({ Service, Record, Port, CallerNamespace }: ServiceParent) =>
+  const portKey = ({ Service, Record, Port, CallerNamespace }: ServiceParentRef) =>
     [Service, Record, Port, CallerNamespace].join(' ')
   const grpcPorts = (objects.routes.GRPCRoute ?? []).flatMap((route) =>
     (route.spec.parentRefs ?? [])
@@ -57,8 +57,9 @@ export function createServiceRouteAttacher(
       .map((each) => ({ route, key: portKey(each) })),
   )
   const grpcRoutes = Map.groupBy(grpcPorts, ({ key }) => key)
-  const grpcRouteOf = (port: ServiceParent) => grpcRoutes.get(portKey(port))?.find(({ route }) => isValid(route))?.route
-  const acceptedOf = (kind: RouteKind, services: readonly ServiceParent[], entry: string | undefined): Condition => {
+  const grpcRouteOf = (port: ServiceParentRef) =>
+    grpcRoutes.get(portKey(port))?.find(({ route }) => isValid(route))?.route
+  const acceptedOf = (kind: RouteKind, services: readonly ServiceParentRef[], entry: string | undefined): Condition => {
     const { Service } = services[0]!
     if (entry) {
       return notAccepted('Conflicted', `the ${entry} "${Service}" takes precedence: delete it to apply this route`)
@@ -71,7 +72,7 @@ export function createServiceRouteAttacher(
     const ports = `port${free.length > 1 ? 's' : ''} ${free.map(({ Port }) => Port).join(', ')}`
     const { CallerNamespace } = free[0]!
     const callers = CallerNamespace === '' ? '' : ` from namespace "${CallerNamespace}"`
-    return condition('Accepted', true, 'Accepted', `the route applies to calls${callers} to ${ports}`)
+    return createCondition('Accepted', true, 'Accepted', `the route applies to calls${callers} to ${ports}`)
   }
   return (kind, route, parent) => {
     const found = resolve(kind, route, parent)
@@ -95,10 +96,10 @@ function isValid(route: Route): boolean {
   return validity.get(route)!
 }
 
-function parentResolver({ services = [], imports, recordsOf }: ServiceParentObjects) {
+function parentResolver({ services = [], imports, recordsOf }: ServiceRouteAttacherInputs) {
   const byKey = (all: readonly BackendService[]) => new Map(all.map((each) => [keyOf(each), each]))
   const known = { Service: byKey(services), ServiceImport: byKey(imports ?? []) }
-  return (routeKind: RouteKind, { metadata }: Route, parent: ParentReference): ServiceAttachment | undefined => {
+  return (routeKind: RouteKind, { metadata }: Route, parent: ParentReference): ServiceRouteAttachment | undefined => {
     const kind = parentKindOf(parent)
     if (kind === undefined) return undefined
     const { name, namespace = metadata.namespace ?? '' } = parent
@@ -129,7 +130,7 @@ function parentResolver({ services = [], imports, recordsOf }: ServiceParentObje
       ...{ Service: record?.Service ?? qualifiedName(namespace, name), Record: record?.ID ?? '', ClusterSet },
       CallerNamespace: namespace === metadata.namespace ? '' : (metadata.namespace ?? ''),
     }
-    return { services: ports.map(({ port: Port }) => ServiceParent.of({ ...fields, Port })) }
+    return { services: ports.map(({ port: Port }) => ServiceParentRef.of({ ...fields, Port })) }
   }
 }
 
@@ -141,7 +142,7 @@ function httpPortsOf(
   { spec }: BackendService,
   { port, sectionName }: ParentReference,
   what: string,
-): BackendPort[] | ServiceAttachment {
+): BackendPort[] | ServiceRouteAttachment {
   const selected = (spec?.ports ?? []).filter(
     ({ protocol = 'TCP', ...each }) =>
       protocol === 'TCP' && (port ?? each.port) === each.port && (sectionName ?? each.name) === each.name,

@@ -6,12 +6,12 @@
 import type { Service } from '../api/resources.ts'
 import { gatewayServiceAddresses } from './addresses.ts'
 import type { ListenerSetPlan } from './listener-sets.ts'
-import { hasInsecureFallback, isListenerServed, type ListenerPlan } from './listeners.ts'
+import { allowsInvalidClientCerts, isListenerServed, type ListenerPlan } from './listeners.ts'
 import {
   acceptedCondition,
   type Condition,
-  condition,
-  GATEWAY_GROUP,
+  createCondition,
+  GATEWAY_API_GROUP,
   type Gateway,
   ignoredFieldsConditions,
   type ListenerSet,
@@ -19,10 +19,10 @@ import {
 import type { GatewayPlan } from './plan.ts'
 
 /** The `controllerName` in GatewayClasses; the same as Consul's. */
-export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
+export const GATEWAY_CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
 
 /** The time and object generation at which conditions are observed. */
-export interface ConditionObservation {
+export interface ConditionTimeAndGeneration {
   readonly now: string
   readonly generation: number
 }
@@ -31,7 +31,7 @@ export interface ConditionObservation {
 export function withTransitionTimes(
   conditions: readonly Condition[],
   before: readonly Condition[] | undefined,
-  { now, generation }: ConditionObservation,
+  { now, generation }: ConditionTimeAndGeneration,
 ): readonly Condition[] {
   return conditions.map((condition) => {
     const old = before?.find(({ type }) => type === condition.type)
@@ -46,7 +46,7 @@ export interface ListenersStatus {
 }
 
 /** The observed state of a gateway's Service, pods and configuration. */
-export interface GatewayState {
+export interface ObservedGatewayState {
   /** The gateway's Service, which provides its address. */
   readonly service: Service | undefined
   /** For each ready pod, the Secrets that it mounts. */
@@ -57,11 +57,11 @@ export interface GatewayState {
   readonly failure?: string | undefined
 }
 
-const notProgrammed = (reason: string, message: string) => condition('Programmed', false, reason, message)
+const notProgrammed = (reason: string, message: string) => createCondition('Programmed', false, reason, message)
 const NO_LISTENER = 'no listener can be served'
 const UNPUBLISHED = notProgrammed('Pending', 'the servers do not have the configuration yet')
 
-export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: string) {
+export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayState, now: string) {
   const { gateway, problem, listeners, listenerSets, unresolved } = plan
   const invalid = listeners.find((each) => conditionOf(each, 'ResolvedRefs'))
   const conditions = [
@@ -69,11 +69,11 @@ export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: strin
     programmedOf(plan, state),
     unresolved ??
       (invalid
-        ? condition('ResolvedRefs', false, 'ListenersNotResolved', `see listener "${invalid.listener.name}"`)
-        : condition('ResolvedRefs', true, 'ResolvedRefs')),
-    ...(hasInsecureFallback(gateway)
+        ? createCondition('ResolvedRefs', false, 'ListenersNotResolved', `see listener "${invalid.listener.name}"`)
+        : createCondition('ResolvedRefs', true, 'ResolvedRefs')),
+    ...(allowsInvalidClientCerts(gateway)
       ? [
-          condition(
+          createCondition(
             'InsecureFrontendValidationMode',
             true,
             'ConfigurationChanged',
@@ -91,7 +91,12 @@ export function gatewayStatus(plan: GatewayPlan, state: GatewayState, now: strin
   }
 }
 
-export function listenerSetStatus(set: ListenerSetPlan, plan: GatewayPlan, state: GatewayState, now: string) {
+export function buildListenerSetStatus(
+  set: ListenerSetPlan,
+  plan: GatewayPlan,
+  state: ObservedGatewayState,
+  now: string,
+) {
   const accepted = set.refusal ?? listenersAccepted(set.listeners, set.listeners)
   const programmed = programmedOf(plan, state)
   const conditions = [
@@ -104,7 +109,7 @@ export function listenerSetStatus(set: ListenerSetPlan, plan: GatewayPlan, state
 
 /** The status of a ListenerSet whose Gateway does not exist. */
 export function orphanedListenerSetStatus({ metadata, status }: ListenerSet, now: string): ListenersStatus {
-  const accepted = condition('Accepted', false, 'ParentNotAccepted', 'the Gateway does not exist')
+  const accepted = createCondition('Accepted', false, 'ParentNotAccepted', 'the Gateway does not exist')
   const conditions = withTransitionTimes(
     [accepted, notProgrammed(accepted.reason, accepted.message)],
     (status as Partial<ListenersStatus> | undefined)?.conditions,
@@ -125,7 +130,7 @@ function statusOf(
   conditions: readonly Condition[],
   listeners: readonly ListenerPlan[],
   plan: GatewayPlan,
-  state: GatewayState,
+  state: ObservedGatewayState,
   now: string,
 ): ListenersStatus {
   const before = (status ?? {}) as Partial<ListenersStatus>
@@ -151,7 +156,7 @@ function statusOf(
       const old = before.listeners?.find((other) => other.name === name)
       return {
         name,
-        supportedKinds: each.kinds.map((kind) => ({ group: GATEWAY_GROUP, kind })),
+        supportedKinds: each.kinds.map((kind) => ({ group: GATEWAY_API_GROUP, kind })),
         attachedRoutes: each.routes,
         conditions: observed(listenerConditions(each, programmed, state), old?.conditions),
       }
@@ -166,20 +171,23 @@ const allListeners = ({ listeners, listenerSets }: GatewayPlan) => [
 
 function acceptedOf(plan: GatewayPlan): Condition {
   const { problem, reason, listeners, gateway, name } = plan
-  if (problem !== undefined) return condition('Accepted', false, reason, problem)
+  if (problem !== undefined) return createCondition('Accepted', false, reason, problem)
   const accepted = listenersAccepted(listeners, allListeners(plan))
   if (accepted.message !== '' || name === gateway.metadata.name) return accepted
   return { ...accepted, message: `the gateway's mesh identity is "${name}"` }
 }
 
 function listenersAccepted(own: readonly ListenerPlan[], all: readonly ListenerPlan[]): Condition {
-  if (!all.some(isListenerServed)) return condition('Accepted', false, 'ListenersNotValid', NO_LISTENER)
+  if (!all.some(isListenerServed)) return createCondition('Accepted', false, 'ListenersNotValid', NO_LISTENER)
   const invalid = own.filter((each) => !isListenerServed(each)).map(({ listener }) => `"${listener.name}"`)
   if (invalid.length === 0) return acceptedCondition()
-  return condition('Accepted', true, 'ListenersNotValid', `listeners that are not served: ${invalid.join(', ')}`)
+  return createCondition('Accepted', true, 'ListenersNotValid', `listeners that are not served: ${invalid.join(', ')}`)
 }
 
-function programmedOf(plan: GatewayPlan, { service, readyPods, isPublished, failure }: GatewayState): Condition {
+function programmedOf(
+  plan: GatewayPlan,
+  { service, readyPods, isPublished, failure }: ObservedGatewayState,
+): Condition {
   if (plan.problem !== undefined) return notProgrammed('Invalid', plan.problem)
   if (!allListeners(plan).some(isListenerServed)) return notProgrammed('Invalid', NO_LISTENER)
   if (failure !== undefined) return notProgrammed('NoResources', failure)
@@ -187,7 +195,7 @@ function programmedOf(plan: GatewayPlan, { service, readyPods, isPublished, fail
   if (readyPods.length === 0) return notProgrammed('Pending', 'no pod of the gateway is ready yet')
   if (gatewayServiceAddresses(service).length === 0)
     return notProgrammed('AddressNotAssigned', "the gateway's Service has no address yet")
-  return isPublished ? condition('Programmed', true, 'Programmed') : UNPUBLISHED
+  return isPublished ? createCondition('Programmed', true, 'Programmed') : UNPUBLISHED
 }
 
 const conditionOf = ({ problems, warnings }: ListenerPlan, type: string) =>
@@ -196,7 +204,7 @@ const conditionOf = ({ problems, warnings }: ListenerPlan, type: string) =>
 function listenerConditions(
   plan: ListenerPlan,
   ofGateway: Condition,
-  { readyPods }: GatewayState,
+  { readyPods }: ObservedGatewayState,
 ): readonly Condition[] {
   const [problem] = plan.problems
   const conflicted = conditionOf(plan, 'Conflicted')
@@ -209,7 +217,7 @@ function listenerConditions(
       : notProgrammed('Pending', "the gateway's pods are being replaced to mount the certificate")
   return [
     conditionOf(plan, 'Accepted') ?? acceptedCondition(),
-    conditionOf(plan, 'ResolvedRefs') ?? condition('ResolvedRefs', true, 'ResolvedRefs'),
+    conditionOf(plan, 'ResolvedRefs') ?? createCondition('ResolvedRefs', true, 'ResolvedRefs'),
     programmed,
     ...[conflicted, conditionOf(plan, 'OverlappingTLSConfig')].filter((each) => each !== undefined),
   ]

@@ -22,19 +22,19 @@ export interface UnsupportedFields {
   readonly ignored: string[]
 }
 
-export const fields = (...names: readonly string[]): FieldAllowlist =>
+export const allowFields = (...names: readonly string[]): FieldAllowlist =>
   Object.fromEntries(names.map((name) => [name, true]))
 
-export const OBJECT_REFERENCE_FIELDS = fields('group', 'kind', 'name', 'namespace')
+export const OBJECT_REFERENCE_FIELDS = allowFields('group', 'kind', 'name', 'namespace')
 
-const NAMESPACES: FieldAllowlist = { from: true, selector: fields('matchLabels', 'matchExpressions') }
+const NAMESPACES: FieldAllowlist = { from: true, selector: allowFields('matchLabels', 'matchExpressions') }
 const FRONTEND: FieldAllowlist = { validation: { caCertificateRefs: OBJECT_REFERENCE_FIELDS, mode: true } }
 
 const GATEWAY: FieldAllowlist = {
   // `defaultScope` is not implemented but is safe to accept: ignoring it attaches fewer routes, never more.
-  ...fields('gatewayClassName', 'listeners', 'addresses', 'defaultScope'),
+  ...allowFields('gatewayClassName', 'listeners', 'addresses', 'defaultScope'),
   allowedListeners: { namespaces: NAMESPACES },
-  infrastructure: fields('labels', 'annotations'),
+  infrastructure: allowFields('labels', 'annotations'),
   // The experimental predecessor of `tls.backend`.
   backendTLS: 'ignored',
   tls: {
@@ -44,11 +44,11 @@ const GATEWAY: FieldAllowlist = {
 }
 
 const LISTENER: FieldAllowlist = {
-  ...fields('name', 'hostname', 'port', 'protocol'),
-  tls: { ...fields('mode', 'options'), certificateRefs: OBJECT_REFERENCE_FIELDS },
+  ...allowFields('name', 'hostname', 'port', 'protocol'),
+  tls: { ...allowFields('mode', 'options'), certificateRefs: OBJECT_REFERENCE_FIELDS },
   allowedRoutes: {
     namespaces: NAMESPACES,
-    kinds: fields('group', 'kind'),
+    kinds: allowFields('group', 'kind'),
   },
 }
 

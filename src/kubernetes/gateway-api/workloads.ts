@@ -3,7 +3,7 @@
  */
 import { hash } from 'node:crypto'
 import type { KubeObject, ObjectMeta } from '../api/kube-api.ts'
-import { INJECT_KEY } from '../injection/annotations.ts'
+import { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
 import { CERTIFICATES_MOUNT_PATH } from './certificates.ts'
 import { toUniqueDnsLabel } from './gateway-names.ts'
@@ -40,10 +40,13 @@ interface PodTemplate {
 }
 
 /** How a pod outside the release's namespace verifies the servers and logs in. */
-export type PodCredentials = Pick<PodServerConnection, 'caPem' | 'authMethod'>
+export type GatewayPodAuthSettings = Pick<PodServerConnection, 'caPem' | 'authMethod'>
 
 /** Whether a Kubernetes object is a gateway workload that was created by the controller of this Helm release. */
-export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
+export const isGatewayWorkloadOfRelease = (
+  release: string,
+  { metadata: { labels, annotations } }: KubeObject,
+): boolean =>
   labels?.['component'] === 'api-gateway' &&
   labels['release'] === release &&
   annotations?.[CONTENT_HASH_ANNOTATION] !== undefined
@@ -72,7 +75,7 @@ export function buildGatewayWorkloads(
   manifests: readonly unknown[],
   plan: GatewayPlan,
   owner: object,
-  credentials: PodCredentials = { caPem: '', authMethod: '' },
+  credentials: GatewayPodAuthSettings = { caPem: '', authMethod: '' },
 ): readonly KubeObject[] {
   const { shortName, namespace } = plan.placement
   const objects: readonly Manifest[] = JSON.parse(JSON.stringify(manifests).replaceAll(PLACEHOLDER, shortName))
@@ -102,7 +105,7 @@ function withInfrastructure<T extends Partial<ObjectMeta>>(metadata: T, plan: Ga
   }
 }
 
-function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: PodCredentials): object {
+function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: GatewayPodAuthSettings): object {
   if (kind === 'Service') {
     const ports = gatewayListenerPorts(plan).map((port) => ({
       name: `gateway-${port}`,
@@ -128,7 +131,7 @@ function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: PodCre
 function namespacedPod(
   { metadata = {}, spec }: PodTemplate,
   plan: GatewayPlan,
-  credentials: PodCredentials,
+  credentials: GatewayPodAuthSettings,
 ): PodTemplate {
   const replacements = [`-pod=${plan.placement.namespace}/$(POD_NAME)`, `-method=${credentials.authMethod}`]
   const flagOf = (argument: string) => argument.split('=')[0]
@@ -138,7 +141,7 @@ function namespacedPod(
     env: env.map((each) => (each.name === 'HANSE_CA_PEM' ? { name: each.name, value: credentials.caPem } : each)),
   }))
   const { annotations, ...rest } = withInfrastructure(metadata, plan, false)
-  const own = { [INJECT_KEY]: 'false', [GATEWAY_UID_ANNOTATION]: plan.gateway.metadata.uid ?? '' }
+  const own = { [CONNECT_INJECT_KEY]: 'false', [GATEWAY_UID_ANNOTATION]: plan.gateway.metadata.uid ?? '' }
   return { metadata: { ...rest, annotations: { ...annotations, ...own } }, spec: { ...spec, initContainers } }
 }
 

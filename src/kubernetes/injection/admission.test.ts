@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { admitEphemeralContainers, admitPod, type InjectionContext, isSelectedForInjection } from './admission.ts'
-import { injectedPod } from './injected-pod.ts'
+import { injectSidecar } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
-import { podOptions } from './pod-options.ts'
+import { resolvePodMeshOptions } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 
 const INJECT = 'consul.hashicorp.com/connect-inject'
@@ -32,7 +32,7 @@ const podWith = (spec: Partial<InjectablePod['spec']>, annotations = {}): Inject
   spec: { containers: [{ name: 'main' }], ...spec },
 })
 const injected = (pod: InjectablePod) =>
-  injectedPod(pod, podOptions(pod, {}, CONTEXT.settings), CONTEXT.settings, CONTEXT.servers())
+  injectSidecar(pod, resolvePodMeshOptions(pod, {}, CONTEXT.settings), CONTEXT.settings, CONTEXT.servers())
 const rejectionOf = (pod: InjectablePod) => admitPod(pod, 'default', CONTEXT).status?.message
 
 test("a container that runs as Envoy's user is rejected, with the field to change", () => {
@@ -91,15 +91,15 @@ test("a namespace's label overrides the default if a setting enables it, and a p
 
 const NAMESPACED = { ...CONTEXT.settings, qualifiedNames: true }
 const injectedWith = (pod: InjectablePod, settings: InjectionSettings) =>
-  injectedPod(pod, podOptions(pod, {}, settings), settings, CONTEXT.servers())
+  injectSidecar(pod, resolvePodMeshOptions(pod, {}, settings), settings, CONTEXT.servers())
 
 test('a pod stays namespaced or flat as it was injected, whatever its manifest claims', () => {
   const pod = podWith({ containers: [{ name: 'main', ports: [{ containerPort: 80 }] }] })
   const namespaced = injectedWith(pod, NAMESPACED)
-  assert.equal(podOptions(namespaced, {}, CONTEXT.settings).isNamespaced, true)
+  assert.equal(resolvePodMeshOptions(namespaced, {}, CONTEXT.settings).isNamespaced, true)
   assert.equal(namespaced.metadata.annotations?.['consul.hashicorp.com/connect-service-port'], undefined)
   const flat = injected(podWith({}, { 'consul.hashicorp.com/namespaces-status': 'enabled' }))
-  assert.equal(podOptions(flat, {}, NAMESPACED).isNamespaced, false)
+  assert.equal(resolvePodMeshOptions(flat, {}, NAMESPACED).isNamespaced, false)
 })
 
 test("Envoy starts before a pod's init containers if the pod is namespaced or asks for it", () => {
@@ -119,7 +119,7 @@ test("Envoy starts before a pod's init containers if the pod is namespaced or as
 test("a namespaced pod's upstreams have qualified names, by default in the pod's namespace", () => {
   const upstreamsOf = (text: string, settings = NAMESPACED) => {
     const { metadata, spec } = podWith({}, { 'consul.hashicorp.com/connect-service-upstreams': text })
-    const { upstreams } = podOptions({ metadata: { ...metadata, namespace: 'shop' }, spec }, {}, settings)
+    const { upstreams } = resolvePodMeshOptions({ metadata: { ...metadata, namespace: 'shop' }, spec }, {}, settings)
     return upstreams.map(({ name, datacenter }) => `${name}@${datacenter}`).join(' ')
   }
   assert.equal(upstreamsOf('db:1, db.prod:2, db.prod:3:dc2, db.default:4'), 'shop_db@ prod_db@ prod_db@dc2 db@')

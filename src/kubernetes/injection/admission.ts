@@ -1,16 +1,16 @@
 /**
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
-import { HanseError, messageOf } from '#base'
-import { INJECT_KEY, INJECTION_KEYS } from './annotations.ts'
-import { injectedPod, type PodServerConnection } from './injected-pod.ts'
-import { podOptions, shouldInject } from './pod-options.ts'
-import { injectedPodWarnings, uninjectedPodWarnings, type WarningContext } from './pod-warnings.ts'
+import { errorMessageOf, HanseError } from '#base'
+import { CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
+import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
+import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
+import { type InjectionWarningContext, injectedPodWarnings, uninjectedPodWarnings } from './pod-warnings.ts'
 import type { InjectablePod } from './pods.ts'
-import { assertNoContainerRunsAsProxy, DEFAULT_USERS, openShiftUsers } from './proxy-user.ts'
+import { assertNoContainerUsesProxyUid, DEFAULT_SIDECAR_UIDS, pickOpenShiftSidecarUids } from './proxy-user.ts'
 
 /** The inputs of pod admission other than the pod. */
-export interface InjectionContext extends WarningContext {
+export interface InjectionContext extends InjectionWarningContext {
   /**
    * Returns the server addresses, CA and auth method to configure in an injected pod.
    * @throws if they are not known yet, in which case pods that need injection are rejected
@@ -39,7 +39,7 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
   try {
     if (!isSelectedForInjection(pod, namespace, context)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
-      assertNoContainerRunsAsProxy(pod)
+      assertNoContainerUsesProxyUid(pod)
       return { allowed: true }
     }
     const { injected, warnings } = inject(pod, context)
@@ -54,10 +54,12 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 function inject(pod: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   const { namespace = '' } = pod.metadata
-  const options = podOptions(pod, labelsOf(namespace), settings)
-  const users = settings.openshift ? openShiftUsers(pod, annotationsOf?.(namespace) ?? {}) : DEFAULT_USERS
-  const injected = injectedPod(pod, options, settings, servers(), users)
-  assertNoContainerRunsAsProxy(injected)
+  const options = resolvePodMeshOptions(pod, labelsOf(namespace), settings)
+  const users = settings.openshift
+    ? pickOpenShiftSidecarUids(pod, annotationsOf?.(namespace) ?? {})
+    : DEFAULT_SIDECAR_UIDS
+  const injected = injectSidecar(pod, options, settings, servers(), users)
+  assertNoContainerUsesProxyUid(injected)
   return { injected, warnings: injectedPodWarnings(pod, options, context) }
 }
 
@@ -92,16 +94,16 @@ export function podTemplateWarnings(
   context: Omit<InjectionContext, 'servers'>,
 ): readonly string[] {
   const pod = { metadata: { name: '', ...metadata, namespace }, spec }
-  if (metadata?.annotations?.[INJECTION_KEYS.status])
+  if (metadata?.annotations?.[INJECTED_METADATA_KEYS.status])
     return [
-      `the pod gets no sidecar, because its template has the annotation "${INJECTION_KEYS.status}": remove the annotation`,
+      `the pod gets no sidecar, because its template has the annotation "${INJECTED_METADATA_KEYS.status}": remove the annotation`,
     ]
   try {
     return isSelectedForInjection(pod, namespace, context)
       ? inject(pod, { ...context, servers: () => NO_SERVERS }).warnings
       : uninjectedPodWarnings(pod, context.labelsOf(namespace), context)
   } catch (error) {
-    return [`the pods will be rejected: ${messageOf(error)}`]
+    return [`the pods will be rejected: ${errorMessageOf(error)}`]
   }
 }
 
@@ -115,7 +117,7 @@ export function admitEphemeralContainers(
 ): AdmissionResponse {
   const known = new Set(before?.spec.ephemeralContainers?.map(({ name }) => name))
   try {
-    assertNoContainerRunsAsProxy(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
+    assertNoContainerUsesProxyUid(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
     return { allowed: true }
   } catch (error) {
     return rejection(error)
@@ -138,9 +140,13 @@ export function isSelectedForInjection(pod: InjectablePod, namespace: string, co
 }
 
 /** Whether the pod would be injected if its namespace were labeled for injection. */
-export function mayBeInjected(pod: InjectablePod, namespace: string, context: Omit<SelectionContext, 'labelsOf'>) {
+export function wouldInjectIfNamespaceLabeled(
+  pod: InjectablePod,
+  namespace: string,
+  context: Omit<SelectionContext, 'labelsOf'>,
+) {
   try {
-    return isSelectedForInjection(pod, namespace, { ...context, labelsOf: () => ({ [INJECT_KEY]: 'true' }) })
+    return isSelectedForInjection(pod, namespace, { ...context, labelsOf: () => ({ [CONNECT_INJECT_KEY]: 'true' }) })
   } catch {
     // The `connect-inject` annotation is invalid, so the pod is rejected regardless of the namespace's labels.
     return false
@@ -149,7 +155,7 @@ export function mayBeInjected(pod: InjectablePod, namespace: string, context: Om
 
 function rejection(error: unknown): AdmissionResponse {
   const code = error instanceof HanseError ? error.status : 500
-  return { allowed: false, status: { code, message: messageOf(error) } }
+  return { allowed: false, status: { code, message: errorMessageOf(error) } }
 }
 
 /** Builds the JSON Patch for the pod fields that injection replaces. */

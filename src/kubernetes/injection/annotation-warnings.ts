@@ -4,7 +4,7 @@
  * Source: Consul's documentation of Kubernetes annotations and labels.
  */
 import { closestMatch } from '#base'
-import { ANNOTATION_PREFIX, INJECTION_KEYS, isFalse } from './annotations.ts'
+import { ANNOTATION_PREFIX, INJECTED_METADATA_KEYS, isFalseString } from './annotations.ts'
 
 type Values = Readonly<Record<string, string>> | undefined
 
@@ -71,12 +71,12 @@ export const ignoredAnnotationMessage = (name: string, reason: string): string =
 export const ignoredAnnotationWarnings = (annotations: Values): readonly string[] =>
   Object.entries(IGNORED_ANNOTATIONS).flatMap(([name, instead]) => {
     const value = annotations?.[ANNOTATION_PREFIX + name] ?? ''
-    return value === '' || isFalse(value) ? [] : [ignoredAnnotationMessage(name, instead)]
+    return value === '' || isFalseString(value) ? [] : [ignoredAnnotationMessage(name, instead)]
   })
 
 /** Returns a warning for each annotation with Consul's prefix that is unknown on a pod. */
 export function unknownAnnotationWarnings(annotations: Values): readonly string[] {
-  const written: readonly string[] = Object.values(INJECTION_KEYS)
+  const written: readonly string[] = Object.values(INJECTED_METADATA_KEYS)
   const known = [...KNOWN_POD_ANNOTATIONS, ...Object.keys(IGNORED_ANNOTATIONS)]
   let suggestions = 0
   return Object.keys(annotations ?? {}).flatMap((key) => {

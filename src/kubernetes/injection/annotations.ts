@@ -11,10 +11,10 @@ const PREFIX = 'consul.hashicorp.com/'
 export { PREFIX as ANNOTATION_PREFIX }
 
 /** The pod annotation and namespace label that request injection. */
-export const INJECT_KEY = `${PREFIX}connect-inject`
+export const CONNECT_INJECT_KEY = `${PREFIX}connect-inject`
 
 /** Keys of the annotations and labels that the injector writes. */
-export const INJECTION_KEYS = {
+export const INJECTED_METADATA_KEYS = {
   status: `${PREFIX}connect-inject-status`,
   managedBy: `${PREFIX}connect-inject-managed-by`,
   servicePort: `${PREFIX}connect-service-port`,
@@ -27,22 +27,22 @@ export const INJECTION_KEYS = {
 } as const
 
 /** Value of the managed-by label. Dashboards select pods by it. */
-export const INJECTION_MANAGER = 'consul-k8s-endpoints-controller'
+export const MANAGED_BY_LABEL_VALUE = 'consul-k8s-endpoints-controller'
 export const INJECTED_STATUS = 'injected'
 /** Label selector for injected pods. */
-export const INJECTED_PODS_SELECTOR = `${INJECTION_KEYS.status}=${INJECTED_STATUS}`
+export const INJECTED_PODS_SELECTOR = `${INJECTED_METADATA_KEYS.status}=${INJECTED_STATUS}`
 
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 /** Whether a value is one of the spellings of true that Consul accepts. */
-export const isTrue = (value: string): boolean => TRUE.has(value)
+export const isTrueString = (value: string): boolean => TRUE.has(value)
 /** Whether a value is one of the spellings of false that Consul accepts. */
-export const isFalse = (value: string): boolean => FALSE.has(value)
+export const isFalseString = (value: string): boolean => FALSE.has(value)
 /** A Kubernetes quantity, such as `100m` or `64Mi`. */
 const QUANTITY = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+|[EPTGMk]i?|Ki|[num])?$/
 
 /** Typed accessors for an object's annotations. */
-export class Annotations {
+export class AnnotationReader {
   readonly #values: Readonly<Record<string, string>>
 
   constructor(values: Readonly<Record<string, string>> | undefined) {
@@ -63,7 +63,7 @@ export class Annotations {
     if (value === '') return otherwise
     if (TRUE.has(value)) return true
     if (FALSE.has(value)) return false
-    throw invalidAnnotation(name, value, 'true or false')
+    throw invalidAnnotationError(name, value, 'true or false')
   }
 
   /** @throws ANNOTATION_INVALID */
@@ -71,7 +71,7 @@ export class Annotations {
     const value = this.text(name)
     if (value === '') return otherwise
     const number = /^\d+$/.test(value) ? Number(value) : -1
-    if (number < min || number > max) throw invalidAnnotation(name, value, `a number from ${min} to ${max}`)
+    if (number < min || number > max) throw invalidAnnotationError(name, value, `a number from ${min} to ${max}`)
     return number
   }
 
@@ -96,7 +96,7 @@ export class Annotations {
   numbers(name: string, what: string, { min = 0, max = Number.POSITIVE_INFINITY } = {}): readonly number[] {
     return this.words(name).map((word) => {
       if (!/^\d{1,10}$/.test(word) || Number(word) < min || Number(word) > max)
-        throw invalidAnnotation(name, word, `a comma-separated list of ${what}`)
+        throw invalidAnnotationError(name, word, `a comma-separated list of ${what}`)
       return Number(word)
     })
   }
@@ -105,7 +105,7 @@ export class Annotations {
   quantity(name: string): string | undefined {
     const value = this.text(name)
     if (value === '') return undefined
-    if (!QUANTITY.test(value)) throw invalidAnnotation(name, value, 'a quantity, such as 100m or 64Mi')
+    if (!QUANTITY.test(value)) throw invalidAnnotationError(name, value, 'a quantity, such as 100m or 64Mi')
     return value
   }
 
@@ -117,10 +117,10 @@ export class Annotations {
     try {
       parsed = JSON.parse(value)
     } catch {
-      throw invalidAnnotation(name, value, 'a JSON list of objects')
+      throw invalidAnnotationError(name, value, 'a JSON list of objects')
     }
     if (!Array.isArray(parsed) || parsed.some((each) => typeof each !== 'object' || each === null)) {
-      throw invalidAnnotation(name, value, 'a JSON list of objects')
+      throw invalidAnnotationError(name, value, 'a JSON list of objects')
     }
     return parsed
   }
@@ -145,5 +145,5 @@ export class Annotations {
  * Creates the error for an invalid annotation.
  * @param form - the expected format
  */
-export const invalidAnnotation = (name: string, value: string, form: string): Error =>
+export const invalidAnnotationError = (name: string, value: string, form: string): Error =>
   kubernetesError('ANNOTATION_INVALID', { name: PREFIX + name, value, form })

@@ -4,7 +4,7 @@
  *
  * Source: https://www.envoyproxy.io/docs/envoy/latest/operations/cli
  */
-import { type Annotations, invalidAnnotation } from './annotations.ts'
+import { type AnnotationReader, invalidAnnotationError } from './annotations.ts'
 
 const NAME = 'envoy-extra-args'
 const ALIASES: Readonly<Record<string, string>> = { '-l': '--log-level', '-c': '--config-path' }
@@ -29,7 +29,7 @@ const WORD = /\s*(?:(\{\S*\})(?=\s|$)|((?:[^\s'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*
 const QUOTED = /\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)"/gs
 
 /** Splits text into words as a POSIX shell does, without expansions. Returns undefined if a quote is not closed. */
-export function shellWords(text: string): readonly string[] | undefined {
+export function splitShellWords(text: string): readonly string[] | undefined {
   const words: string[] = []
   const end = text.trimEnd().length
   for (let at = 0; at < end; at = WORD.lastIndex) {
@@ -44,10 +44,10 @@ export function shellWords(text: string): readonly string[] | undefined {
 }
 
 /** Returns the annotation's flags, each followed by its value if it has one. @throws ANNOTATION_INVALID */
-function extraFlags(annotations: Annotations): readonly (readonly string[])[] {
+function extraFlags(annotations: AnnotationReader): readonly (readonly string[])[] {
   const text = annotations.text(NAME)
-  const bad = (form: string) => invalidAnnotation(NAME, text, form)
-  const words = shellWords(text)?.slice()
+  const bad = (form: string) => invalidAnnotationError(NAME, text, form)
+  const words = splitShellWords(text)?.slice()
   if (words === undefined) throw bad('a closing quote for every opening quote')
   const flags: string[][] = []
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
@@ -84,11 +84,14 @@ function expectedValue(flag: string, value: string | undefined, isSwitch: boolea
  * @param own - the injector's flags, each followed by its value if it has one
  * @throws ANNOTATION_INVALID
  */
-export function envoyArguments(own: readonly (readonly string[])[], annotations: Annotations): readonly string[] {
+export function buildEnvoyArguments(
+  own: readonly (readonly string[])[],
+  annotations: AnnotationReader,
+): readonly string[] {
   const all = [...own, ...extraFlags(annotations)]
   return [...new Map(all.map((words, at) => [words[0] === REPEATABLE ? at : words[0], words])).values()].flat()
 }
 
 /** Returns the annotation's flags that no supported Envoy is known to have. @throws ANNOTATION_INVALID */
-export const unknownEnvoyFlags = (annotations: Annotations): readonly string[] =>
+export const unknownEnvoyFlags = (annotations: AnnotationReader): readonly string[] =>
   extraFlags(annotations).flatMap(([flag = '']) => ([...SWITCHES, ...WITH_VALUE].includes(flag.slice(2)) ? [] : [flag]))

@@ -4,20 +4,25 @@
  * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
-import { Annotations, INJECTED_STATUS, INJECTION_KEYS, INJECTION_MANAGER } from './annotations.ts'
-import { envoyArguments } from './envoy-arguments.ts'
+import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
+import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { withRewrittenHandlers } from './kubelet-handlers.ts'
-import { type ExposedPath, type PodOptions, type PodService, sidecarServices } from './pod-options.ts'
+import { withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
+import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
-import { DEFAULT_USERS, type SidecarUsers } from './proxy-user.ts'
+import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
-import { drainSecondsOf, extendedGracePeriod, sidecarPreStop, withShutdownDelay } from './termination.ts'
-import { upstreamVariables } from './upstream-annotation.ts'
+import {
+  appShutdownDelaySeconds,
+  buildSidecarPreStopHook,
+  extendedGracePeriod,
+  withShutdownDelay,
+} from './termination.ts'
+import { upstreamEnvVars } from './upstream-annotation.ts'
 
 export { SIDECAR_PORTS }
 /** Name of the init container. */
-export const INIT_CONTAINER = 'consul-connect-inject-init'
+export const INIT_CONTAINER_NAME = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'
 const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
@@ -42,21 +47,23 @@ export interface PodServerConnection {
 }
 
 /** Returns the pod with the sidecar injected. */
-export function injectedPod(
+export function injectSidecar(
   pod: InjectablePod,
-  options: PodOptions,
+  options: PodMeshOptions,
   settings: InjectionSettings,
   servers: PodServerConnection,
-  users = DEFAULT_USERS,
+  users = DEFAULT_SIDECAR_UIDS,
 ): InjectablePod {
   const { metadata, spec } = pod
-  const variables = upstreamVariables(options.upstreams)
+  const variables = upstreamEnvVars(options.upstreams)
   const applications = (containers: readonly Container[]) =>
-    containers.map((container) => withVariables(withRewrittenHandlers(container, options.rewrittenHandlers), variables))
-  const sidecars = sidecarServices(options).map((service, index) =>
+    containers.map((container) =>
+      withVariables(withRewrittenProbesAndHooks(container, options.rewrittenHandlers), variables),
+    )
+  const sidecars = servicesWithDedicatedSidecar(options).map((service, index) =>
     sidecar({ service, index, users }, pod, options, settings, servers),
   )
-  const drainSeconds = drainSecondsOf(pod, settings)
+  const drainSeconds = appShutdownDelaySeconds(pod, settings)
   const own = [initContainer(pod, options, settings, servers, users), ...(settings.nativeSidecars ? sidecars : [])]
   const others = applications(spec.initContainers ?? [])
   const running = startsSidecarFirst(pod, options, settings) ? 0 : others.findIndex(isNativeSidecar)
@@ -68,8 +75,8 @@ export function injectedPod(
       annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options) },
       labels: {
         ...metadata.labels,
-        [INJECTION_KEYS.status]: INJECTED_STATUS,
-        [INJECTION_KEYS.managedBy]: INJECTION_MANAGER,
+        [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
+        [INJECTED_METADATA_KEYS.managedBy]: MANAGED_BY_LABEL_VALUE,
       },
     },
     spec: {
@@ -91,15 +98,17 @@ export function injectedPod(
 /** Whether Envoy starts before the pod's own init containers, so that they can call the mesh. */
 const startsSidecarFirst = (
   { metadata }: InjectablePod,
-  { isNamespaced }: PodOptions,
+  { isNamespaced }: PodMeshOptions,
   { sidecarFirst, nativeSidecars }: InjectionSettings,
 ): boolean =>
-  new Annotations(metadata.annotations).bool('sidecar-proxy-before-init-containers', isNamespaced || sidecarFirst) &&
-  nativeSidecars
+  new AnnotationReader(metadata.annotations).bool(
+    'sidecar-proxy-before-init-containers',
+    isNamespaced || sidecarFirst,
+  ) && nativeSidecars
 
 const STATUS_KEYS: readonly string[] = [
-  ...[INJECTION_KEYS.transparentProxyStatus, INJECTION_KEYS.ipv6Status],
-  ...[INJECTION_KEYS.exposedPaths, INJECTION_KEYS.listeners, INJECTION_KEYS.namespacesStatus],
+  ...[INJECTED_METADATA_KEYS.transparentProxyStatus, INJECTED_METADATA_KEYS.ipv6Status],
+  ...[INJECTED_METADATA_KEYS.exposedPaths, INJECTED_METADATA_KEYS.listeners, INJECTED_METADATA_KEYS.namespacesStatus],
 ]
 
 /** Removes the status annotations of an earlier injection, in case the manifest was copied from a running pod. */
@@ -111,14 +120,18 @@ const withoutStatus = (annotations: Readonly<Record<string, string>> = {}) =>
  * additional service logs in with a separate ServiceAccount. That account's token can only be mounted from a Secret,
  * which must have the same name as the account.
  */
-const additionalServices = ({ spec }: InjectablePod, { services, isNamespaced }: PodOptions) =>
+const additionalServices = ({ spec }: InjectablePod, { services, isNamespaced }: PodMeshOptions) =>
   services.length < 2 || isNamespaced
     ? []
     : services.flatMap(({ name }, index) =>
         name === spec.serviceAccountName ? [] : [{ name, file: tokenFile(index) }],
       )
 
-function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: PodServerConnection): readonly object[] {
+function volumesFor(
+  pod: InjectablePod,
+  options: PodMeshOptions,
+  { authMethod }: PodServerConnection,
+): readonly object[] {
   const { metadata } = pod
   const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_TOKEN_TTL_SECONDS } }
   // Mark each token's Secret as optional, so that the pod can start without the Secret and log which token is missing.
@@ -128,26 +141,28 @@ function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: Pod
   return [
     { name: VOLUME, emptyDir: { medium: 'Memory' } },
     ...(authMethod === '' ? [] : [{ name: LOGIN_VOLUME_MOUNT.name, projected: { sources: [token, ...further] } }]),
-    ...new Annotations(metadata.annotations).objects('consul-sidecar-user-volume'),
+    ...new AnnotationReader(metadata.annotations).objects('consul-sidecar-user-volume'),
   ]
 }
 
-function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOptions) {
+function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodMeshOptions) {
   const { transparentProxy, exposedPaths, listeners, metrics, services, isNamespaced } = options
   const scraped = listeners.find(({ kind }) => kind === 'scrape')
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
-  const isExplicit = metadata.annotations?.[INJECTION_KEYS.servicePort] !== undefined || services.length > 1
+  const isExplicit = metadata.annotations?.[INJECTED_METADATA_KEYS.servicePort] !== undefined || services.length > 1
   return {
-    [INJECTION_KEYS.status]: INJECTED_STATUS,
-    ...(isNamespaced ? { [INJECTION_KEYS.namespacesStatus]: 'enabled' } : {}),
-    ...(transparentProxy ? { [INJECTION_KEYS.transparentProxyStatus]: 'enabled' } : {}),
-    ...(options.redirectsIPv6 ? { [INJECTION_KEYS.ipv6Status]: 'enabled' } : {}),
-    ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
-    ...(listeners.length > 0 ? { [INJECTION_KEYS.listeners]: JSON.stringify(listeners) } : {}),
+    [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
+    ...(isNamespaced ? { [INJECTED_METADATA_KEYS.namespacesStatus]: 'enabled' } : {}),
+    ...(transparentProxy ? { [INJECTED_METADATA_KEYS.transparentProxyStatus]: 'enabled' } : {}),
+    ...(options.redirectsIPv6 ? { [INJECTED_METADATA_KEYS.ipv6Status]: 'enabled' } : {}),
+    ...(exposedPaths.length > 0
+      ? { [INJECTED_METADATA_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) }
+      : {}),
+    ...(listeners.length > 0 ? { [INJECTED_METADATA_KEYS.listeners]: JSON.stringify(listeners) } : {}),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
     // With Consul namespaces enabled, no default port is recorded, because the pod's Services determine its ports.
-    ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
+    ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTED_METADATA_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',
@@ -168,21 +183,21 @@ const withVariables = (container: Container, variables: readonly object[]): Cont
   variables.length === 0 ? container : { ...container, env: [...(container.env ?? []), ...variables] }
 
 /** Returns `base`, with the service name appended if the pod has several services. */
-const named = (base: string, { name }: PodService, options: PodOptions): string =>
-  sidecarServices(options).length > 1 ? `${base}-${name}` : base
+const named = (base: string, { name }: PodService, options: PodMeshOptions): string =>
+  servicesWithDedicatedSidecar(options).length > 1 ? `${base}-${name}` : base
 
-const bootstrapFile = (service: PodService, options: PodOptions): string =>
+const bootstrapFile = (service: PodService, options: PodMeshOptions): string =>
   `${DATA_DIR}/${named('envoy-bootstrap', service, options)}.json`
 
 function initContainer(
   pod: InjectablePod,
-  options: PodOptions,
+  options: PodMeshOptions,
   { image, imagePullPolicy, initResources, redirectorPort, nativeSidecars }: InjectionSettings,
   { httpAddress, grpcAddress, caPem, authMethod }: PodServerConnection,
-  users: SidecarUsers,
+  users: SidecarUids,
 ): Container {
   const { transparentProxy, excluded, exposedPaths, listeners, metrics } = options
-  const services = sidecarServices(options)
+  const services = servicesWithDedicatedSidecar(options)
   const { program } = metrics
   const fieldOf = (name: string, fieldPath: string) => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   const isRedirected = transparentProxy && redirectorPort > 0
@@ -199,7 +214,7 @@ function initContainer(
     ...(metrics.enabled ? [metrics.port] : []),
   ]
   return {
-    name: INIT_CONTAINER,
+    name: INIT_CONTAINER_NAME,
     image,
     imagePullPolicy,
     command: [
@@ -251,14 +266,14 @@ function initContainer(
 }
 
 function sidecar(
-  { service, index, users }: { readonly service: PodService; readonly index: number; readonly users: SidecarUsers },
+  { service, index, users }: { readonly service: PodService; readonly index: number; readonly users: SidecarUids },
   pod: InjectablePod,
-  options: PodOptions,
+  options: PodMeshOptions,
   settings: InjectionSettings,
   { authMethod }: PodServerConnection,
 ): Container {
   const { envoyImage, imagePullPolicy, concurrency, sidecarResources } = settings
-  const annotations = new Annotations(pod.metadata.annotations)
+  const annotations = new AnnotationReader(pod.metadata.annotations)
   const threads = annotations.int('consul-envoy-proxy-concurrency', concurrency, { max: 1_024 })
   const probe = { httpGet: { path: '/ready', port: SIDECAR_PORTS.ready + index }, timeoutSeconds: 2 }
   const flags = [
@@ -278,9 +293,9 @@ function sidecar(
     image: envoyImage,
     imagePullPolicy,
     restartPolicy: 'Always',
-    command: ['envoy', ...envoyArguments(flags, annotations)],
+    command: ['envoy', ...buildEnvoyArguments(flags, annotations)],
     resources: resourcesOf(annotations, sidecarResources),
-    lifecycle: { preStop: sidecarPreStop(pod, SIDECAR_PORTS.admin + index, settings) },
+    lifecycle: { preStop: buildSidecarPreStopHook(pod, SIDECAR_PORTS.admin + index, settings) },
     // Application containers start only once Envoy has its configuration.
     startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
     readinessProbe: { ...probe, periodSeconds: 10 },
@@ -297,7 +312,7 @@ function sidecar(
 }
 
 /** The sidecar's resources: annotations override the Helm values. */
-function resourcesOf(annotations: Annotations, values: unknown): object {
+function resourcesOf(annotations: AnnotationReader, values: unknown): object {
   const annotated = (kind: 'request' | 'limit') =>
     Object.fromEntries(
       ['cpu', 'memory'].flatMap((of) => {

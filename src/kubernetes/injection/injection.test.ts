@@ -5,12 +5,16 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { kubernetesError } from '../errors.ts'
-import { createPodRegistrar, type Registration, type SelectingService } from '../registration/pod-instances.ts'
+import {
+  type CatalogRegistration,
+  createPodRegistrationBuilder,
+  type TrimmedKubeService,
+} from '../registration/pod-instances.ts'
 import { admitPod, type InjectionContext } from './admission.ts'
-import { INJECTION_KEYS } from './annotations.ts'
-import { injectedPod } from './injected-pod.ts'
+import { INJECTED_METADATA_KEYS } from './annotations.ts'
+import { injectSidecar } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
-import { podOptions } from './pod-options.ts'
+import { resolvePodMeshOptions } from './pod-options.ts'
 import type { Container, InjectablePod } from './pods.ts'
 
 interface RecordedPod {
@@ -98,8 +102,8 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
     assert.ok(patched)
     const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = patched.metadata.annotations ?? {}
     const {
-      [INJECTION_KEYS.exposedPaths]: paths,
-      [INJECTION_KEYS.listeners]: _listeners,
+      [INJECTED_METADATA_KEYS.exposedPaths]: paths,
+      [INJECTED_METADATA_KEYS.listeners]: _listeners,
       ...marks
     } = pod.metadata.annotations ?? {}
     assert.deepEqual(marks, annotations)
@@ -153,11 +157,11 @@ for (const [name, { what, annotations, services, error }] of Object.entries(reco
       status: { podIP: '<pod ip>', hostIP: '10.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
     }
     const pod = stored(base)
-    const service: SelectingService = {
+    const service: TrimmedKubeService = {
       metadata: { name, namespace: 'default' },
       spec: { clusterIP: `<cluster ip of ${name}>`, ports: [{ port: 80 }], selector: { app: name } },
     }
-    const found = createPodRegistrar([service], SETTINGS)(pod)
+    const found = createPodRegistrationBuilder([service], SETTINGS)(pod)
     assert.deepEqual(found.map(({ Service }) => Service.ID).sort(), Object.keys(services).sort())
     for (const { Service } of found) {
       const their = services[Service.ID] as Record<string, unknown> & { readonly Proxy?: Record<string, unknown> }
@@ -180,7 +184,7 @@ for (const [name, { what, annotations, services, error }] of Object.entries(reco
 test('without native sidecars, Envoy runs as a regular container and the application still starts', () => {
   const plain = recorded.pods['plain']!.request
   const settings = { ...SETTINGS, nativeSidecars: false }
-  const { spec } = injectedPod(plain, podOptions(plain, {}, settings), settings, context().servers())
+  const { spec } = injectSidecar(plain, resolvePodMeshOptions(plain, {}, settings), settings, context().servers())
   assert.deepEqual(
     spec.containers.map(({ name, restartPolicy }) => [name, restartPolicy]),
     [...plain.spec.containers.map(({ name }) => [name, undefined]), ['envoy-sidecar', undefined]],
@@ -200,8 +204,8 @@ test('an application gets a preStop delay while callers learn that its pod is te
   const own = { ...first!, name: 'own', lifecycle: { preStop: { exec: { command: ['drain'] } } } }
   const settings = { ...SETTINGS, drainSeconds: 2 }
   const spec = { ...plain.spec, containers: [first!, own] }
-  const options = podOptions(plain, {}, settings)
-  const { containers } = injectedPod({ ...plain, spec }, options, settings, context().servers()).spec
+  const options = resolvePodMeshOptions(plain, {}, settings)
+  const { containers } = injectSidecar({ ...plain, spec }, options, settings, context().servers()).spec
   assert.deepEqual(
     containers.map(({ lifecycle }) => lifecycle),
     [{ preStop: { sleep: { seconds: 2 } } }, own.lifecycle],
@@ -216,8 +220,8 @@ test('a terminating pod is marked critical even though it is still ready', () =>
     spec: { ...pod.spec, nodeName: 'n1' },
     status: { podIP: '10.1.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
   }
-  assert.equal(leaving.metadata.annotations?.[INJECTION_KEYS.status], 'injected')
-  const statuses = createPodRegistrar(
+  assert.equal(leaving.metadata.annotations?.[INJECTED_METADATA_KEYS.status], 'injected')
+  const statuses = createPodRegistrationBuilder(
     [],
     SETTINGS,
   )(leaving).map(({ Check }) => (Check as { readonly Status: string }).Status)
@@ -233,17 +237,17 @@ function runningPod(labels: Readonly<Record<string, string>>, serviceAccountName
     status: { podIP: '10.1.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
   }
 }
-const service = (name: string, app: string, creationTimestamp: string): SelectingService => ({
+const service = (name: string, app: string, creationTimestamp: string): TrimmedKubeService => ({
   metadata: { name, namespace: 'shop', creationTimestamp },
   spec: { selector: { app } },
 })
-const statusAndName = ({ Service, Check }: Registration) => [
+const statusAndName = ({ Service, Check }: CatalogRegistration) => [
   Service.Service,
   (Check as { readonly Status: string }).Status,
 ]
 
 test("a Job with a service's ServiceAccount receives no traffic for that service", () => {
-  const register = createPodRegistrar([service('api', 'api', '2026-01-01T00:00:00Z')], SETTINGS)
+  const register = createPodRegistrationBuilder([service('api', 'api', '2026-01-01T00:00:00Z')], SETTINGS)
   const [serving] = register(runningPod({ app: 'api' }, 'api')).map(statusAndName)
   assert.deepEqual(serving, ['api', 'passing'])
   const [job] = register(runningPod({ app: 'migration' }, 'api')).map(statusAndName)
@@ -260,7 +264,7 @@ test('of several matching Services, a pod uses the one named like its ServiceAcc
   ]
   for (const known of [services, services.toReversed()]) {
     const nameFor = (account: string) =>
-      createPodRegistrar(known, SETTINGS)(runningPod({ app: 'db' }, account))[0]?.Service.Service
+      createPodRegistrationBuilder(known, SETTINGS)(runningPod({ app: 'db' }, account))[0]?.Service.Service
     assert.equal(nameFor('default'), 'db')
     assert.equal(nameFor('db-headless'), 'db-headless')
   }
@@ -333,7 +337,7 @@ test('probes of a native sidecar init container are exposed through the proxy, w
     names,
   )
   const port = found.at(-1)?.readinessProbe?.httpGet?.port
-  const paths = JSON.parse(pod.metadata.annotations?.[INJECTION_KEYS.exposedPaths] ?? '[]')
+  const paths = JSON.parse(pod.metadata.annotations?.[INJECTED_METADATA_KEYS.exposedPaths] ?? '[]')
   assert.deepEqual(paths, [{ path: '/ready', port: 9_000, listenerPort: port }])
 })
 
@@ -350,7 +354,7 @@ test('gRPC and HTTPS probes are also exposed through the proxy, which keeps thei
   assert.deepEqual(program?.readinessProbe, { grpc: { port: 20_400, service: 'web' }, periodSeconds: 3 })
   assert.deepEqual(program?.livenessProbe, { httpGet: { path: '/live', port: 20_300, scheme: 'HTTP' } })
   const running = { ...pod, spec: { ...pod.spec, nodeName: 'n1' }, status: { podIP: '10.1.0.1' } }
-  const [, proxy] = createPodRegistrar([], SETTINGS)(running)
+  const [, proxy] = createPodRegistrationBuilder([], SETTINGS)(running)
   const told = proxy?.Service['Proxy'] as { readonly Expose: object } | undefined
   assert.deepEqual(told?.Expose, {
     Paths: [
@@ -383,7 +387,7 @@ test('a running pod stays in the catalog despite invalid metrics annotations tha
   const own = Object.entries(said).map(([name, value]) => [`consul.hashicorp.com/${name}`, value])
   const metadata = { ...pod.metadata, annotations: { ...pod.metadata.annotations, ...Object.fromEntries(own) } }
   const running = { metadata, spec: { ...pod.spec, nodeName: 'n1' }, status: { podIP: '10.1.0.1' } }
-  assert.equal(createPodRegistrar([], SETTINGS)(running).length, 2)
+  assert.equal(createPodRegistrationBuilder([], SETTINGS)(running).length, 2)
 })
 
 test('with the node redirector, a pod needs no privilege that the restricted Pod Security Standard forbids', () => {

@@ -2,20 +2,27 @@
  * Points the kubelet's probes and lifecycle hooks at plaintext listeners of the sidecar, because with transparent proxy
  * the application's ports accept only mTLS. No I/O.
  */
-import { GRPC_HEALTH_CHECK } from '#codec'
+import { GRPC_HEALTH_CHECK_PATH } from '#codec'
 import { PodListener } from '#mesh'
-import { type Container, type Handler, type InjectablePod, isNativeSidecar, PROBES, portOf } from './pods.ts'
-import { FIRST_HANDLER_PORT, SIDECAR_PORTS } from './sidecar-ports.ts'
+import {
+  type Container,
+  type InjectablePod,
+  isNativeSidecar,
+  PROBE_KINDS,
+  type ProbeOrHookHandler,
+  resolveContainerPort,
+} from './pods.ts'
+import { PROBE_AND_HOOK_BASE_PORTS, SIDECAR_PORTS } from './sidecar-ports.ts'
 
 const HOOKS = ['postStart', 'preStop'] as const
 const DEFAULT_PERIOD_SECONDS = 10
 
 /** A probe or hook that is rewritten to use a port of the sidecar. */
-export interface RewrittenHandler {
+export interface RewrittenProbeOrHook {
   readonly container: string
-  readonly field: keyof typeof FIRST_HANDLER_PORT
+  readonly field: keyof typeof PROBE_AND_HOOK_BASE_PORTS
   /** The whole probe or hook after the rewrite. */
-  readonly handler: Handler
+  readonly handler: ProbeOrHookHandler
   /** The sidecar's plaintext listener for this probe or hook. Unset for a gRPC probe, which uses only `exposedPath`. */
   readonly listener?: PodListener
   /**
@@ -25,7 +32,7 @@ export interface RewrittenHandler {
 }
 
 /** What the rewrite depends on besides the pod. */
-export interface RewriteOptions {
+export interface ProbeRewriteOptions {
   /** The inbound ports that bypass the sidecar, or that the sidecar itself listens on. */
   readonly directPorts: readonly number[]
   /** How long Envoy delays a preStop hook's HTTP request before forwarding it to the application. */
@@ -37,19 +44,22 @@ export interface RewriteOptions {
 }
 
 /** Returns the probes and hooks that would not reach the application as they are written. */
-export function handlersToRewrite({ spec }: InjectablePod, options: RewriteOptions): readonly RewrittenHandler[] {
+export function findProbesAndHooksToRewrite(
+  { spec }: InjectablePod,
+  options: ProbeRewriteOptions,
+): readonly RewrittenProbeOrHook[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
-  return [...PROBES, ...HOOKS].flatMap((field) =>
-    containers.flatMap((container, index): RewrittenHandler[] => {
+  return [...PROBE_KINDS, ...HOOKS].flatMap((field) =>
+    containers.flatMap((container, index): RewrittenProbeOrHook[] => {
       const isHook = field === 'postStart' || field === 'preStop'
       const written = isHook ? container.lifecycle?.[field] : container[field]
       const action = written?.httpGet ?? (isHook ? undefined : (written?.tcpSocket ?? written?.grpc))
       // Skip a handler that sets `host`, because the kubelet then connects to that host instead of the pod.
       if (written === undefined || action === undefined || ('host' in action && action.host)) return []
-      const port = portOf([container, ...containers], action.port)
+      const port = resolveContainerPort([container, ...containers], action.port)
       const isDirect = options.directPorts.includes(port) && (isHook || written.tcpSocket !== undefined)
       if (port === 0 || isDirect || (field === 'preStop' && !options.exposesPreStop)) return []
-      const ports = { port, listenerPort: FIRST_HANDLER_PORT[field] + index }
+      const ports = { port, listenerPort: PROBE_AND_HOOK_BASE_PORTS[field] + index }
       const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
       const { exposedPath, ...change } = rewrite(written, ports, delayMs)
       return [{ container: container.name, field, ...change, ...(isHook ? {} : { exposedPath }) }]
@@ -57,12 +67,12 @@ export function handlersToRewrite({ spec }: InjectablePod, options: RewriteOptio
   )
 }
 
-function rewrite(written: Handler, ports: { port: number; listenerPort: number }, delayMs: number) {
+function rewrite(written: ProbeOrHookHandler, ports: { port: number; listenerPort: number }, delayMs: number) {
   const { tcpSocket: _, ...rest } = written
   const { httpGet, grpc, periodSeconds = DEFAULT_PERIOD_SECONDS } = written
   const { listenerPort } = ports
   if (grpc) {
-    const exposedPath = { path: GRPC_HEALTH_CHECK, ...ports, protocol: 'http2' }
+    const exposedPath = { path: GRPC_HEALTH_CHECK_PATH, ...ports, protocol: 'http2' }
     return { handler: { ...rest, grpc: { ...grpc, port: listenerPort } }, exposedPath }
   }
   if (!httpGet) {
@@ -75,7 +85,7 @@ function rewrite(written: Handler, ports: { port: number; listenerPort: number }
     }
   }
   const protocol = httpGet.scheme === 'HTTPS' ? 'https' : ''
-  const target = requestTarget(httpGet.path ?? '')
+  const target = kubeletRequestTarget(httpGet.path ?? '')
   const headers = httpGet.httpHeaders?.map(({ name }) => name.toLowerCase()) ?? null
   return {
     handler: { ...rest, httpGet: { ...httpGet, ...(protocol ? { scheme: 'HTTP' } : {}), port: listenerPort } },
@@ -90,7 +100,7 @@ const percentEncoded = (bytes: Buffer): string =>
     .replace(/[^\w.~$&+,/:;=@-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
 
 /** Returns the request target that the kubelet sends for the `path` of an `httpGet`, which it parses as a Go URL. */
-export function requestTarget(written: string): string {
+export function kubeletRequestTarget(written: string): string {
   const [, path = '', query = ''] = /^(?:(?:[a-z][a-z\d+.-]*:)?\/\/[^/?#]+)?([^?#]*)(\?[^#]*)?/i.exec(written) ?? []
   const absolute = (text: string) => (text.startsWith('/') ? text : `/${text}`)
   // The kubelet treats text that is not a valid URL as a path, including any `?`.
@@ -103,7 +113,10 @@ export function requestTarget(written: string): string {
 }
 
 /** Applies the rewrites that belong to a container. */
-export function withRewrittenHandlers(container: Container, rewritten: readonly RewrittenHandler[]): Container {
+export function withRewrittenProbesAndHooks(
+  container: Container,
+  rewritten: readonly RewrittenProbeOrHook[],
+): Container {
   let changed = container
   for (const { field, handler } of rewritten.filter((each) => each.container === container.name)) {
     const isHook = field === 'postStart' || field === 'preStop'

@@ -7,13 +7,13 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { INJECT_KEY } from './annotations.ts'
+import { CONNECT_INJECT_KEY } from './annotations.ts'
 import { InjectionSettings } from './injection-settings.ts'
-import { PodAdmissions } from './pod-admissions.ts'
+import { PodAdmissionController } from './pod-admissions.ts'
 
 test("admission uses a namespace's current labels, and the cached ones while the API server is silent", async (context) => {
   const kube = await KubeServer.start(context)
-  const labeled = (name: string) => ({ metadata: { name, labels: { [INJECT_KEY]: 'true' } } })
+  const labeled = (name: string) => ({ metadata: { name, labels: { [CONNECT_INJECT_KEY]: 'true' } } })
   kube.put('/api/v1/namespaces/cached', labeled('cached'))
   const api = new KubeApi(kube.optionsOf('controller'))
   const ending = new AbortController()
@@ -21,7 +21,7 @@ test("admission uses a namespace's current labels, and the cached ones while the
     ending.abort(new Error('the test has ended'))
     api.close()
   })
-  const { admit, admitWorkload } = new PodAdmissions(
+  const { admit, admitWorkload } = new PodAdmissionController(
     {
       settings: InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], namespaceLabel: true }),
       servers: () => ({ httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }),
@@ -40,7 +40,7 @@ test("admission uses a namespace's current labels, and the cached ones while the
   assert.match(`${allowed} ${warnings}`, /^true the pods will be rejected: .*enable-metrics/)
 
   kube.silentFor.add('controller')
-  assert.deepEqual(await admit(podWith({ [INJECT_KEY]: 'false' }), 'new'), { allowed: true })
+  assert.deepEqual(await admit(podWith({ [CONNECT_INJECT_KEY]: 'false' }), 'new'), { allowed: true })
   const [cached] = await Promise.all([admit(podWith(), 'cached'), assert.rejects(admit(podWith(), 'new'))])
   assert.ok(cached.patch)
 })

@@ -2,7 +2,7 @@
  * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace, on which the decision
  * depends, and applies the rules of admission.ts.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
 import { NAMESPACES } from '../api/resources.ts'
@@ -10,10 +10,10 @@ import {
   type AdmissionResponse,
   admitPod,
   type InjectionContext,
-  mayBeInjected,
   podTemplateOf,
   podTemplateWarnings,
   type Workload,
+  wouldInjectIfNamespaceLabeled,
 } from './admission.ts'
 import type { InjectablePod } from './pods.ts'
 
@@ -21,15 +21,15 @@ import type { InjectablePod } from './pods.ts'
 const LOOKUP_TIMEOUT_MS = 2_000
 
 /** The inputs of admission that are the same in every namespace. */
-export type ReleaseContext = Omit<InjectionContext, 'labelsOf' | 'annotationsOf'>
+export type ReleaseInjectionContext = Omit<InjectionContext, 'labelsOf' | 'annotationsOf'>
 
 /** Handles admission reviews for new pods. */
-export class PodAdmissions {
-  readonly #release: ReleaseContext
+export class PodAdmissionController {
+  readonly #release: ReleaseInjectionContext
   readonly #dependencies: InformerDependencies
   readonly #namespaces: Informer<KubeObject>
 
-  constructor(release: ReleaseContext, dependencies: InformerDependencies) {
+  constructor(release: ReleaseInjectionContext, dependencies: InformerDependencies) {
     this.#release = release
     this.#dependencies = dependencies
     this.#namespaces = new Informer({ resource: NAMESPACES, onChange: () => {} }, dependencies)
@@ -37,7 +37,7 @@ export class PodAdmissions {
 
   readonly admit = async (pod: InjectablePod, name: string): Promise<AdmissionResponse> => {
     // Fast path: skip the Namespace lookup if no namespace label could cause this pod to be injected.
-    const namespace = mayBeInjected(pod, name, this.#release) ? await this.#namespace(name) : undefined
+    const namespace = wouldInjectIfNamespaceLabeled(pod, name, this.#release) ? await this.#namespace(name) : undefined
     return admitPod(pod, name, this.#contextIn(namespace))
   }
 
@@ -64,7 +64,7 @@ export class PodAdmissions {
     try {
       return await api.until(AbortSignal.timeout(LOOKUP_TIMEOUT_MS)).get(NAMESPACES, name)
     } catch (error) {
-      log.debug('failed to read a namespace; using the cached copy', { namespace: name, error: messageOf(error) })
+      log.debug('failed to read a namespace; using the cached copy', { namespace: name, error: errorMessageOf(error) })
       const cached = this.#namespaces.get(name)
       if (cached === undefined) throw error
       return cached

@@ -2,10 +2,10 @@
  * Decides what Prometheus scrapes in an injected pod: the sidecar's metrics, the application's, or both. No I/O.
  */
 import { PodListener } from '#mesh'
-import { Annotations, invalidAnnotation } from './annotations.ts'
+import { AnnotationReader, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { requestTarget } from './kubelet-handlers.ts'
-import { type InjectablePod, portOf } from './pods.ts'
+import { kubeletRequestTarget } from './kubelet-handlers.ts'
+import { type InjectablePod, resolveContainerPort } from './pods.ts'
 import { APPLICATION_METRICS_PORT } from './sidecar-ports.ts'
 
 /** An HTTP endpoint of the application that serves metrics. */
@@ -15,16 +15,16 @@ export interface MetricsEndpoint {
 }
 
 /** Returns the metrics endpoint from the pod's `prometheus.io` annotations; undefined unless they enable scraping. */
-export function annotatedMetrics({
+export function parsePrometheusAnnotations({
   metadata,
   spec,
 }: InjectablePod): (MetricsEndpoint & { isTls: boolean }) | undefined {
   const own = (name: string) => metadata.annotations?.[`prometheus.io/${name}`]?.trim() ?? ''
   // Without a port annotation, Prometheus tries the declared ports.
   const declared = spec.containers.flatMap(({ ports }) => ports ?? [])[0]?.containerPort ?? 0
-  const port = own('port') === '' ? declared : portOf(spec.containers, own('port'))
+  const port = own('port') === '' ? declared : resolveContainerPort(spec.containers, own('port'))
   if (own('scrape') !== 'true' || port === 0) return undefined
-  return { port, path: requestTarget(own('path') || '/metrics'), isTls: own('scheme') === 'https' }
+  return { port, path: kubeletRequestTarget(own('path') || '/metrics'), isTls: own('scheme') === 'https' }
 }
 
 /**
@@ -33,34 +33,39 @@ export function annotatedMetrics({
  *
  * @throws ANNOTATION_INVALID
  */
-export const exposesMetrics = ({ metadata }: InjectablePod, { qualifiedNames }: InjectionSettings): boolean =>
-  new Annotations(metadata.annotations).bool('transparent-proxy-expose-metrics', qualifiedNames)
+export const exposesMetricsWithoutMtls = (
+  { metadata }: InjectablePod,
+  { qualifiedNames }: InjectionSettings,
+): boolean => new AnnotationReader(metadata.annotations).bool('transparent-proxy-expose-metrics', qualifiedNames)
 
 /**
  * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's
  * `prometheus.io` annotations, so the originally annotated endpoint is merged by default, provided that
- * exposesMetrics() is true.
+ * exposesMetricsWithoutMtls() is true.
  *
  * @param sidecar - the sidecar's own metrics port, and the port of the pod's service
  * @throws ANNOTATION_INVALID
  */
-export function mergedMetrics(
+export function appMetricsEndpointToMerge(
   pod: InjectablePod,
   settings: InjectionSettings,
   sidecar: { readonly metricsPort: number; readonly servicePort: number },
 ): MetricsEndpoint | undefined {
-  const annotations = new Annotations(pod.metadata.annotations)
+  const annotations = new AnnotationReader(pod.metadata.annotations)
   const { metrics } = settings
-  const found = exposesMetrics(pod, settings) ? annotatedMetrics(pod) : undefined
+  const found = exposesMetricsWithoutMtls(pod, settings) ? parsePrometheusAnnotations(pod) : undefined
   // Never merge from the sidecar's metrics port, because Envoy would scrape itself in an infinite loop.
   const own = found?.isTls === false && found.port !== sidecar.metricsPort ? found : undefined
   const isShown = annotations.bool('enable-metrics', metrics.enabled)
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)
   const annotated = annotations.text('service-metrics-port')
-  const port = annotated === '' ? (own?.port ?? sidecar.servicePort) : portOf(pod.spec.containers, annotated)
+  const port =
+    annotated === '' ? (own?.port ?? sidecar.servicePort) : resolveContainerPort(pod.spec.containers, annotated)
   if (annotated !== '' && port === 0)
-    throw invalidAnnotation('service-metrics-port', annotated, 'a port number or the name of a container port')
-  const path = requestTarget(annotations.text('service-metrics-path') || (annotated === '' && own?.path) || '/metrics')
+    throw invalidAnnotationError('service-metrics-port', annotated, 'a port number or the name of a container port')
+  const path = kubeletRequestTarget(
+    annotations.text('service-metrics-path') || (annotated === '' && own?.path) || '/metrics',
+  )
   return isShown && isMerged && port > 0 ? { port, path } : undefined
 }
 
@@ -70,8 +75,8 @@ export function mergedMetrics(
  *
  * @param directPorts - the inbound ports that need no mTLS anyway
  */
-export function scrapeListeners(pod: InjectablePod, directPorts: readonly number[]): readonly PodListener[] {
-  const own = annotatedMetrics(pod)
+export function buildPrometheusListeners(pod: InjectablePod, directPorts: readonly number[]): readonly PodListener[] {
+  const own = parsePrometheusAnnotations(pod)
   if (own === undefined || own.isTls || directPorts.includes(own.port)) return []
   const target = own.path.split('?')[0] ?? ''
   return [PodListener.of({ kind: 'scrape', listenerPort: APPLICATION_METRICS_PORT, port: own.port, target })]

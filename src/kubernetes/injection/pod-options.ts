@@ -3,15 +3,20 @@
  */
 import { isIP } from 'node:net'
 import { type Infer, int, string, struct } from '#codec'
-import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG, type PodListener, parsePodListeners } from '#mesh'
-import { Annotations, INJECTION_KEYS, invalidAnnotation } from './annotations.ts'
+import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners } from '#mesh'
+import { AnnotationReader, INJECTED_METADATA_KEYS, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { handlersToRewrite, type RewrittenHandler } from './kubelet-handlers.ts'
-import { exposesMetrics, type MetricsEndpoint, mergedMetrics, scrapeListeners } from './pod-metrics.ts'
-import { type InjectablePod, portOf } from './pods.ts'
+import { findProbesAndHooksToRewrite, type RewrittenProbeOrHook } from './kubelet-handlers.ts'
+import {
+  appMetricsEndpointToMerge,
+  buildPrometheusListeners,
+  exposesMetricsWithoutMtls,
+  type MetricsEndpoint,
+} from './pod-metrics.ts'
+import { type InjectablePod, resolveContainerPort } from './pods.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
-import { drainSecondsOf } from './termination.ts'
-import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
+import { appShutdownDelaySeconds } from './termination.ts'
+import { type PodUpstream, parseUpstreamsAnnotation } from './upstream-annotation.ts'
 
 /** Kubernetes system namespaces. Sidecar injection must never prevent their pods from starting. */
 const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
@@ -35,7 +40,7 @@ const ExposedPath = struct('ExposedPath', {
 export type ExposedPath = Infer<typeof ExposedPath>
 
 /** A pod's Prometheus metrics settings. */
-export interface PodMetrics {
+export interface PodMetricsSettings {
   readonly enabled: boolean
   /** The metrics port of the pod's first sidecar. Additional sidecars use the next consecutive ports. */
   readonly port: number
@@ -45,7 +50,7 @@ export interface PodMetrics {
 }
 
 /** A pod's resolved mesh options. */
-export interface PodOptions {
+export interface PodMeshOptions {
   /** Whether the pod's services have qualified names. This is decided at injection, for the life of the pod. */
   readonly isNamespaced: boolean
   readonly services: readonly PodService[]
@@ -58,14 +63,14 @@ export interface PodOptions {
   /** Entries for `Proxy.Config` in the registration of the pod's first sidecar. */
   readonly proxyConfig: Readonly<Record<string, unknown>>
   /** The probes and hooks to rewrite; empty for a pod that is already injected. */
-  readonly rewrittenHandlers: readonly RewrittenHandler[]
+  readonly rewrittenHandlers: readonly RewrittenProbeOrHook[]
   readonly excluded: {
     readonly inboundPorts: readonly number[]
     readonly outboundPorts: readonly number[]
     readonly outboundCidrs: readonly string[]
     readonly userIds: readonly number[]
   }
-  readonly metrics: PodMetrics
+  readonly metrics: PodMetricsSettings
   readonly tags: readonly string[]
   readonly meta: Readonly<Record<string, string>>
 }
@@ -79,7 +84,7 @@ export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNam
 /**
  * Whether a namespace's `connect-inject` label has an effect. Opt-in, because earlier Hanse versions ignored the label.
  */
-export const usesNamespaceLabel = ({ namespaceLabel, qualifiedNames }: InjectionSettings): boolean =>
+export const honorsNamespaceInjectLabel = ({ namespaceLabel, qualifiedNames }: InjectionSettings): boolean =>
   namespaceLabel || qualifiedNames
 
 /**
@@ -96,11 +101,11 @@ export function shouldInject(
 ): boolean {
   if (!isNamespaceAllowed(namespace, settings)) return false
   // A hostNetwork pod shares the node's addresses, so its proxy would intercept other pods' traffic.
-  if (spec.hostNetwork || metadata.annotations?.[INJECTION_KEYS.status]) return false
+  if (spec.hostNetwork || metadata.annotations?.[INJECTED_METADATA_KEYS.status]) return false
   // The webhook's namespaceSelector matches the exact value, so no other spelling of a boolean counts.
-  const label = usesNamespaceLabel(settings) ? new Annotations(namespaceLabels).text('connect-inject') : ''
+  const label = honorsNamespaceInjectLabel(settings) ? new AnnotationReader(namespaceLabels).text('connect-inject') : ''
   const ofNamespace = label === 'true' || (settings.byDefault && label !== 'false')
-  return new Annotations(metadata.annotations).bool('connect-inject', ofNamespace)
+  return new AnnotationReader(metadata.annotations).bool('connect-inject', ofNamespace)
 }
 
 /**
@@ -109,21 +114,22 @@ export function shouldInject(
  * @param namespaceLabels - labels of the pod's namespace, which can set defaults for all its pods
  * @throws ANNOTATION_INVALID
  */
-export function podOptions(
+export function resolvePodMeshOptions(
   pod: InjectablePod,
   namespaceLabels: Readonly<Record<string, string>>,
   settings: InjectionSettings,
-): PodOptions {
-  const annotations = new Annotations(pod.metadata.annotations)
+): PodMeshOptions {
+  const annotations = new AnnotationReader(pod.metadata.annotations)
   for (const old of ['connect-service-protocol', 'connect-sync-period']) {
     const value = annotations.text(old)
-    if (value !== '') throw invalidAnnotation(old, value, 'no value: set the protocol in a ServiceDefaults resource')
+    if (value !== '')
+      throw invalidAnnotationError(old, value, 'no value: set the protocol in a ServiceDefaults resource')
   }
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
   const isNamespaced = isStored ? annotations.text('namespaces-status') === 'enabled' : settings.qualifiedNames
   const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: settings.nameMigration === 'prepare' }
-  const ofNamespace = new Annotations(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
+  const ofNamespace = new AnnotationReader(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
   const transparentProxy = isStored
     ? annotations.text('transparent-proxy-status') === 'enabled'
     : annotations.bool('transparent-proxy', ofNamespace)
@@ -132,7 +138,7 @@ export function podOptions(
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
   if (services.length > 1 && transparentProxy && !isNamespaced) {
-    throw invalidAnnotation(
+    throw invalidAnnotationError(
       'connect-service',
       annotations.text('connect-service'),
       'a single service, unless transparent-proxy is "false"',
@@ -154,12 +160,12 @@ export function podOptions(
   const meta = Object.entries(annotations.group('service-meta-'))
   return {
     ...{ isNamespaced, services, transparentProxy, excluded, ...access },
-    upstreams: upstreamsOf(annotations, isNamespaced ? naming : undefined),
+    upstreams: parseUpstreamsAnnotation(annotations, isNamespaced ? naming : undefined),
     redirectsIPv6: transparentProxy && redirectsIPv6,
-    proxyConfig: access.listeners.length > 0 ? { [POD_LISTENERS_CONFIG]: access.listeners } : {},
+    proxyConfig: access.listeners.length > 0 ? { [POD_LISTENERS_CONFIG_KEY]: access.listeners } : {},
     // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
     // injected, because an invalid annotation would deregister that pod.
-    metrics: { ...metrics, program: isStored ? undefined : mergedMetrics(pod, settings, ports) },
+    metrics: { ...metrics, program: isStored ? undefined : appMetricsEndpointToMerge(pod, settings, ports) },
     tags: tags.map(withPodName),
     meta: Object.fromEntries(meta.map(([key, value]) => [key, withPodName(value)])),
   }
@@ -169,19 +175,19 @@ export function podOptions(
  * The services that get an Envoy of their own. With Consul namespaces enabled, one Envoy serves all of a pod's
  * services.
  */
-export const sidecarServices = ({ services, isNamespaced }: PodOptions): readonly PodService[] =>
+export const servicesWithDedicatedSidecar = ({ services, isNamespaced }: PodMeshOptions): readonly PodService[] =>
   isNamespaced ? services.slice(0, 1) : services
 
 /**
  * Parses the `transparent-proxy-exclude-*` annotations.
  * @param isChecked - validate strictly, because the values are passed to the init container, which fails on bad input
  */
-function exclusionsOf(annotations: Annotations, isChecked: boolean): PodOptions['excluded'] {
+function exclusionsOf(annotations: AnnotationReader, isChecked: boolean): PodMeshOptions['excluded'] {
   const [ports, userIds] = isChecked ? [PORTS, USER_IDS] : [{}, {}]
   const outboundCidrs = annotations.words('transparent-proxy-exclude-outbound-cidrs')
   const invalid = isChecked ? outboundCidrs.find((text) => !isNetwork(text)) : undefined
   if (invalid !== undefined)
-    throw invalidAnnotation('transparent-proxy-exclude-outbound-cidrs', invalid, 'a CIDR, such as 10.0.0.0/8')
+    throw invalidAnnotationError('transparent-proxy-exclude-outbound-cidrs', invalid, 'a CIDR, such as 10.0.0.0/8')
   return {
     inboundPorts: annotations.numbers('transparent-proxy-exclude-inbound-ports', 'ports', ports),
     outboundPorts: annotations.numbers('transparent-proxy-exclude-outbound-ports', 'ports', ports),
@@ -202,16 +208,16 @@ function isNetwork(text: string): boolean {
 function assertValidNames(services: readonly PodService[], isNamespaced: boolean): void {
   const forged = isNamespaced ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
   if (forged !== undefined)
-    throw invalidAnnotation(
+    throw invalidAnnotationError(
       'connect-service',
       forged.name,
       `a name without "_" (the pod's namespace is added automatically)`,
     )
 }
 
-type PlaintextAccess = Pick<PodOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers'>
+type PlaintextAccess = Pick<PodMeshOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers'>
 
-const storedAccess = (annotations: Annotations): PlaintextAccess => ({
+const storedAccess = (annotations: AnnotationReader): PlaintextAccess => ({
   exposedPaths: annotations
     .objects('exposed-paths')
     .map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' })),
@@ -223,21 +229,21 @@ const storedAccess = (annotations: Annotations): PlaintextAccess => ({
 function plaintextAccess(
   pod: InjectablePod,
   settings: InjectionSettings,
-  options: Pick<PodOptions, 'transparentProxy' | 'excluded'> & { metrics: Omit<PodMetrics, 'program'> },
+  options: Pick<PodMeshOptions, 'transparentProxy' | 'excluded'> & { metrics: Omit<PodMetricsSettings, 'program'> },
 ): PlaintextAccess {
   const { transparentProxy, metrics, excluded } = options
-  const annotations = new Annotations(pod.metadata.annotations)
+  const annotations = new AnnotationReader(pod.metadata.annotations)
   const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
-  const drainSeconds = drainSecondsOf(pod, settings)
+  const drainSeconds = appShutdownDelaySeconds(pod, settings)
   // Any client can call an exposed preStop hook. Earlier Hanse versions required mTLS for it, so exposing it is opt-in
   // unless Consul namespaces are enabled.
   const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
   const rewrite = { directPorts, drainSeconds, exposesPreStop }
-  const rewrittenHandlers = transparentProxy && overwrites ? handlersToRewrite(pod, rewrite) : []
-  const isScraped = transparentProxy && !metrics.enabled && exposesMetrics(pod, settings)
-  const scraped = isScraped ? scrapeListeners(pod, directPorts) : []
+  const rewrittenHandlers = transparentProxy && overwrites ? findProbesAndHooksToRewrite(pod, rewrite) : []
+  const isScraped = transparentProxy && !metrics.enabled && exposesMetricsWithoutMtls(pod, settings)
+  const scraped = isScraped ? buildPrometheusListeners(pod, directPorts) : []
   return {
     rewrittenHandlers,
     exposedPaths: rewrittenHandlers.flatMap(({ exposedPath }) => exposedPath ?? []),
@@ -249,19 +255,19 @@ function plaintextAccess(
  * Returns the services and ports named in a pod's annotations. Without such annotations, the pod has a single service
  * on its first container port.
  */
-function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly PodService[] {
+function servicesOf({ spec }: InjectablePod, annotations: AnnotationReader): readonly PodService[] {
   const names = annotations.words('connect-service')
   const ports = annotations.words('connect-service-port')
   const first = spec.containers.flatMap((container) => container.ports ?? [])[0]?.containerPort ?? 0
   if (names.length > 1 && ports.length !== names.length) {
-    throw invalidAnnotation('connect-service-port', ports.join(','), `one port for each of ${names.join(', ')}`)
+    throw invalidAnnotationError('connect-service-port', ports.join(','), `one port for each of ${names.join(', ')}`)
   }
   return (names.length === 0 ? [''] : names).map((name, index) => {
     const annotated = ports[index]
     if (annotated === undefined) return { name, port: first }
-    const port = portOf(spec.containers, annotated)
+    const port = resolveContainerPort(spec.containers, annotated)
     if (port === 0)
-      throw invalidAnnotation('connect-service-port', annotated, 'a port number or the name of a container port')
+      throw invalidAnnotationError('connect-service-port', annotated, 'a port number or the name of a container port')
     return { name, port }
   })
 }

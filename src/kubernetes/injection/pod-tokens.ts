@@ -2,13 +2,13 @@
  * Deletes the ACL tokens of deleted pods, which cannot log out when they terminate, and the tokens that still have a
  * flat service name after the migration to qualified names.
  */
-import { type Clock, messageOf } from '#base'
-import { BINDING_RULES, encodePathSegment, type HttpClient, nonNullList } from '#client'
+import { type Clock, errorMessageOf } from '#base'
+import { BINDING_RULES_RESOURCE, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { ACLTokenListStub, string, struct } from '#codec'
-import { isNamespaceName, POD_UID_META } from '#mesh'
+import { isNamespaceName, POD_UID_META_KEY } from '#mesh'
 import type { KubeApi } from '../api/kube-api.ts'
 import { PODS, type Pod } from '../api/resources.ts'
-import { NAMESPACED_POD_META } from '../registration/pod-instances.ts'
+import { USES_QUALIFIED_NAMES_META_KEY } from '../registration/pod-instances.ts'
 
 /** Tokens newer than this are skipped, since their pods have just started. */
 const MIN_TOKEN_AGE_MS = 5 * 60_000
@@ -22,14 +22,14 @@ const tokensOf = (method: string) => ({
 })
 
 /** The pod that logged in. */
-export interface PodLogin {
+export interface LoggedInPodRef {
   /** The pod, as `namespace/name`. */
   readonly pod: string
   readonly uid?: string
 }
 
 /** The pod that a token was issued to, if known. Prefers the pod that Kubernetes verified over the login metadata. */
-function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): PodLogin | undefined {
+function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): LoggedInPodRef | undefined {
   if (bound !== null) return { pod: `${bound.Namespace}/${bound.Name}`, uid: bound.UID }
   const [, text] = DESCRIPTION.exec(Description) ?? []
   if (text === undefined) return undefined
@@ -48,7 +48,7 @@ function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): PodLogi
  * @param only - the only namespace whose pods count; by default all do
  * @throws KUBE_STATUS, KUBE_UNREACHABLE
  */
-export async function podExists(api: KubeApi, { pod, uid }: PodLogin, only?: string): Promise<boolean> {
+export async function podExists(api: KubeApi, { pod, uid }: LoggedInPodRef, only?: string): Promise<boolean> {
   const [namespace = '', name = ''] = pod.split('/')
   // Validate the names first: they can come from login metadata, which the client controls.
   if (!isNamespaceName(namespace) || !POD_NAME.test(name) || (only ?? namespace) !== namespace) return false
@@ -70,7 +70,7 @@ export async function deleteOrphanedTokens(
   method: string,
   pods: () => Promise<readonly Pod[]>,
   clock: Clock,
-  exists: (login: PodLogin) => Promise<boolean>,
+  exists: (login: LoggedInPodRef) => Promise<boolean>,
 ): Promise<void> {
   const tokens = (await client.get(tokensOf(method))).flatMap((token) => {
     const login = podOf(token)
@@ -93,10 +93,10 @@ export async function deleteOrphanedTokens(
  *
  * @throws the errors of the servers
  */
-export async function deleteFlatNameTokens(client: HttpClient, method: string): Promise<void> {
+export async function deleteUnqualifiedNameTokens(client: HttpClient, method: string): Promise<void> {
   const tokens = (await client.get(tokensOf(method))).filter(({ ServiceIdentities }) => ServiceIdentities?.length)
   if (tokens.length === 0) return
-  const rules = await client.get(BINDING_RULES, { query: { authmethod: method } })
+  const rules = await client.get(BINDING_RULES_RESOURCE, { query: { authmethod: method } })
   const templates = rules.filter(({ BindType }) => BindType === 'service').map(({ BindName }) => BindName)
   await deleteTokens(client, tokens, async (token) => {
     for (const { ServiceName } of token.ServiceIdentities ?? []) {
@@ -120,7 +120,11 @@ function canProduce(template: string, name: string): boolean {
   return name.startsWith(parts[0] ?? '') && name.endsWith(parts.at(-1) ?? '')
 }
 
-async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, service: string): Promise<boolean> {
+async function isRegisteredAs(
+  client: HttpClient,
+  login: LoggedInPodRef | undefined,
+  service: string,
+): Promise<boolean> {
   if (login?.uid === undefined || !/^[\w-]{1,64}$/.test(login.uid)) return false
   const instances = {
     path: `/v1/catalog/connect/${encodePathSegment(service)}`,
@@ -128,7 +132,7 @@ async function isRegisteredAs(client: HttpClient, login: PodLogin | undefined, s
   }
   // Ignore pods that have qualified names. They never need a service identity, and a login without a pod-bound
   // credential can falsely claim to come from such a pod.
-  const filter = `ServiceMeta["${POD_UID_META}"] == "${login.uid}" and "${NAMESPACED_POD_META}" not in ServiceMeta`
+  const filter = `ServiceMeta["${POD_UID_META_KEY}"] == "${login.uid}" and "${USES_QUALIFIED_NAMES_META_KEY}" not in ServiceMeta`
   return (await client.get(instances, { query: { filter } })).length > 0
 }
 
@@ -143,7 +147,7 @@ async function deleteTokens<T extends { readonly AccessorID: string }>(
     try {
       if (await isObsolete(token)) await client.expect('DELETE', `/v1/acl/token/${token.AccessorID}`)
     } catch (error) {
-      failures.push(messageOf(error))
+      failures.push(errorMessageOf(error))
     }
   }
   if (failures[0] !== undefined) throw new Error(failures[0])

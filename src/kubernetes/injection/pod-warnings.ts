@@ -3,17 +3,22 @@
  */
 import { foldCase } from '#base'
 import { annotationWarnings, ignoredAnnotationMessage, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
-import { Annotations, INJECT_KEY, isTrue } from './annotations.ts'
+import { AnnotationReader, CONNECT_INJECT_KEY, isTrueString } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { annotatedMetrics, exposesMetrics } from './pod-metrics.ts'
-import { isNamespaceAllowed, type PodOptions, sidecarServices, usesNamespaceLabel } from './pod-options.ts'
-import { type InjectablePod, portOf } from './pods.ts'
+import { exposesMetricsWithoutMtls, parsePrometheusAnnotations } from './pod-metrics.ts'
+import {
+  honorsNamespaceInjectLabel,
+  isNamespaceAllowed,
+  type PodMeshOptions,
+  servicesWithDedicatedSidecar,
+} from './pod-options.ts'
+import { type InjectablePod, resolveContainerPort } from './pods.ts'
 import { SIDECAR_PORTS } from './sidecar-ports.ts'
-import { canDelayShutdown, drainSecondsOf, sidecarShutdownSeconds } from './termination.ts'
+import { appShutdownDelaySeconds, canDelayShutdown, sidecarShutdownSeconds } from './termination.ts'
 
 /** The parts of a Helm release that the warnings depend on. */
-export interface WarningContext {
+export interface InjectionWarningContext {
   readonly settings: InjectionSettings
   /** The namespace of the Helm release. */
   readonly releaseNamespace?: string
@@ -22,7 +27,11 @@ export interface WarningContext {
 }
 
 /** Returns the warnings for a pod that gets a sidecar. */
-export const injectedPodWarnings = (pod: InjectablePod, options: PodOptions, context: WarningContext): string[] => [
+export const injectedPodWarnings = (
+  pod: InjectablePod,
+  options: PodMeshOptions,
+  context: InjectionWarningContext,
+): string[] => [
   ...startupWarnings(pod, options, context),
   ...portWarnings(pod, options),
   ...annotationWarnings(pod.metadata.annotations),
@@ -31,7 +40,11 @@ export const injectedPodWarnings = (pod: InjectablePod, options: PodOptions, con
   ...metricsWarnings(pod, options, context.settings),
 ]
 
-function* startupWarnings({ metadata, spec }: InjectablePod, options: PodOptions, context: WarningContext) {
+function* startupWarnings(
+  { metadata, spec }: InjectablePod,
+  options: PodMeshOptions,
+  context: InjectionWarningContext,
+) {
   const { settings, bindingRuleSelector = '' } = context
   const logsInByAccount = !options.isNamespaced || settings.nameMigration === 'prepare'
   const isDefaultExcluded = /^\s*serviceaccount\.name\s*!=\s*"?default"?\s*(?:$|and\s)/.test(bindingRuleSelector)
@@ -46,14 +59,14 @@ function* startupWarnings({ metadata, spec }: InjectablePod, options: PodOptions
   if (settings.openshift && options.transparentProxy && settings.redirectorPort === 0) {
     yield "the init container needs root and NET_ADMIN, which OpenShift's default constraints forbid: set connectInject.cni.enabled"
   }
-  for (const flag of unknownEnvoyFlags(new Annotations(metadata.annotations)))
+  for (const flag of unknownEnvoyFlags(new AnnotationReader(metadata.annotations)))
     yield `envoy-extra-args has the unknown flag ${flag}: if Envoy does not know it either, the pod will not start`
 }
 
-function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
+function* portWarnings({ spec }: InjectablePod, options: PodMeshOptions) {
   const { metrics, upstreams, services, transparentProxy } = options
   const bases = [SIDECAR_PORTS.public, SIDECAR_PORTS.admin, SIDECAR_PORTS.ready]
-  const indexes = [...sidecarServices(options).keys()]
+  const indexes = [...servicesWithDedicatedSidecar(options).keys()]
   const own = new Set([
     ...indexes.flatMap((index) => bases.map((base) => base + index)),
     ...(transparentProxy ? [SIDECAR_PORTS.outbound] : []),
@@ -79,7 +92,7 @@ function* portWarnings({ spec }: InjectablePod, options: PodOptions) {
 }
 
 /** Warns about annotations that only have an effect together with another setting. */
-function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
+function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodMeshOptions, settings: InjectionSettings) {
   const { transparentProxy, metrics } = options
   const rules: readonly (readonly [prefix: string, isActive: boolean, reason: string])[] = [
     ['transparent-proxy-expose-metrics', transparentProxy || metrics.enabled, 'transparent proxy is off'],
@@ -94,38 +107,43 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodOptions, se
       settings.nativeSidecars ? SIDECAR_LIFECYCLE_NOTE : 'it must be a number of seconds',
     ],
   ]
-  for (const [name, value] of new Annotations(pod.metadata.annotations).all()) {
+  for (const [name, value] of new AnnotationReader(pod.metadata.annotations).all()) {
     const rule = rules.find(([prefix]) => name.startsWith(prefix))
     if (rule?.[1] === false && value !== '' && value !== 'false') yield ignoredAnnotationMessage(name, rule[2])
   }
 }
 
-function* handlerWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
-  const seconds = drainSecondsOf(pod, settings)
+function* handlerWarnings(pod: InjectablePod, options: PodMeshOptions, settings: InjectionSettings) {
+  const seconds = appShutdownDelaySeconds(pod, settings)
   for (const container of pod.spec.containers) {
     const { name } = container
     const isHeld = options.rewrittenHandlers.some((each) => each.container === name && each.field === 'preStop')
     const { httpGet } = container.lifecycle?.preStop ?? {}
-    if (!isHeld && httpGet !== undefined && !httpGet.host && needsMtls(options, portOf([container], httpGet.port)))
+    if (
+      !isHeld &&
+      httpGet !== undefined &&
+      !httpGet.host &&
+      needsMtls(options, resolveContainerPort([container], httpGet.port))
+    )
       yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or set transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes, which lets any client call the hook`
     else if (!isHeld && !canDelayShutdown(container, seconds))
       yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod terminates: run the hook with "sh -c", or make the application keep serving for ${seconds} seconds`
   }
 }
 
-const needsMtls = ({ transparentProxy, excluded }: PodOptions, port: number): boolean =>
+const needsMtls = ({ transparentProxy, excluded }: PodMeshOptions, port: number): boolean =>
   transparentProxy && !excluded.inboundPorts.includes(port)
 
-function* metricsWarnings(pod: InjectablePod, options: PodOptions, settings: InjectionSettings) {
-  const own = annotatedMetrics(pod)
+function* metricsWarnings(pod: InjectablePod, options: PodMeshOptions, settings: InjectionSettings) {
+  const own = parsePrometheusAnnotations(pod)
   if (own?.isTls && options.metrics.enabled)
     yield 'the application\'s HTTPS metrics cannot be merged with the sidecar\'s: set enable-metrics to "false" to scrape the application directly'
   else if (own?.isTls && needsMtls(options, own.port))
     yield `Prometheus cannot reach the HTTPS metrics from outside the mesh: add ${own.port} to transparent-proxy-exclude-inbound-ports`
   const { enabled, port, program } = options.metrics
-  if (own?.isTls !== false || exposesMetrics(pod, settings)) return
+  if (own?.isTls !== false || exposesMetricsWithoutMtls(pod, settings)) return
   const isHidden = enabled ? program === undefined && own.port !== port : needsMtls(options, own.port)
-  if (isHidden && new Annotations(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
+  if (isHidden && new AnnotationReader(pod.metadata.annotations).text('transparent-proxy-expose-metrics') === '')
     yield 'Prometheus cannot scrape the application\'s metrics from outside the mesh: to serve them without mTLS, set transparent-proxy-expose-metrics to "true"'
 }
 
@@ -133,15 +151,16 @@ function* metricsWarnings(pod: InjectablePod, options: PodOptions, settings: Inj
 export function uninjectedPodWarnings(
   { metadata, spec }: InjectablePod,
   namespaceLabels: Readonly<Record<string, string>>,
-  { settings, releaseNamespace }: WarningContext,
+  { settings, releaseNamespace }: InjectionWarningContext,
 ): readonly string[] {
   const { namespace = '', annotations = {}, labels = {} } = metadata
-  const annotation = annotations[INJECT_KEY]?.trim()
-  const isRequested = annotation ? isTrue(annotation) : namespaceLabels[INJECT_KEY] === 'true'
+  const annotation = annotations[CONNECT_INJECT_KEY]?.trim()
+  const isRequested = annotation ? isTrueString(annotation) : namespaceLabels[CONNECT_INJECT_KEY] === 'true'
   const isChartPod = namespace === releaseNamespace && labels['app'] === 'consul'
   const none = (reason: string) => [`the pod gets no sidecar, because ${reason}`]
   if (!isRequested) {
-    if (!annotation && labels[INJECT_KEY] === 'true') return none(`"${INJECT_KEY}" must be an annotation, not a label`)
+    if (!annotation && labels[CONNECT_INJECT_KEY] === 'true')
+      return none(`"${CONNECT_INJECT_KEY}" must be an annotation, not a label`)
     return annotation ? [] : annotationWarnings(annotations)
   }
   if (!isNamespaceAllowed(namespace, settings))
@@ -151,8 +170,8 @@ export function uninjectedPodWarnings(
       ? none('the label "app: consul" is reserved for the pods of the Helm chart: change the label')
       : []
   if (spec.hostNetwork)
-    return none(`it uses hostNetwork: turn that off, or set the annotation "${INJECT_KEY}" to "false"`)
-  if (!annotation && !usesNamespaceLabel(settings))
-    return none(`the namespace label "${INJECT_KEY}" requires connectInject.namespaceLabel`)
+    return none(`it uses hostNetwork: turn that off, or set the annotation "${CONNECT_INJECT_KEY}" to "false"`)
+  if (!annotation && !honorsNamespaceInjectLabel(settings))
+    return none(`the namespace label "${CONNECT_INJECT_KEY}" requires connectInject.namespaceLabel`)
   return []
 }

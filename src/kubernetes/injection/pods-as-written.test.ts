@@ -6,10 +6,10 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
 import { admitPod, type InjectionContext, podTemplateOf, podTemplateWarnings } from './admission.ts'
-import { shellWords } from './envoy-arguments.ts'
+import { splitShellWords } from './envoy-arguments.ts'
 import { InjectionSettings } from './injection-settings.ts'
-import { requestTarget } from './kubelet-handlers.ts'
-import { podOptions } from './pod-options.ts'
+import { kubeletRequestTarget } from './kubelet-handlers.ts'
+import { resolvePodMeshOptions } from './pod-options.ts'
 import type { Container, InjectablePod } from './pods.ts'
 
 const SETTINGS = InjectionSettings.of({
@@ -45,7 +45,9 @@ function stored(pod: InjectablePod, context = contextOf()): InjectablePod {
 }
 const commandOf = ({ spec }: InjectablePod, index: number) => spec.initContainers?.[index]?.['command'] as string[]
 const listenersOf = (pod: InjectablePod) =>
-  podOptions(pod, {}, SETTINGS).listeners.map((each) => `${each.listenerPort} ${each.kind} ${each.port}${each.target}`)
+  resolvePodMeshOptions(pod, {}, SETTINGS).listeners.map(
+    (each) => `${each.listenerPort} ${each.kind} ${each.port}${each.target}`,
+  )
 const warningsOf = (pod: InjectablePod, context = contextOf()) => podTemplateWarnings(pod, 'shop', context).join('\n')
 
 test("a probe's path is read as the kubelet reads it", () => {
@@ -58,7 +60,7 @@ test("a probe's path is read as the kubelet reads it", () => {
     '/100%?x': '/100%25%3Fx',
     'http://other/health': '/health',
   }
-  for (const [path, target] of Object.entries(targets)) assert.equal(requestTarget(path), target, path)
+  for (const [path, target] of Object.entries(targets)) assert.equal(kubeletRequestTarget(path), target, path)
 })
 
 test('probes and hooks get listeners that bypass redirection, and that the stored pod still names', () => {
@@ -75,7 +77,7 @@ test('probes and hooks get listeners that bypass redirection, and that the store
     ...['20800 request 9000/', '20900 request 9000/drain'],
   ])
   assert.deepEqual(
-    podOptions(pod, {}, SETTINGS).listeners.map(({ delayMs }) => delayMs),
+    resolvePodMeshOptions(pod, {}, SETTINGS).listeners.map(({ delayMs }) => delayMs),
     [0, 2_000, 0, 2_000],
   )
   const [app] = pod.spec.containers
@@ -197,7 +199,7 @@ test("extra arguments are split as in a shell, and replace the injector's flags"
   ])
 })
 
-test('shellWords() undoes every way of quoting random words', () => {
+test('splitShellWords() undoes every way of quoting random words', () => {
   const random = seededRandom(36)
   const quotings = [
     (word: string) => `'${word.replaceAll("'", `'\\''`)}'`,
@@ -211,9 +213,9 @@ test('shellWords() undoes every way of quoting random words', () => {
         .join(''),
     )
     const quotes = shuffled(quotings, random)
-    assert.deepEqual(shellWords(words.map((word, at) => quotes[at]?.(word)).join('  ')), words)
+    assert.deepEqual(splitShellWords(words.map((word, at) => quotes[at]?.(word)).join('  ')), words)
   }
-  assert.equal(shellWords(`${'a '.repeat(50_000)}${'b'.repeat(50_000)}"`), undefined)
+  assert.equal(splitShellWords(`${'a '.repeat(50_000)}${'b'.repeat(50_000)}"`), undefined)
 })
 
 test('values that would stop Envoy or the init container are rejected', () => {
@@ -236,7 +238,10 @@ test('values that would stop Envoy or the init container are rejected', () => {
 
 test("tags and meta may contain the pod's name and commas", () => {
   const pod = stored(podWith({}, { 'service-tags': '$POD_NAME,a\\,b', 'service-meta-id': '$POD_NAME' }))
-  assert.partialDeepStrictEqual(podOptions(pod, {}, SETTINGS), { tags: ['web-0', 'a,b'], meta: { id: 'web-0' } })
+  assert.partialDeepStrictEqual(resolvePodMeshOptions(pod, {}, SETTINGS), {
+    tags: ['web-0', 'a,b'],
+    meta: { id: 'web-0' },
+  })
 })
 
 test('what is certain to fail or to have no effect gets a warning with the fix', () => {
@@ -271,7 +276,10 @@ test('the default ServiceAccount gets a warning only where it cannot log in', ()
   const acls = { bindingRuleSelector: 'serviceaccount.name!=default' }
   const template = podTemplateOf({ spec: { jobTemplate: { spec: { template: podWith({}) } } } })!
   assert.match(String(podTemplateWarnings(template, 'shop', contextOf({}, acls))), /"default" is not allowed to log in/)
-  assert.match(String(admitPod(podWith({}), 'shop', contextOf({}, acls)).warnings), /"default" is not allowed to log in/)
+  assert.match(
+    String(admitPod(podWith({}), 'shop', contextOf({}, acls)).warnings),
+    /"default" is not allowed to log in/,
+  )
   assert.equal(warningsOf(podWith({}), contextOf({ qualifiedNames: true }, acls)), '')
   assert.equal(warningsOf(podWith({}), contextOf({}, { bindingRuleSelector: '' })), '')
   assert.equal(warningsOf(podWith({}, {}, { serviceAccountName: 'web' }), contextOf({}, acls)), '')

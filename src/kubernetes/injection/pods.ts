@@ -4,7 +4,7 @@
 import type { Pod } from '../api/resources.ts'
 
 /** A probe or a lifecycle hook. */
-export interface Handler {
+export interface ProbeOrHookHandler {
   readonly httpGet?: {
     readonly path?: string
     readonly port: number | string
@@ -29,10 +29,10 @@ export interface Container {
   readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string; readonly readOnly?: boolean }[]
   readonly securityContext?: { readonly runAsUser?: number; readonly [field: string]: unknown }
   readonly restartPolicy?: string
-  readonly lifecycle?: { readonly preStop?: Handler; readonly postStart?: Handler }
-  readonly livenessProbe?: Handler
-  readonly readinessProbe?: Handler
-  readonly startupProbe?: Handler
+  readonly lifecycle?: { readonly preStop?: ProbeOrHookHandler; readonly postStart?: ProbeOrHookHandler }
+  readonly livenessProbe?: ProbeOrHookHandler
+  readonly readinessProbe?: ProbeOrHookHandler
+  readonly startupProbe?: ProbeOrHookHandler
   readonly [field: string]: unknown
 }
 
@@ -53,10 +53,10 @@ export interface InjectablePod extends Pod {
 export const isNativeSidecar = ({ restartPolicy }: Container): boolean => restartPolicy === 'Always'
 
 /** The probe kinds, in the order of their exposed port ranges. */
-export const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const
+export const PROBE_KINDS = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const
 
 /** Resolves a port number or a container port name to a number; 0 if there is no such port. */
-export function portOf(containers: readonly Container[], port: string | number): number {
+export function resolveContainerPort(containers: readonly Container[], port: string | number): number {
   if (typeof port === 'number' || /^\d+$/.test(port)) return Number(port) > 65_535 ? 0 : Number(port)
   const ports = containers.flatMap((container) => container.ports ?? [])
   return ports.find(({ name }) => name === port)?.containerPort ?? 0

@@ -4,17 +4,17 @@
  * `runAsUser`, not the USER of an image. No I/O.
  */
 import { kubernetesError } from '../errors.ts'
-import { INJECTION_KEYS } from './annotations.ts'
+import { INJECTED_METADATA_KEYS } from './annotations.ts'
 import type { Container, InjectablePod } from './pods.ts'
 
 /** The UIDs of Envoy, and of the init container when it needs no privileges. */
-export interface SidecarUsers {
+export interface SidecarUids {
   readonly proxy: number
   readonly init: number
 }
 
 /** The UIDs outside OpenShift. */
-export const DEFAULT_USERS: SidecarUsers = { proxy: 5995, init: 5996 }
+export const DEFAULT_SIDECAR_UIDS: SidecarUids = { proxy: 5995, init: 5996 }
 
 /** A pod with transparent proxy has one sidecar, so the sidecar's name has no suffix. */
 const SIDECAR_CONTAINER_NAME = 'envoy-sidecar'
@@ -26,10 +26,10 @@ const UID_RANGE = 'openshift.io/sa.scc.uid-range'
  *
  * @throws POD_NO_UID_RANGE
  */
-export function openShiftUsers(
+export function pickOpenShiftSidecarUids(
   { metadata, spec }: InjectablePod,
   namespaceAnnotations: Readonly<Record<string, string>>,
-): SidecarUsers {
+): SidecarUids {
   const [, start, form, end] = /^(\d{1,10})([/-])(\d{1,10})(?:,|$)/.exec(namespaceAnnotations[UID_RANGE] ?? '') ?? []
   const first = Number(start)
   const last = form === '/' ? first + Number(end) - 1 : Number(end)
@@ -49,14 +49,14 @@ export function openShiftUsers(
  * @param containers - the containers to check; by default the pod's init and application containers
  * @throws POD_RUNS_AS_PROXY
  */
-export function assertNoContainerRunsAsProxy(
+export function assertNoContainerUsesProxyUid(
   { metadata, spec }: InjectablePod,
   containers?: readonly Container[],
 ): void {
-  if (metadata.annotations?.[INJECTION_KEYS.transparentProxyStatus] !== 'enabled') return
+  if (metadata.annotations?.[INJECTED_METADATA_KEYS.transparentProxyStatus] !== 'enabled') return
   const all = [...(spec.initContainers ?? []), ...spec.containers]
   const sidecar = all.find(({ name }) => name === SIDECAR_CONTAINER_NAME)
-  const user = sidecar?.securityContext?.runAsUser ?? DEFAULT_USERS.proxy
+  const user = sidecar?.securityContext?.runAsUser ?? DEFAULT_SIDECAR_UIDS.proxy
   for (const { name, securityContext } of containers ?? all) {
     const own = securityContext?.runAsUser
     if (name === SIDECAR_CONTAINER_NAME || (own ?? spec.securityContext?.runAsUser) !== user) continue

@@ -6,7 +6,7 @@
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
 
 /** Base listener port for each kind of probe and lifecycle hook. A container uses the base port plus its index. */
-export const FIRST_HANDLER_PORT = {
+export const PROBE_AND_HOOK_BASE_PORTS = {
   livenessProbe: 20_300,
   readinessProbe: 20_400,
   startupProbe: 20_500,

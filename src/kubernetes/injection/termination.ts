@@ -3,9 +3,9 @@
  * keeps serving for `drainSeconds` before its own shutdown begins. No I/O.
  */
 import { basename } from 'node:path'
-import { Annotations } from './annotations.ts'
+import { AnnotationReader } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import type { Container, Handler, InjectablePod } from './pods.ts'
+import type { Container, InjectablePod, ProbeOrHookHandler } from './pods.ts'
 
 const DEFAULT_GRACE_SECONDS = 30
 const SHELLS: ReadonlySet<string> = new Set(['sh', 'bash', 'ash', 'dash'])
@@ -13,7 +13,7 @@ const SHELLS: ReadonlySet<string> = new Set(['sh', 'bash', 'ash', 'dash'])
 const graceSecondsOf = ({ spec }: InjectablePod): number => spec.terminationGracePeriodSeconds ?? DEFAULT_GRACE_SECONDS
 
 /** Returns the delay before the application's shutdown; 0 if the pod's `terminationGracePeriodSeconds` is 0. */
-export const drainSecondsOf = (pod: InjectablePod, { drainSeconds }: InjectionSettings): number =>
+export const appShutdownDelaySeconds = (pod: InjectablePod, { drainSeconds }: InjectionSettings): number =>
   graceSecondsOf(pod) > 0 ? drainSeconds : 0
 
 /** Extends the grace period by the delay, so that the application keeps all the time that it asked for. */
@@ -21,7 +21,7 @@ export const extendedGracePeriod = (pod: InjectablePod, seconds: number) =>
   seconds === 0 ? {} : { terminationGracePeriodSeconds: graceSecondsOf(pod) + seconds }
 
 /** Whether a hook begins by sleeping for at least this long. */
-function waitsAlready({ sleep, exec }: Handler, seconds: number): boolean {
+function waitsAlready({ sleep, exec }: ProbeOrHookHandler, seconds: number): boolean {
   const [program = '', ...words] = exec?.command ?? []
   const script = SHELLS.has(basename(program)) ? words.at(-1) : [program, ...words].join(' ')
   return (sleep?.seconds ?? Number(/^\s*(?:\S*\/)?sleep (\d+)/.exec(script ?? '')?.[1] ?? 0)) >= seconds
@@ -31,7 +31,7 @@ function waitsAlready({ sleep, exec }: Handler, seconds: number): boolean {
  * Prepends a sleep to a preStop hook; undefined if that is not possible. An exec hook is wrapped only if it already
  * runs a shell, because the image may not contain a shell otherwise.
  */
-function delayed(hook: Handler | undefined, seconds: number): Handler | undefined {
+function delayed(hook: ProbeOrHookHandler | undefined, seconds: number): ProbeOrHookHandler | undefined {
   if (hook !== undefined && waitsAlready(hook, seconds)) return hook
   if (hook === undefined || hook.sleep !== undefined) return { sleep: { seconds } }
   const command = hook.exec?.command ?? []
@@ -58,7 +58,7 @@ export function withShutdownDelay(container: Container, seconds: number): Contai
  * missing or invalid. Earlier releases ignored the annotation, so an invalid value does not reject the pod.
  */
 export function sidecarShutdownSeconds({ metadata }: InjectablePod): number | undefined {
-  const text = new Annotations(metadata.annotations).text('sidecar-proxy-lifecycle-shutdown-grace-period-seconds')
+  const text = new AnnotationReader(metadata.annotations).text('sidecar-proxy-lifecycle-shutdown-grace-period-seconds')
   return /^\d{1,9}$/.test(text) ? Number(text) : undefined
 }
 
@@ -67,7 +67,11 @@ export function sidecarShutdownSeconds({ metadata }: InjectablePod): number | un
  * open, because the application may call and be called until its grace period ends. On an image without a shell the
  * hook fails harmlessly.
  */
-export function sidecarPreStop(pod: InjectablePod, admin: number, settings: InjectionSettings): Handler {
+export function buildSidecarPreStopHook(
+  pod: InjectablePod,
+  admin: number,
+  settings: InjectionSettings,
+): ProbeOrHookHandler {
   const request =
     'POST /drain_listeners?graceful&inboundonly&skip_exit HTTP/1.1\\r\\nHost: pod\\r\\nContent-Length: 0\\r\\nConnection: close\\r\\n\\r\\n'
   const drain = `exec 3<>/dev/tcp/127.0.0.1/${admin} && printf '${request}' >&3 && cat <&3`

@@ -5,7 +5,7 @@
  * Source: Consul's documentation of the annotation connect-service-upstreams.
  */
 import { isNamespaceName, qualifiedName } from '#mesh'
-import { type Annotations, invalidAnnotation } from './annotations.ts'
+import { type AnnotationReader, invalidAnnotationError } from './annotations.ts'
 
 /** An explicit upstream, which the pod calls on a localhost port. */
 export interface PodUpstream {
@@ -37,15 +37,17 @@ const NAMESPACED_FORM =
  * @param naming - undefined if the pod was injected without Consul namespaces
  * @throws ANNOTATION_INVALID
  */
-export const upstreamsOf = (annotations: Annotations, naming?: UpstreamNaming): readonly PodUpstream[] =>
-  annotations.words(NAME).map((text) => upstreamOf(text, naming))
+export const parseUpstreamsAnnotation = (
+  annotations: AnnotationReader,
+  naming?: UpstreamNaming,
+): readonly PodUpstream[] => annotations.words(NAME).map((text) => upstreamOf(text, naming))
 
 function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstream {
   const words = text.split(':').map((word) => word.trim())
   const isQuery = words[0] === 'prepared_query'
   const [place = '', portText = '', behind = '', ...more] = isQuery ? words.slice(1) : words
   const port = /^\d+$/.test(portText) ? Number(portText) : 0
-  const bad = (form = naming ? NAMESPACED_FORM : FORM) => invalidAnnotation(NAME, text, form)
+  const bad = (form = naming ? NAMESPACED_FORM : FORM) => invalidAnnotationError(NAME, text, form)
   if (place === '' || port < 1 || port > 65_535 || more.length > 0) throw bad()
   if (isQuery) {
     if (behind !== '') throw bad()
@@ -74,7 +76,7 @@ function locationOf(labels: readonly string[], behind: string) {
 }
 
 /** The environment variables that give the application its upstreams' addresses. */
-export const upstreamVariables = (upstreams: readonly PodUpstream[]): { name: string; value: string }[] =>
+export const upstreamEnvVars = (upstreams: readonly PodUpstream[]): { name: string; value: string }[] =>
   upstreams
     .filter(({ kind }) => kind === 'service')
     .flatMap(({ shortName, port }) => {

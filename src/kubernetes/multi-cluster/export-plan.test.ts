@@ -4,10 +4,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MultiClusterServices, type ServiceExport } from '#codec'
-import { mergeExports, SERVICE_EXPORT_LIMITS } from '#mesh'
-import { type ExportPlan, exportConditions, planExports, serializeExport } from './export-plan.ts'
-import { exportChanges } from './export-writes.ts'
-import { type ExportableService, type ServiceExportObject, type SliceObject, trimSlice } from './objects.ts'
+import { mergeExportsIntoServiceImport, SERVICE_EXPORT_LIMITS } from '#mesh'
+import {
+  createExportConditionBuilder,
+  planServiceExports,
+  type ServiceExportPlan,
+  serializeExport,
+} from './export-plan.ts'
+import { diffServiceExports } from './export-writes.ts'
+import {
+  type EndpointSliceObject,
+  type ExportableService,
+  type ServiceExportObject,
+  trimSliceToReadyEndpoints,
+} from './objects.ts'
 
 const metadata = { name: 'cart', namespace: 'shop', creationTimestamp: '2026-01-01T00:00:00Z' }
 const SERVICE: ExportableService = { metadata, spec: { ports: [{ name: 'http', port: 80 }] } }
@@ -15,32 +25,32 @@ const SERVICE: ExportableService = { metadata, spec: { ports: [{ name: 'http', p
 interface Given {
   readonly object?: Partial<ServiceExportObject>
   readonly service?: Partial<ExportableService> | null
-  readonly slices?: readonly SliceObject[]
+  readonly slices?: readonly EndpointSliceObject[]
 }
 
-function planOf({ object, service, slices = [] }: Given = {}): ExportPlan {
-  const [plan] = planExports([{ metadata, ...object }], {
+function planOf({ object, service, slices = [] }: Given = {}): ServiceExportPlan {
+  const [plan] = planServiceExports([{ metadata, ...object }], {
     isInMesh: (namespace) => namespace === 'shop',
     serviceOf: () => (service === null ? undefined : { ...SERVICE, ...service }),
-    slicesOf: () => slices.map(trimSlice),
+    slicesOf: () => slices.map(trimSliceToReadyEndpoints),
   })
   return plan ?? assert.fail('there is no plan')
 }
 
 const recordOf = (given?: Given): ServiceExport => planOf(given).record ?? assert.fail('the export was refused')
 const addressesOf = ({ Slices }: ServiceExport) => Slices?.flatMap((each) => each.Endpoints?.map((one) => one.Address))
-const sliceOf = (...addresses: string[]): SliceObject => ({
+const sliceOf = (...addresses: string[]): EndpointSliceObject => ({
   metadata,
   addressType: 'IPv4',
   ports: [{ name: 'http', port: 8080 }],
   endpoints: addresses.map((address) => ({ addresses: [address] })),
 })
-const conditionsOf = (plan: ExportPlan, servers?: MultiClusterServices) =>
-  exportConditions(servers)(plan).map(({ type, status, reason }) => `${type}=${status} ${reason}`)
+const conditionsOf = (plan: ServiceExportPlan, servers?: MultiClusterServices) =>
+  createExportConditionBuilder(servers)(plan).map(({ type, status, reason }) => `${type}=${status} ${reason}`)
 
 /** Servers that have stored the first record, and know the others from dc2. */
 function serversWith(...records: [ServiceExport, ...ServiceExport[]]): MultiClusterServices {
-  const merged = mergeExports(records.map((record, at) => ({ datacenter: `dc${at + 1}`, record })))
+  const merged = mergeExportsIntoServiceImport(records.map((record, at) => ({ datacenter: `dc${at + 1}`, record })))
   const Imports = merged ? [merged] : []
   return MultiClusterServices.of({ Enabled: true, Exports: [records[0]], Shared: ['shop/cart'], Imports })
 }
@@ -92,7 +102,7 @@ test('a full namespace loses only its own newest export', () => {
     exported('a', `s${at}`, 2025),
   )
   const objects = [exported('a', 'new', 2026), exported('b', 'newer', 2027), ...old]
-  const plans = planExports(objects, { isInMesh: () => true, serviceOf: () => SERVICE, slicesOf: () => [] })
+  const plans = planServiceExports(objects, { isInMesh: () => true, serviceOf: () => SERVICE, slicesOf: () => [] })
   assert.deepEqual(
     plans.filter(({ refusal }) => refusal).map((plan) => [plan.object.metadata.name, ...conditionsOf(plan)]),
     [['new', 'Valid=True Valid', 'Ready=False Failed']],
@@ -105,7 +115,7 @@ test('a namespace that exceeds its size loses ClusterIP endpoints first, and its
   const planned = (length: number) => {
     const large = Array.from({ length }, (_, at) => ({ metadata: { ...metadata, name: `s${100 + at}` }, spec }))
     const newest = ['shop', 'tiny'].map((namespace) => ({ metadata: { ...metadata, namespace, name: 'z' }, spec }))
-    const plans = planExports([...large, ...newest], {
+    const plans = planServiceExports([...large, ...newest], {
       isInMesh: () => true,
       serviceOf: (key) => (key === 'shop/z' ? { metadata, spec: { clusterIP: 'None' } } : SERVICE),
       slicesOf: () => slices,
@@ -120,7 +130,7 @@ test('a namespace that exceeds its size loses ClusterIP endpoints first, and its
 
 test('an export that shrinks is written before one that takes its space', () => {
   const servers = serversWith(recordOf({ slices: [sliceOf('10.0.0.1')] }))
-  const { puts } = exportChanges(servers, [{ ...recordOf(), Name: 'added' }, recordOf()])
+  const { puts } = diffServiceExports(servers, [{ ...recordOf(), Name: 'added' }, recordOf()])
   assert.deepEqual(
     puts.map(({ Name }) => Name),
     ['cart', 'added'],
@@ -141,13 +151,13 @@ test('an export is Ready once the primary has it, and reports every conflict', (
 
 test('an export keeps its conditions while the servers are unreachable', () => {
   const servers = serversWith(recordOf(), { ...recordOf(), Headless: true })
-  const plan = planOf({ object: { status: { conditions: exportConditions(servers)(planOf()) } } })
+  const plan = planOf({ object: { status: { conditions: createExportConditionBuilder(servers)(planOf()) } } })
   assert.deepEqual(conditionsOf(plan), ['Valid=True Valid', 'Ready=True Exported', 'Conflict=True TypeConflict'])
 })
 
 test('only a change of endpoints alone may wait', () => {
   const summary = (wanted: readonly ServiceExport[] | undefined) => {
-    const { puts, deletes, enabled, isUrgent } = exportChanges(serversWith(recordOf()), wanted)
+    const { puts, deletes, enabled, isUrgent } = diffServiceExports(serversWith(recordOf()), wanted)
     return [puts.length, deletes, enabled, isUrgent]
   }
   assert.deepEqual(summary([recordOf()]), [0, [], undefined, false])

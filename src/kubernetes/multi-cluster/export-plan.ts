@@ -1,26 +1,26 @@
 /**
  * Converts ServiceExport objects to the records that the Hanse servers store, and computes their conditions. No I/O.
  */
-import { ExportedPort, type ExportedSlice, encode, type MultiClusterServices, ServiceExport } from '#codec'
-import { exportIdOf, isEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportProblem } from '#mesh'
+import { type ExportedEndpointSlice, ExportedPort, encode, type MultiClusterServices, ServiceExport } from '#codec'
+import { findServiceExportProblem, isValidEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
 import { namespacedNameOf } from '../registration/trimmed-objects.ts'
-import type { Condition, ExportableService, PortSpec, ServiceExportObject, SliceObject } from './objects.ts'
+import type { Condition, EndpointSliceObject, ExportableService, PortSpec, ServiceExportObject } from './objects.ts'
 
 /** The timeout of a session affinity if the Service sets none. */
 const DEFAULT_AFFINITY_SECONDS = 10_800
 export const EXPORT_CONDITION_TYPES = ['Valid', 'Ready', 'Conflict']
 
 /** The plan for one ServiceExport: either a `record` to publish, or `refusal` conditions that explain its rejection. */
-export type ExportPlan = { readonly object: ServiceExportObject } & (
+export type ServiceExportPlan = { readonly object: ServiceExportObject } & (
   | { readonly record: ServiceExport; readonly refusal?: undefined }
   | { readonly record?: undefined; readonly refusal: readonly Condition[] }
 )
 
-export interface ExportContext {
+export interface ServiceExportContext {
   isInMesh(namespace: string): boolean
   /** In `serviceOf` and `slicesOf`, `key` is the Service's `namespace/name`. */
   serviceOf(key: string): ExportableService | undefined
-  slicesOf(key: string): readonly SliceObject[]
+  slicesOf(key: string): readonly EndpointSliceObject[]
 }
 
 const condition = (type: string, isTrue: boolean, reason: string, message: string): Condition => ({
@@ -41,7 +41,7 @@ const byText =
 
 /** Groups the endpoints, in an order that does not depend on how Kubernetes has spread them over slices. */
 function endpointsOf(
-  slices: readonly SliceObject[],
+  slices: readonly EndpointSliceObject[],
   limit: number,
 ): Pick<ServiceExport, 'Slices' | 'EndpointsOmitted'> {
   const described = slices.map((slice) => ({
@@ -53,13 +53,13 @@ function endpointsOf(
         Hostname: hostname,
         Zone: zone,
       }))
-      .filter(({ Address }) => isEndpointAddress(Address, slice.addressType)),
+      .filter(({ Address }) => isValidEndpointAddress(Address, slice.addressType)),
   }))
   const groups = Map.groupBy(
     described.filter(({ AddressType, Endpoints }) => AddressType !== 'FQDN' && Endpoints.length > 0),
     ({ AddressType, Ports }) => JSON.stringify([AddressType, Ports]),
   )
-  const Slices: ExportedSlice[] = []
+  const Slices: ExportedEndpointSlice[] = []
   let [free, EndpointsOmitted] = [limit, false]
   for (const [, group] of [...groups].sort(byText(([key]) => key))) {
     const distinct = new Map(group.flatMap(({ Endpoints }) => Endpoints.map((each) => [each.Address, each] as const)))
@@ -72,8 +72,8 @@ function endpointsOf(
   return { Slices, EndpointsOmitted }
 }
 
-function planExport(object: ServiceExportObject, context: ExportContext): ExportPlan {
-  const invalid = (reason: string, message: string): ExportPlan => ({
+function planExport(object: ServiceExportObject, context: ServiceExportContext): ServiceExportPlan {
+  const invalid = (reason: string, message: string): ServiceExportPlan => ({
     object,
     refusal: [condition('Valid', false, reason, message), condition('Ready', false, 'Failed', message)],
   })
@@ -98,12 +98,12 @@ function planExport(object: ServiceExportObject, context: ExportContext): Export
     Labels: object.spec?.exportedLabels ?? null,
     Annotations: object.spec?.exportedAnnotations ?? null,
   })
-  const problem = serviceExportProblem(bare)
+  const problem = findServiceExportProblem(bare)
   if (problem !== undefined) return invalid('Invalid', `The Service cannot be exported: ${problem}.`)
   const whole = { ...bare, ...endpointsOf(context.slicesOf(namespacedNameOf(object)), SERVICE_EXPORT_LIMITS.endpoints) }
   // If a manually created EndpointSlice is invalid, export the Service anyway and omit the endpoints: its virtual IP
   // works without endpoints.
-  return { object, record: serviceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
+  return { object, record: findServiceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
 }
 
 /** A quota with a cluster-wide limit and a per-namespace limit. */
@@ -134,11 +134,14 @@ const withoutEndpoints = (record: ServiceExport): ServiceExport =>
  * Plans all exports. If the size limit is reached, endpoints are omitted from the newest exports first. An export is
  * rejected only if it exceeds a limit even without endpoints.
  */
-export function planExports(objects: readonly ServiceExportObject[], context: ExportContext): readonly ExportPlan[] {
+export function planServiceExports(
+  objects: readonly ServiceExportObject[],
+  context: ServiceExportContext,
+): readonly ServiceExportPlan[] {
   const { exports: limit, exportsPerNamespace, totalBytes, bytesPerNamespace } = SERVICE_EXPORT_LIMITS
   const [count, bytes] = [new Quota(limit, exportsPerNamespace), new Quota(totalBytes, bytesPerNamespace)]
   const oldestFirst = objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${namespacedNameOf(each)}`))
-  const plans = oldestFirst.map((object): ExportPlan => {
+  const plans = oldestFirst.map((object): ServiceExportPlan => {
     const plan = planExport(object, context)
     if (plan.record === undefined) return plan
     const refused = (message: string) => ({ object, refusal: [VALID, condition('Ready', false, 'Failed', message)] })
@@ -185,16 +188,16 @@ const NOT_GRANTED =
  * Returns a function that gives an export's conditions.
  * @param servers - the servers' state; undefined while they are unreachable, in which case `Ready=True` is retained
  */
-export function exportConditions(
+export function createExportConditionBuilder(
   servers: MultiClusterServices | undefined,
-): (plan: ExportPlan) => readonly Condition[] {
-  const stored = new Map(servers?.Exports?.map((each) => [exportIdOf(each), each]))
-  const imports = new Map(servers?.Imports?.map((each) => [exportIdOf(each), each]))
+): (plan: ServiceExportPlan) => readonly Condition[] {
+  const stored = new Map(servers?.Exports?.map((each) => [serviceExportId(each), each]))
+  const imports = new Map(servers?.Imports?.map((each) => [serviceExportId(each), each]))
   const [shared, partial] = [new Set(servers?.Shared), new Set(servers?.SharedWithoutEndpoints)]
   const notGranted = new Set(servers?.NotGranted)
   return ({ object, record, refusal }) => {
     if (record === undefined) return refusal
-    const id = exportIdOf(record)
+    const id = serviceExportId(record)
     const merged = imports.get(id)
     if (merged === undefined || !isEqualIgnoringEndpoints(record, stored.get(id))) {
       const last = (type: string) => object.status?.conditions?.filter((each) => each.type === type) ?? []

@@ -4,12 +4,12 @@
 import { HanseError } from '#base'
 import type { HttpClient } from '#client'
 import { MultiClusterServices, ServiceExport } from '#codec'
-import { exportIdOf, SERVICE_EXPORT_LIMITS } from '#mesh'
+import { SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
 import { isEqualIgnoringEndpoints, serializeExport } from './export-plan.ts'
 
-export const MULTI_CLUSTER_SERVICES = { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices }
+export const MULTI_CLUSTER_SERVICES_API = { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices }
 
-export interface ExportChanges {
+export interface ServiceExportChanges {
   readonly puts: readonly ServiceExport[]
   readonly deletes: readonly string[]
   /** Whether to enable or disable Multi-Cluster Services on the servers; undefined for no change. */
@@ -22,29 +22,32 @@ export interface ExportChanges {
  * Diffs the desired exports against the stored exports.
  * @param wanted - undefined if Multi-Cluster Services are disabled in this cluster
  */
-export function exportChanges(
+export function diffServiceExports(
   servers: MultiClusterServices,
   wanted: readonly ServiceExport[] | undefined,
-): ExportChanges {
-  const stored = new Map(servers.Exports?.map((record) => [exportIdOf(record), record]))
+): ServiceExportChanges {
+  const stored = new Map(servers.Exports?.map((record) => [serviceExportId(record), record]))
   const changed = (wanted ?? []).flatMap((record) => {
-    const before = stored.get(exportIdOf(record))
+    const before = stored.get(serviceExportId(record))
     const [old, text] = [before === undefined ? '' : serializeExport(before), serializeExport(record)]
     return old === text ? [] : [{ record, growth: text.length - old.length }]
   })
   // Shrinking exports come first, so that no batch exceeds the servers' limit on the total size.
   const puts = changed.sort((a, b) => a.growth - b.growth).map(({ record }) => record)
-  const ids = new Set(wanted?.map(exportIdOf))
+  const ids = new Set(wanted?.map(serviceExportId))
   const deletes = [...stored.keys()].filter((id) => !ids.has(id))
   const enabled = servers.Enabled === (wanted !== undefined) ? undefined : !servers.Enabled
-  const hasNewProperties = puts.some((record) => !isEqualIgnoringEndpoints(record, stored.get(exportIdOf(record))))
+  const hasNewProperties = puts.some((record) => !isEqualIgnoringEndpoints(record, stored.get(serviceExportId(record))))
   return { puts, deletes, enabled, isUrgent: hasNewProperties || deletes.length > 0 || enabled !== undefined }
 }
 
 /** Sends export changes to the servers in batches. @throws the servers' errors */
-export async function writeExports(client: HttpClient, { puts, deletes, enabled }: ExportChanges): Promise<void> {
+export async function writeServiceExports(
+  client: HttpClient,
+  { puts, deletes, enabled }: ServiceExportChanges,
+): Promise<void> {
   const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
-  const send = (body: object) => client.expect('PUT', MULTI_CLUSTER_SERVICES.path, { body })
+  const send = (body: object) => client.expect('PUT', MULTI_CLUSTER_SERVICES_API.path, { body })
   for (let at = 0; at < deletes.length; at += operations) await send({ Delete: deletes.slice(at, at + operations) })
   let [batch, bytes]: [unknown[], number] = [[], 0]
   for (const record of puts) {
@@ -68,11 +71,11 @@ export async function writeExports(client: HttpClient, { puts, deletes, enabled 
  *   cannot have accepted any export from this controller.
  * @throws the servers' errors
  */
-export async function withdrawExports(client: HttpClient, hasToken: boolean): Promise<void> {
-  const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES.path).catch((error: unknown) => {
+export async function withdrawServiceExports(client: HttpClient, hasToken: boolean): Promise<void> {
+  const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES_API.path).catch((error: unknown) => {
     if (hasToken || !(error instanceof HanseError) || error.facts['statusCode'] !== 403) throw error
   })
   // Servers of an earlier release lack this HTTP endpoint, and have nothing to withdraw.
   if (response === undefined || response.status === 404) return
-  await writeExports(client, exportChanges(client.decode(MULTI_CLUSTER_SERVICES, response), undefined))
+  await writeServiceExports(client, diffServiceExports(client.decode(MULTI_CLUSTER_SERVICES_API, response), undefined))
 }

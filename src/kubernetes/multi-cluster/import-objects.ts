@@ -3,8 +3,8 @@
  */
 import { hash } from 'node:crypto'
 import type { ExportedPort, ServiceImport } from '#codec'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { IMPORTED_BY_LABEL, type ObjectWithConditions, withConditions } from './objects.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import { IMPORTED_BY_LABEL, mergeStatusConditions, type ObjectWithConditions } from './objects.ts'
 
 /**
  * Annotations that record which label and annotation keys were copied from the ServiceExports. The controller removes
@@ -62,7 +62,7 @@ export function buildServiceImport(merged: ServiceImport, owner: string, live: K
   }
 }
 
-export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions, now: string): object {
+export function buildServiceImportStatus(merged: ServiceImport, live: ObjectWithConditions, now: string): object {
   const ready =
     merged.Headless || merged.Address !== ''
       ? { status: 'True', reason: 'Ready', message: 'The Service is imported.' }
@@ -70,7 +70,7 @@ export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions
   return {
     endpointSliceObjects: 'Present',
     clusters: [...new Set((merged.Sources ?? []).map(({ Cluster }) => Cluster))].sort().map((cluster) => ({ cluster })),
-    conditions: withConditions(live, ['Ready'], [{ type: 'Ready', ...ready }], now),
+    conditions: mergeStatusConditions(live, ['Ready'], [{ type: 'Ready', ...ready }], now),
   }
 }
 
@@ -81,7 +81,7 @@ export function importStatusOf(merged: ServiceImport, live: ObjectWithConditions
 export function buildImportEndpointSlices(
   { Name, Namespace, Sources }: ServiceImport,
   owner: string,
-  parent: { readonly resource: Resource; readonly uid: string },
+  parent: { readonly resource: KubeResourceType; readonly uid: string },
 ): readonly DesiredObject[] {
   const { group, version, kind } = parent.resource
   return (Sources ?? []).flatMap(({ Datacenter, Cluster, Slices }) =>

@@ -7,17 +7,18 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { KubeApi, type KubeObject, type ListOptions, type ObjectMeta, type Resource } from '../api/kube-api.ts'
+import { KubeApi, type KubeObject, type KubeResourceType, type ListOptions, type ObjectMeta } from '../api/kube-api.ts'
 import { NAMESPACES, SERVICES } from '../api/resources.ts'
 import { ENDPOINT_SLICES, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
-import { MULTI_CLUSTER_SERVICES, withdrawExports } from './export-writes.ts'
+import { MULTI_CLUSTER_SERVICES_API, withdrawServiceExports } from './export-writes.ts'
 import { MultiClusterController } from './multi-cluster-controller.ts'
 import { IMPORTED_BY_LABEL, SERVICE_EXPORTS, SERVICE_IMPORTS } from './objects.ts'
 
 /** The fake API server has no label selectors, so the Services' own EndpointSlices are a resource of their own. */
 const SOURCE_SLICES = { ...ENDPOINT_SLICES, plural: 'sourceslices' }
-const selected = (resource: Resource, selector?: string) => (selector === SERVICE_NAME_LABEL ? SOURCE_SLICES : resource)
-const pathOf = ({ group, version, plural }: Resource, name: string) =>
+const selected = (resource: KubeResourceType, selector?: string) =>
+  selector === SERVICE_NAME_LABEL ? SOURCE_SLICES : resource
+const pathOf = ({ group, version, plural }: KubeResourceType, name: string) =>
   `${group === '' ? '/api' : `/apis/${group}`}/${version}/${plural}/${name}`
 
 /** A JSON merge patch (RFC 7386). */
@@ -41,11 +42,11 @@ class Cluster extends KubeApi {
     this.kube = kube
   }
 
-  read(resource: Resource, name: string) {
+  read(resource: KubeResourceType, name: string) {
     return JSON.parse(JSON.stringify(this.kube.objects.get(pathOf(resource, name)) ?? null))
   }
 
-  change(resource: Resource, name: string, patch: object) {
+  change(resource: KubeResourceType, name: string, patch: object) {
     const before = this.read(resource, name)
     const after = patched(before ?? { metadata: { name, ...(resource.namespaced && { namespace: 'shop' }) } }, patch)
     const text = JSON.stringify(after, (key, value) => (key === 'ipFamilies' ? undefined : value))
@@ -53,7 +54,7 @@ class Cluster extends KubeApi {
     return this.read(resource, name)
   }
 
-  override list<T extends KubeObject>(resource: Resource, namespace?: string, options?: ListOptions<T>) {
+  override list<T extends KubeObject>(resource: KubeResourceType, namespace?: string, options?: ListOptions<T>) {
     return super.list(selected(resource, options?.labelSelector), namespace, options)
   }
 
@@ -61,19 +62,23 @@ class Cluster extends KubeApi {
     return super.watch<T>(selected(resource, options.labelSelector), since, options)
   }
 
-  override async create<T extends KubeObject>(resource: Resource, object: T): Promise<T | undefined> {
+  override async create<T extends KubeObject>(resource: KubeResourceType, object: T): Promise<T | undefined> {
     this.writes++
     const { name } = object.metadata
     return this.read(resource, name) === null ? this.change(resource, name, object) : undefined
   }
 
-  override async merge<T>(resource: Resource, { name }: Pick<ObjectMeta, 'name'>, patch: KubeObject): Promise<T> {
+  override async merge<T>(
+    resource: KubeResourceType,
+    { name }: Pick<ObjectMeta, 'name'>,
+    patch: KubeObject,
+  ): Promise<T> {
     this.writes++
     assert.equal(patch.metadata.resourceVersion, this.read(resource, name)?.metadata.resourceVersion)
     return this.change(resource, name, patch)
   }
 
-  override remove(resource: Resource, name: string) {
+  override remove(resource: KubeResourceType, name: string) {
     this.writes++
     return super.remove(resource, name)
   }
@@ -170,11 +175,11 @@ test('the controller', { timeout: 60_000 }, async (context) => {
 
   await context.test('withdraws the exports when the setting is turned off', async () => {
     const stored = async () => {
-      const { Enabled, Exports, Imports } = await client.get(MULTI_CLUSTER_SERVICES)
+      const { Enabled, Exports, Imports } = await client.get(MULTI_CLUSTER_SERVICES_API)
       return [Enabled, Exports?.length ?? 0, Imports?.length ?? 0]
     }
     assert.deepEqual(await stored(), [true, 1, 1])
-    await withdrawExports(client, false)
+    await withdrawServiceExports(client, false)
     assert.deepEqual(await stored(), [false, 0, 0])
   })
 })

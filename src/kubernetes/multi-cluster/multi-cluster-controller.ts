@@ -3,31 +3,36 @@
  * on the leader.
  */
 import type { Timer } from '#base'
-import { type HttpClient, watchValues, watchWithRetry } from '#client'
+import { type HttpClient, watchApiResource, watchWithRetry } from '#client'
 import type { MultiClusterServices, ServiceImport } from '#codec'
-import { clusterIdOf, exportIdOf } from '#mesh'
-import { DiscoveredInformer } from '../api/discovered-informer.ts'
+import { datacenterToClusterId, serviceExportId } from '#mesh'
+import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { kubeTime, NAMESPACES, SERVICES } from '../api/resources.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../api/resources.ts'
 import { ENDPOINT_SLICES, namespacedNameOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
-import { EXPORT_CONDITION_TYPES, type ExportPlan, exportConditions, planExports } from './export-plan.ts'
-import { exportChanges, MULTI_CLUSTER_SERVICES, writeExports } from './export-writes.ts'
-import { buildImportEndpointSlices, buildServiceImport, importStatusOf } from './import-objects.ts'
-import { ObjectWriter, runAllWrites } from './object-writer.ts'
 import {
+  createExportConditionBuilder,
+  EXPORT_CONDITION_TYPES,
+  planServiceExports,
+  type ServiceExportPlan,
+} from './export-plan.ts'
+import { diffServiceExports, MULTI_CLUSTER_SERVICES_API, writeServiceExports } from './export-writes.ts'
+import { buildImportEndpointSlices, buildServiceImport, buildServiceImportStatus } from './import-objects.ts'
+import { KubeObjectWriter, runAllWrites } from './object-writer.ts'
+import {
+  type EndpointSliceObject,
   type ExportableService,
+  endpointSliceServiceKey,
   IMPORTED_BY_LABEL,
-  MCS_VERSIONS,
+  MCS_API_VERSIONS,
+  mergeStatusConditions,
   type ObjectWithConditions,
   SERVICE_EXPORTS,
   SERVICE_IMPORTS,
   type ServiceExportObject,
-  type SliceObject,
-  serviceKeyOf,
   trimExportableService,
-  trimSlice,
-  withConditions,
+  trimSliceToReadyEndpoints,
 } from './objects.ts'
 
 /** Minimum interval between publishing endpoint-only changes, because each change is sent to every datacenter. */
@@ -48,11 +53,11 @@ export class MultiClusterController {
   readonly #options: MultiClusterOptions
   readonly #dependencies: InformerDependencies
   readonly #owner: string
-  readonly #writer: ObjectWriter
-  readonly #exports: DiscoveredInformer<ServiceExportObject>
-  readonly #imports: DiscoveredInformer<ObjectWithConditions>
+  readonly #writer: KubeObjectWriter
+  readonly #exports: OptionalCrdInformer<ServiceExportObject>
+  readonly #imports: OptionalCrdInformer<ObjectWithConditions>
   readonly #services: Informer<ExportableService>
-  readonly #slices: Informer<SliceObject>
+  readonly #slices: Informer<EndpointSliceObject>
   readonly #ownSlices: Informer<KubeObject>
   readonly #namespaces: Informer<KubeObject>
   /**
@@ -68,15 +73,15 @@ export class MultiClusterController {
   constructor(options: MultiClusterOptions, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#owner = clusterIdOf(options.datacenter)
-    this.#writer = new ObjectWriter(dependencies.api)
+    this.#owner = datacenterToClusterId(options.datacenter)
+    this.#writer = new KubeObjectWriter(dependencies.api)
     const { onExportChange, onImportChange: onChange, isInMesh } = options
-    const versions = MCS_VERSIONS
-    this.#exports = new DiscoveredInformer(
+    const versions = MCS_API_VERSIONS
+    this.#exports = new OptionalCrdInformer(
       { resource: SERVICE_EXPORTS, versions, onChange: onExportChange },
       dependencies,
     )
-    this.#imports = new DiscoveredInformer({ resource: SERVICE_IMPORTS, versions, onChange }, dependencies)
+    this.#imports = new OptionalCrdInformer({ resource: SERVICE_IMPORTS, versions, onChange }, dependencies)
     // Reconcile only when an exported Service changes, since most Services are not exported.
     const exported = (serviceKey: (object: KubeObject) => string) => ({
       filter: ({ metadata }: KubeObject) => isInMesh(metadata.namespace ?? ''),
@@ -91,7 +96,12 @@ export class MultiClusterController {
       dependencies,
     )
     this.#slices = new Informer(
-      { resource: ENDPOINT_SLICES, labelSelector: SERVICE_NAME_LABEL, trim: trimSlice, ...exported(serviceKeyOf) },
+      {
+        resource: ENDPOINT_SLICES,
+        labelSelector: SERVICE_NAME_LABEL,
+        trim: trimSliceToReadyEndpoints,
+        ...exported(endpointSliceServiceKey),
+      },
       dependencies,
     )
     const labelSelector = `${IMPORTED_BY_LABEL}=${this.#owner}`
@@ -118,7 +128,7 @@ export class MultiClusterController {
       onImportChange()
     }
     async function* open() {
-      yield* watchValues(await client(), MULTI_CLUSTER_SERVICES, {}, dependencies)
+      yield* watchApiResource(await client(), MULTI_CLUSTER_SERVICES_API, {}, dependencies)
     }
     await watchWithRetry(open, {
       ...dependencies,
@@ -136,8 +146,8 @@ export class MultiClusterController {
   async reconcileExports(): Promise<void> {
     await Promise.all([this.#exports.ready, this.#services.ready, this.#slices.ready])
     const objects = this.#exports.all
-    const slices = Map.groupBy(objects.length === 0 ? [] : this.#slices.all, serviceKeyOf)
-    const plans = planExports(objects, {
+    const slices = Map.groupBy(objects.length === 0 ? [] : this.#slices.all, endpointSliceServiceKey)
+    const plans = planServiceExports(objects, {
       isInMesh: this.#options.isInMesh,
       serviceOf: (key) => this.#services.get(key.slice(key.indexOf('/') + 1), key.slice(0, key.indexOf('/'))),
       slicesOf: (key) => slices.get(key) ?? [],
@@ -145,11 +155,11 @@ export class MultiClusterController {
     await runAllWrites([() => this.#publish(plans), () => this.#writeStatuses(plans)])
   }
 
-  async #publish(plans: readonly ExportPlan[]): Promise<void> {
+  async #publish(plans: readonly ServiceExportPlan[]): Promise<void> {
     if (this.#serverError !== undefined) throw this.#serverError
     if (this.#servers === undefined) return
     const { clock } = this.#dependencies
-    const changes = exportChanges(
+    const changes = diffServiceExports(
       this.#servers,
       plans.flatMap(({ record }) => record ?? []),
     )
@@ -160,18 +170,18 @@ export class MultiClusterController {
       this.#delayed = clock.after(waitMs, this.#options.onExportChange)
       return
     }
-    await writeExports(await this.#options.client(), changes)
+    await writeServiceExports(await this.#options.client(), changes)
     this.#writtenMs = clock.nowMs()
   }
 
-  async #writeStatuses(plans: readonly ExportPlan[]): Promise<void> {
+  async #writeStatuses(plans: readonly ServiceExportPlan[]): Promise<void> {
     const { resource } = this.#exports
     if (resource === undefined) return
-    const conditionsOf = exportConditions(this.#servers)
-    const now = kubeTime(this.#dependencies.clock.wallMs())
+    const conditionsOf = createExportConditionBuilder(this.#servers)
+    const now = formatKubeTimestamp(this.#dependencies.clock.wallMs())
     await runAllWrites(
       plans.map((plan) => () => {
-        const conditions = withConditions(plan.object, EXPORT_CONDITION_TYPES, conditionsOf(plan), now)
+        const conditions = mergeStatusConditions(plan.object, EXPORT_CONDITION_TYPES, conditionsOf(plan), now)
         return this.#writer.putStatus(resource, plan.object, { conditions })
       }),
     )
@@ -192,21 +202,21 @@ export class MultiClusterController {
     const { wanted = [], foreign = [] } = Object.groupBy(
       (this.#servers.Imports ?? []).filter(({ Namespace }) => this.#namespaces.get(Namespace)),
       (merged) => {
-        const object = live.get(exportIdOf(merged))
+        const object = live.get(serviceExportId(merged))
         return object === undefined || isOwn(object) ? 'wanted' : 'foreign'
       },
     )
-    this.#reportForeign(foreign.map(exportIdOf))
+    this.#reportForeign(foreign.map(serviceExportId))
     const slices = wanted.flatMap((merged) => buildImportEndpointSlices(merged, this.#owner, { resource, uid: '' }))
     await runAllWrites([
-      ...wanted.map((merged) => () => this.#writeImport(resource, merged, live.get(exportIdOf(merged)))),
-      ...this.#writer.deletions(resource, [...live.values()].filter(isOwn), new Set(wanted.map(exportIdOf))),
+      ...wanted.map((merged) => () => this.#writeImport(resource, merged, live.get(serviceExportId(merged)))),
+      ...this.#writer.deletions(resource, [...live.values()].filter(isOwn), new Set(wanted.map(serviceExportId))),
       ...this.#writer.deletions(ENDPOINT_SLICES, this.#ownSlices.all, new Set(slices.map(namespacedNameOf))),
     ])
   }
 
   async #writeImport(
-    resource: Resource,
+    resource: KubeResourceType,
     merged: ServiceImport,
     cached: ObjectWithConditions | undefined,
   ): Promise<void> {
@@ -214,9 +224,9 @@ export class MultiClusterController {
     if (cached?.metadata.deletionTimestamp !== undefined) return
     const object = await writer.put(resource, buildServiceImport(merged, this.#owner, cached), cached)
     if (object === undefined) return
-    const now = kubeTime(this.#dependencies.clock.wallMs())
+    const now = formatKubeTimestamp(this.#dependencies.clock.wallMs())
     await runAllWrites([
-      () => writer.putStatus(resource, object, importStatusOf(merged, object, now)),
+      () => writer.putStatus(resource, object, buildServiceImportStatus(merged, object, now)),
       ...buildImportEndpointSlices(merged, this.#owner, { resource, uid: object.metadata.uid ?? '' }).map(
         (slice) => () => writer.put(ENDPOINT_SLICES, slice, this.#ownSlices.get(slice.metadata.name, merged.Namespace)),
       ),

@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
-import type { KubeApi, KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeApi, KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { DesiredObject } from './import-objects.ts'
 
@@ -23,7 +23,7 @@ function isApplied(patch: unknown, value: unknown): boolean {
   return Object.entries(patch).every(([key, each]) => isApplied(each, fields.get(key)))
 }
 
-export class ObjectWriter {
+export class KubeObjectWriter {
   readonly #api: KubeApi
   /**
    * Patches that had no effect because the installed CRD lacks their fields. Remembered so that they are not resent.
@@ -41,7 +41,7 @@ export class ObjectWriter {
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async put<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     wanted: DesiredObject,
     live: T | undefined,
   ): Promise<T | undefined> {
@@ -51,12 +51,12 @@ export class ObjectWriter {
   }
 
   /** Patches an object's status if it has changed. @throws KUBE_STATUS, KUBE_UNREACHABLE */
-  async putStatus(resource: Resource, live: KubeObject, status: object): Promise<void> {
+  async putStatus(resource: KubeResourceType, live: KubeObject, status: object): Promise<void> {
     await this.#patch(resource, live, { status }, 'status')
   }
 
   async #patch<T extends KubeObject>(
-    resource: Resource,
+    resource: KubeResourceType,
     live: T,
     patch: { readonly metadata?: object; readonly status?: object },
     subresource: string,
@@ -80,7 +80,11 @@ export class ObjectWriter {
   }
 
   /** Returns a delete function for each object whose `namespace/name` is not in `wanted`. */
-  deletions(resource: Resource, live: readonly KubeObject[], wanted: ReadonlySet<string>): (() => Promise<unknown>)[] {
+  deletions(
+    resource: KubeResourceType,
+    live: readonly KubeObject[],
+    wanted: ReadonlySet<string>,
+  ): (() => Promise<unknown>)[] {
     return live
       .filter((object) => !wanted.has(namespacedNameOf(object)) && object.metadata.deletionTimestamp === undefined)
       .map(

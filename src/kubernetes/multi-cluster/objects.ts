@@ -3,15 +3,15 @@
  *
  * Source: KEP-1645 and the CRDs of sigs.k8s.io/mcs-api.
  */
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { isServiceIgnored } from '../registration/service-index.ts'
 import { SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
 
 /** The versions that the controller can use, the preferred one first. They have the same fields. */
-export const MCS_VERSIONS = ['v1beta1', 'v1alpha1']
+export const MCS_API_VERSIONS = ['v1beta1', 'v1alpha1']
 const inGroup = { group: 'multicluster.x-k8s.io', version: 'v1beta1', namespaced: true }
-export const SERVICE_EXPORTS: Resource = { ...inGroup, plural: 'serviceexports', kind: 'ServiceExport' }
-export const SERVICE_IMPORTS: Resource = { ...inGroup, plural: 'serviceimports', kind: 'ServiceImport' }
+export const SERVICE_EXPORTS: KubeResourceType = { ...inGroup, plural: 'serviceexports', kind: 'ServiceExport' }
+export const SERVICE_IMPORTS: KubeResourceType = { ...inGroup, plural: 'serviceimports', kind: 'ServiceImport' }
 
 /** The label of the ServiceImports and EndpointSlices that a controller owns. Its value is the datacenter. */
 export const IMPORTED_BY_LABEL = 'hanse/imported-by'
@@ -58,7 +58,7 @@ export interface ExportableService extends KubeObject {
   }
 }
 
-export interface SliceObject extends KubeObject {
+export interface EndpointSliceObject extends KubeObject {
   readonly addressType: string
   readonly ports?: readonly PortSpec[] | null
   readonly endpoints?:
@@ -86,7 +86,12 @@ export function trimExportableService({ metadata, spec = {} }: ExportableService
 }
 
 /** Keeps only the ready endpoints. */
-export const trimSlice = ({ metadata, addressType, ports, endpoints }: SliceObject): SliceObject => ({
+export const trimSliceToReadyEndpoints = ({
+  metadata,
+  addressType,
+  ports,
+  endpoints,
+}: EndpointSliceObject): EndpointSliceObject => ({
   metadata: {
     name: metadata.name,
     namespace: metadata.namespace ?? '',
@@ -100,14 +105,14 @@ export const trimSlice = ({ metadata, addressType, ports, endpoints }: SliceObje
 })
 
 /** The `namespace/name` of an EndpointSlice's Service. */
-export const serviceKeyOf = ({ metadata }: KubeObject): string =>
+export const endpointSliceServiceKey = ({ metadata }: KubeObject): string =>
   `${metadata.namespace ?? ''}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`
 
 /**
  * Returns an object's conditions, replacing each condition whose type is listed in `own`. A condition whose status is
  * unchanged retains its `lastTransitionTime`.
  */
-export function withConditions(
+export function mergeStatusConditions(
   { metadata, status }: ObjectWithConditions,
   own: readonly string[],
   conditions: readonly Condition[],

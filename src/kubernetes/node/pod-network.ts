@@ -8,7 +8,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readFileSync, statSync } f
 import { join } from 'node:path'
 
 /** A network namespace, pinned by an open file descriptor. */
-export interface PodNetwork {
+export interface PodNetworkNamespace {
   /** A file system path to the network namespace. Other processes can open this path too. */
   readonly path: string
   close(): void
@@ -18,7 +18,7 @@ export interface PodNetwork {
  * Opens a pod's network namespace; undefined if the pod has no running process.
  * @param uid - the pod's UID
  */
-export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undefined {
+export function openPodNetworkNamespace(uid: string, processes = '/proc'): PodNetworkNamespace | undefined {
   const own = statSync(join(processes, 'self/ns/net')).ino
   const names = [uid, uid.replaceAll('-', '_')]
   const isOfPod = (pid: string): boolean => {

@@ -6,15 +6,15 @@
  * and not from the request, so no client can choose different rules.
  */
 import { createServer, type IncomingMessage } from 'node:http'
-import { HanseError, type HostPort, type Logger, messageOf } from '#base'
+import { errorMessageOf, HanseError, type HostPort, type Logger } from '#base'
 import { listenOn } from '#net'
 import type { KubeApi } from '../api/kube-api.ts'
 import { PODS } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTION_KEYS } from '../injection/annotations.ts'
-import { INIT_CONTAINER, SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
+import { INIT_CONTAINER_NAME, SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectablePod } from '../injection/pods.ts'
-import type { PodNetwork } from './pod-network.ts'
+import type { PodNetworkNamespace } from './pod-network.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 /** Maximum number of pods being redirected at once; further pods retry. */
@@ -28,7 +28,7 @@ export interface RedirectorDependencies {
   readonly api: Pick<KubeApi, 'get'>
   /** The Kubernetes node that this redirector runs on. */
   readonly node: string
-  readonly networkOf: (uid: string) => PodNetwork | undefined
+  readonly networkOf: (uid: string) => PodNetworkNamespace | undefined
   /** Runs `connect redirect-traffic` with these flags in a network namespace; throws on failure. */
   readonly redirect: (namespace: string, flags: readonly string[]) => Promise<unknown>
   readonly log: Logger
@@ -38,7 +38,7 @@ export interface RedirectorDependencies {
  * Redirects one pod's traffic to its sidecar.
  * @throws POD_NOT_HERE; the errors of `redirect`
  */
-export async function redirectPod(pod: string, dependencies: RedirectorDependencies): Promise<void> {
+export async function redirectPodTraffic(pod: string, dependencies: RedirectorDependencies): Promise<void> {
   const { api, node, networkOf, redirect, log } = dependencies
   if (!POD.test(pod)) throw kubernetesError('POD_NOT_HERE', { pod, node })
   const [namespace = '', name = ''] = pod.split('/')
@@ -60,8 +60,8 @@ export async function redirectPod(pod: string, dependencies: RedirectorDependenc
 
 /** The redirection flags that the webhook wrote into the pod; undefined if the pod does not use transparent proxy. */
 function redirectFlagsOf(pod: InjectablePod | undefined): readonly string[] | undefined {
-  if (pod?.metadata.annotations?.[INJECTION_KEYS.transparentProxyStatus] !== 'enabled') return undefined
-  const own = pod.spec.initContainers?.find(({ name }) => name === INIT_CONTAINER)
+  if (pod?.metadata.annotations?.[INJECTED_METADATA_KEYS.transparentProxyStatus] !== 'enabled') return undefined
+  const own = pod.spec.initContainers?.find(({ name }) => name === INIT_CONTAINER_NAME)
   const flags = (Array.isArray(own?.['command']) ? own['command'] : []).filter((word) =>
     REDIRECT_FLAG.test(String(word)),
   )
@@ -89,10 +89,10 @@ export async function runRedirector(
     if (inProgress.size >= MAX_PODS) return { status: 503, text: 'too many pods are starting at once' }
     inProgress.add(pod)
     try {
-      await redirectPod(pod, dependencies)
+      await redirectPodTraffic(pod, dependencies)
       return { status: 200, text: 'done' }
     } catch (error) {
-      return { status: error instanceof HanseError ? error.status : 500, text: messageOf(error) }
+      return { status: error instanceof HanseError ? error.status : 500, text: errorMessageOf(error) }
     } finally {
       inProgress.delete(pod)
     }

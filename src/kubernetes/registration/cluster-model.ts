@@ -9,35 +9,35 @@ import type { KubernetesService } from '#codec'
 import { splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
-import { Annotations } from '../injection/annotations.ts'
+import { AnnotationReader } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import {
   belongsToOtherRelease,
-  type NamespaceLogins,
+  createServiceNameAuthorizer,
   type PodRegistrationSettings,
-  podNameRules,
+  type ServiceAccountPermissions,
 } from './pod-authorization.ts'
 import { serviceAccountNameOf } from './pod-names.ts'
-import { isRegistrable, type PodPlan, planPod } from './pod-plan.ts'
-import { endpointKeysOf, hasSelector, ServiceIndex, serviceKeyOf } from './service-index.ts'
-import { NO_RECORDS, planServiceRecords, type ServiceRecordPlan } from './service-records.ts'
+import { type PodRegistrationPlan, planPodRegistration, shouldRegisterPod } from './pod-plan.ts'
+import { endpointAddressKeys, endpointSliceServiceKey, hasSelector, ServiceIndex } from './service-index.ts'
+import { EMPTY_SERVICE_RECORD_PLAN, planServiceRecords, type ServiceRecordPlan } from './service-records.ts'
 import { SetMap } from './set-map.ts'
 import {
   type EndpointSlice,
   type MeshPod,
   namespacedNameOf,
   podIPsOf,
-  type SelectingService,
+  type TrimmedKubeService,
 } from './trimmed-objects.ts'
 
 /** Maps a case-folded service name to the namespaces of the service's pods. */
-export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
+export type NamespacesByServiceName = ReadonlyMap<string, ReadonlySet<string>>
 
 /** What update() needs to know about the servers. */
 export interface ServerState {
   /** The ACL permissions that each ServiceAccount gets at login; undefined if ACLs are disabled. */
-  readonly rights: NamespaceLogins['rights'] | undefined
+  readonly rights: ServiceAccountPermissions['rights'] | undefined
   /** Returns a pod's registered service names, if the pod was injected without Consul namespaces. */
   flatNamesOf(uid: string): readonly string[]
   /** Returns a Service's stored records. @param key - the Service's `namespace/name` */
@@ -45,7 +45,7 @@ export interface ServerState {
 }
 
 /** The pods (by UID) and the Services (by `namespace/name`) whose desired state may have changed. */
-export interface ModelChanges {
+export interface ChangedPodsAndServices {
   readonly pods: ReadonlySet<string>
   readonly services: ReadonlySet<string>
 }
@@ -53,7 +53,7 @@ export interface ModelChanges {
 const uidOf = ({ metadata }: MeshPod): string => metadata.uid ?? ''
 const NO_ACCOUNTS: ReadonlyMap<string, KubeObject> = new Map()
 
-export class ClusterModel {
+export class DesiredCatalogModel {
   readonly services = new ServiceIndex()
   readonly #settings: InjectionSettings
   readonly #release: PodRegistrationSettings
@@ -61,11 +61,11 @@ export class ClusterModel {
   /** Pod UIDs by `namespace/address`. A stopped pod may still report an address that a new pod already has. */
   readonly #podsByAddress = new SetMap<string>()
   /** Plans by pod UID. A rejected pod has a plan with no instances, and the reason in `warning`. */
-  readonly #plans = new Map<string, PodPlan>()
-  readonly #members = new SetMap<PodPlan>()
+  readonly #plans = new Map<string, PodRegistrationPlan>()
+  readonly #members = new SetMap<PodRegistrationPlan>()
   /** For each case-folded service name, the plans of the pods that use the name, grouped by namespace. */
-  readonly #holders = new Map<string, SetMap<PodPlan>>()
-  /** Service names used in several namespaces. Their pods get a per-namespace named port (see namespacePortName()). */
+  readonly #holders = new Map<string, SetMap<PodRegistrationPlan>>()
+  /** Service names used in several namespaces. Their pods get a per-namespace named port (see namespaceScopedPortName()). */
   readonly #shared = new Set<string>()
   readonly #noLongerShared = new Set<string>()
   readonly #outcomes = new Map<string, ServiceRecordPlan>()
@@ -74,13 +74,13 @@ export class ClusterModel {
   readonly #accounts = new Map<string, Map<string, KubeObject>>()
   readonly #deletedAccounts = new Set<KubeObject>()
   #rights: ServerState['rights']
-  #namespaces: ServiceNamespaces = new Map()
+  #namespaces: NamespacesByServiceName = new Map()
   #areNamespacesStale = false
 
   #stalePods = new Set<string>()
   #staleServices = new Set<string>()
   /** Old and new versions of the Services and ServiceAccounts that changed since the last update. */
-  #changedServices: SelectingService[] = []
+  #changedServices: TrimmedKubeService[] = []
   readonly #changedAccounts = new Set<string>()
 
   constructor(settings: InjectionSettings, release: PodRegistrationSettings) {
@@ -98,10 +98,10 @@ export class ClusterModel {
     if (now === undefined) return
     this.#pods.set(uidOf(now), now)
     this.#stalePods.add(uidOf(now))
-    if (isRegistrable(now)) for (const key of addressKeys(now)) this.#podsByAddress.add(key, uidOf(now))
+    if (shouldRegisterPod(now)) for (const key of addressKeys(now)) this.#podsByAddress.add(key, uidOf(now))
   }
 
-  readonly onService = (now: SelectingService | undefined, before: SelectingService | undefined): void => {
+  readonly onService = (now: TrimmedKubeService | undefined, before: TrimmedKubeService | undefined): void => {
     if (before !== undefined) this.services.delete(before)
     if (now !== undefined) this.services.add(now)
     else this.#areNamespacesStale = true
@@ -118,7 +118,7 @@ export class ClusterModel {
     if (before !== undefined) this.services.deleteSlice(before)
     if (now !== undefined) this.services.addSlice(now)
     for (const slice of [before, now]) {
-      const service = slice && this.services.get(serviceKeyOf(slice))
+      const service = slice && this.services.get(endpointSliceServiceKey(slice))
       if (slice === undefined || service === undefined) continue
       this.#staleServices.add(namespacedNameOf(service))
       if (!hasSelector(service)) this.#touchListed(slice)
@@ -135,23 +135,23 @@ export class ClusterModel {
   }
 
   #touchListed(slice: EndpointSlice): void {
-    for (const key of endpointKeysOf(slice)) {
+    for (const key of endpointAddressKeys(slice)) {
       for (const uid of this.#podsByAddress.get(key)) this.#stalePods.add(uid)
     }
   }
 
   /** Returns a pod's registration plan; undefined if the pod has been deleted. */
-  planOf(uid: string): PodPlan | undefined {
+  planOf(uid: string): PodRegistrationPlan | undefined {
     return this.#plans.get(uid)
   }
 
   outcomeOf(key: string): ServiceRecordPlan {
-    return this.#outcomes.get(key) ?? NO_RECORDS
+    return this.#outcomes.get(key) ?? EMPTY_SERVICE_RECORD_PLAN
   }
 
   readonly isShared = (name: string): boolean => this.#shared.has(foldCase(name))
 
-  readonly isServedOutside = (service: SelectingService): boolean =>
+  readonly isServedOutside = (service: TrimmedKubeService): boolean =>
     this.outcomeOf(namespacedNameOf(service)).isServedOutside
 
   /** Makes the next update() rebuild the records of these Services. */
@@ -195,7 +195,7 @@ export class ClusterModel {
   }
 
   /** The namespaces of each service's pods. The same Map instance is returned until its contents may have changed. */
-  get namespaces(): ServiceNamespaces {
+  get namespaces(): NamespacesByServiceName {
     return this.#namespaces
   }
 
@@ -213,7 +213,7 @@ export class ClusterModel {
     this.#namespaces = namespaces
   }
 
-  update(servers: ServerState): ModelChanges {
+  update(servers: ServerState): ChangedPodsAndServices {
     this.#findAffectedPods(servers.rights !== this.#rights)
     this.#rights = servers.rights
     const [pods, services] = [this.#stalePods, this.#staleServices]
@@ -259,38 +259,38 @@ export class ClusterModel {
         (namespaces.has(namespace) && (dependsOnNames() || changed.selecting(pod).length > 0)) ||
         instances.some(({ name }) => changed.hasAnywhere(name)) ||
         this.#changedAccounts.has(`${namespace}/${serviceAccountNameOf(pod)}`) ||
-        (accountNamespaces.has(namespace) && new Annotations(annotations).words('connect-service').length > 1)
+        (accountNamespaces.has(namespace) && new AnnotationReader(annotations).words('connect-service').length > 1)
       if (isAffected) this.#stalePods.add(uid)
     }
     this.#changedServices = []
     this.#changedAccounts.clear()
   }
 
-  #plan(pod: MeshPod, { rights, flatNamesOf }: ServerState): PodPlan {
+  #plan(pod: MeshPod, { rights, flatNamesOf }: ServerState): PodRegistrationPlan {
     const settings = this.#settings
     const { namespace = '' } = pod.metadata
     const none = { pod, isNamespaced: false, instances: [] }
     if (belongsToOtherRelease(pod, this.#release)) return none
     try {
       if (!isNamespaceAllowed(namespace, settings)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace })
-      if (!isRegistrable(pod)) return none
+      if (!shouldRegisterPod(pod)) return none
       // Treat the names in the pod's previous plan as registered too, in case the servers have lost their data.
       const before = this.#plans.get(uidOf(pod))
       const planned = before?.isNamespaced === false ? before.instances.map(({ name }) => name) : []
-      const rules = podNameRules(pod, {
+      const rules = createServiceNameAuthorizer(pod, {
         ...{ settings, reservedNames: this.#release.reservedNames },
         logins: rights && { rights, accounts: this.#accounts.get(namespace) ?? NO_ACCOUNTS },
         registeredNames: [...flatNamesOf(uidOf(pod)), ...planned],
       })
-      return planPod(pod, { settings, services: this.services, rules })
+      return planPodRegistration(pod, { settings, services: this.services, rules })
     } catch (warning) {
       return { ...none, warning }
     }
   }
 
-  #index(plan: PodPlan, verb: 'add' | 'delete'): void {
+  #index(plan: PodRegistrationPlan, verb: 'add' | 'delete'): void {
     for (const { name, memberships } of plan.instances) {
-      const holders = this.#holders.get(foldCase(name)) ?? new SetMap<PodPlan>()
+      const holders = this.#holders.get(foldCase(name)) ?? new SetMap<PodRegistrationPlan>()
       holders[verb](plan.pod.metadata.namespace ?? '', plan)
       if (holders.size === 0) this.#holders.delete(foldCase(name))
       else this.#holders.set(foldCase(name), holders)
@@ -301,7 +301,7 @@ export class ClusterModel {
     }
   }
 
-  *#holdersOf(name: string): Iterable<PodPlan> {
+  *#holdersOf(name: string): Iterable<PodRegistrationPlan> {
     const holders = this.#holders.get(name)
     for (const namespace of holders?.keys() ?? []) yield* holders?.get(namespace) ?? []
   }
@@ -310,7 +310,7 @@ export class ClusterModel {
   readonly #calledNamespacesOf = (name: string): readonly string[] => {
     const folded = foldCase(name)
     const holders = this.#holders.get(folded)
-    const isCalled = ({ instances }: PodPlan) =>
+    const isCalled = ({ instances }: PodRegistrationPlan) =>
       instances.some((each) => each.isCalled && foldCase(each.name) === folded)
     return [...(holders?.keys() ?? [])].filter((namespace) => {
       for (const plan of holders?.get(namespace) ?? []) if (isCalled(plan)) return true

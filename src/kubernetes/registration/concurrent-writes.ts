@@ -12,7 +12,7 @@ const MAX_CONCURRENCY = 16
 const MAX_REJECTIONS = 64
 
 /** An item that the servers rejected. */
-export interface Rejection<T> {
+export interface RejectedWrite<T> {
   readonly item: T
   readonly error: unknown
 }
@@ -26,9 +26,9 @@ export interface Rejection<T> {
 export async function forEachConcurrently<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,
-): Promise<readonly Rejection<T>[]> {
+): Promise<readonly RejectedWrite<T>[]> {
   const left = items.values()
-  const rejections: Rejection<T>[] = []
+  const rejections: RejectedWrite<T>[] = []
   const writer = async () => {
     for (const item of left) {
       if (rejections.length >= MAX_REJECTIONS) return

@@ -14,7 +14,7 @@ export const SIDECAR_SUFFIX = '-sidecar-proxy'
 const GENERATED_NAME = /^[^.]*[bcdfghjklmnpqrstvwxz2456789]{5}$/
 
 /** Identifies one service of a pod. */
-export interface InstanceOwner {
+export interface PodServiceRef {
   /** The catalog node. */
   readonly node: string
   readonly namespace: string
@@ -26,12 +26,12 @@ export interface InstanceOwner {
   readonly additional?: string | undefined
 }
 
-type KnownOwner = Omit<InstanceOwner, 'namespace' | 'pod'>
+type KnownOwner = Omit<PodServiceRef, 'namespace' | 'pod'>
 
 const slotOf = ({ index, additional = '' }: KnownOwner): string => `${index}/${additional}`
 
 /** The default instance ID, used unless it is already taken. */
-const defaultInstanceId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
+const defaultInstanceId = ({ pod }: PodServiceRef, service: string): string => `${pod}-${service}`
 
 const nodeKey = (node: string, id: string): string => foldCase(`${node}/${id}`)
 const nodeKeys = (node: string, id: string): readonly string[] => [
@@ -40,7 +40,7 @@ const nodeKeys = (node: string, id: string): readonly string[] => [
 ]
 
 /** Assigns each service instance its previous ID or, if it had none, an unused ID. */
-export class InstanceIds {
+export class InstanceIdAllocator {
   /** The IDs of each pod, by pod UID. */
   readonly #ids = new Map<string, readonly { readonly slot: string; readonly node: string; readonly id: string }[]>()
   /** The `node/ID` of every pod's application instance. Each entry implicitly reserves the matching sidecar ID too. */
@@ -95,7 +95,7 @@ export class InstanceIds {
     return ofSidecar || nodeKeys(node, id).some((place) => this.#taken.has(place))
   }
 
-  readonly idOf = (owner: InstanceOwner, service: string): string => {
+  readonly idOf = (owner: PodServiceRef, service: string): string => {
     const known = this.#known(owner)
     if (known !== undefined) return known
     const qualified = `${owner.pod}.${owner.namespace}.${service}`

@@ -9,23 +9,23 @@ import {
   expandToken,
   isPodBindingRule,
   KUBERNETES_IDENTITY_SCHEMA,
-  matchingRules,
-  parseRules,
+  matchingBindingRules,
+  parsePolicyRules,
   policiesForDatacenter,
   serviceAccountIdentity,
 } from '#acl'
 import { HanseError } from '#base'
-import { BINDING_RULES, type HttpClient, nonNullList } from '#client'
+import { BINDING_RULES_RESOURCE, type HttpClient, nonNullList } from '#client'
 import { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import { Annotations } from '../injection/annotations.ts'
+import { AnnotationReader } from '../injection/annotations.ts'
 
 const ROLES = { path: '/v1/acl/roles', kind: nonNullList(ACLRole) }
 /** The list response omits the policies' rules. */
 const POLICIES = { path: '/v1/acl/policies', kind: nonNullList(ACLPolicy) }
 
 /** The ACL login settings for the pods of a Helm release. */
-export interface PodLogin {
+export interface PodLoginSettings {
   readonly datacenter: string
   /** The binding rule defined by the Helm values. */
   readonly rule: ACLBindingRule
@@ -45,7 +45,7 @@ export class LoginPermissions {
   readonly #decisions = new WeakMap<KubeObject, Map<string, boolean>>()
 
   private constructor(
-    { datacenter, podSelector }: PodLogin,
+    { datacenter, podSelector }: PodLoginSettings,
     rules: readonly ACLBindingRule[],
     roles: readonly ACLRole[],
     policies: ReadonlyMap<string, ACLPolicy>,
@@ -63,16 +63,16 @@ export class LoginPermissions {
    * @returns `before` if nothing has changed
    * @throws the client's errors
    */
-  static async read(login: PodLogin, before?: LoginPermissions): Promise<LoginPermissions> {
+  static async read(login: PodLoginSettings, before?: LoginPermissions): Promise<LoginPermissions> {
     const now = await LoginPermissions.#read(login, before)
     const contentOf = (each: LoginPermissions) => [each.#rules, each.#roles, each.#policies]
     return before && isDeepStrictEqual(contentOf(now), contentOf(before)) ? before : now
   }
 
-  static async #read(login: PodLogin, before?: LoginPermissions): Promise<LoginPermissions> {
+  static async #read(login: PodLoginSettings, before?: LoginPermissions): Promise<LoginPermissions> {
     const { rule } = login
     const client = login.client()
-    const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
+    const stored = await client.get(BINDING_RULES_RESOURCE, { query: { authmethod: rule.AuthMethod } })
     // Apply the chart's binding rule even while the servers do not have it: the controller will restore the rule, and
     // running pods must not be deregistered meanwhile.
     const rules = [rule, ...stored.filter((each) => each.Description !== rule.Description && !isPodBindingRule(each))]
@@ -100,7 +100,7 @@ export class LoginPermissions {
 
   /** Whether the pod binding rule, which applies when Consul namespaces are enabled, matches the ServiceAccount. */
   allowsPodLogin(account: KubeObject): boolean {
-    return matchingRules([this.#podRule], identityOf(account), KUBERNETES_IDENTITY_SCHEMA).length > 0
+    return matchingBindingRules([this.#podRule], identityOf(account), KUBERNETES_IDENTITY_SCHEMA).length > 0
   }
 
   #decide(account: KubeObject, service: string): boolean {
@@ -112,11 +112,11 @@ export class LoginPermissions {
       policy: (id: string) => this.#policies.get(id),
     }
     try {
-      const matching = matchingRules(this.#rules, identity, KUBERNETES_IDENTITY_SCHEMA)
+      const matching = matchingBindingRules(this.#rules, identity, KUBERNETES_IDENTITY_SCHEMA)
       const links = applyBindingRules(matching, identity, stored, this.#datacenter)
       if (links === undefined) return false
       const policies = policiesForDatacenter(expandToken(ACLToken.of(links), stored).policies, this.#datacenter)
-      const rules = policies.map(({ Rules }) => parseRules(Rules))
+      const rules = policies.map(({ Rules }) => parsePolicyRules(Rules))
       return compileAuthorizer(rules, { defaultPolicy: 'deny' }).serviceWrite(service)
     } catch (error) {
       // The servers would reject this login, for example if the account's name is not a valid service name.
@@ -130,4 +130,4 @@ const named = <T extends { readonly Name: string }>(all: readonly T[], name: str
   all.find(({ Name }) => Name.toLowerCase() === name.toLowerCase())
 
 const identityOf = ({ metadata: { namespace = '', name, uid = '', annotations } }: KubeObject) =>
-  serviceAccountIdentity(namespace, new Annotations(annotations).text('service-name') || name, uid)
+  serviceAccountIdentity(namespace, new AnnotationReader(annotations).text('service-name') || name, uid)

@@ -27,7 +27,7 @@ function trim({ metadata: { name, uid = '', resourceVersion = '', labels = {} } 
   return { metadata: { name, uid, resourceVersion, labels: Object.fromEntries(kept) } }
 }
 
-export class NodeLocalities {
+export class NodeLocalityCache {
   readonly #nodes: Informer<KubeObject>
   readonly #listeners: ((node: string) => void)[] = []
 

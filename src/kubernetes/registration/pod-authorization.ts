@@ -9,20 +9,20 @@ import { foldCase } from '#base'
 import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
-import { Annotations } from '../injection/annotations.ts'
-import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import { AnnotationReader } from '../injection/annotations.ts'
+import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
-import type { LoginPermissions, PodLogin } from './login-permissions.ts'
-import { asServiceName, serviceAccountNameOf } from './pod-names.ts'
-import { SERVERS_FLAG } from './trimmed-objects.ts'
+import type { LoginPermissions, PodLoginSettings } from './login-permissions.ts'
+import { sanitizeServiceName, serviceAccountNameOf } from './pod-names.ts'
+import { SERVER_ADDRESS_FLAG } from './trimmed-objects.ts'
 
 /**
  * Service names that pods may not register. Traffic for the Hanse servers and for other datacenters is routed to
  * whatever is registered under these names.
  */
-export const SYSTEM_SERVICES: readonly string[] = ['consul', 'mesh-gateway']
+export const SYSTEM_SERVICE_NAMES: readonly string[] = ['consul', 'mesh-gateway']
 
 /** The settings of a Helm release that determine which pods are registered, and under which service names. */
 export interface PodRegistrationSettings {
@@ -34,36 +34,37 @@ export interface PodRegistrationSettings {
    */
   readonly reservedNames: readonly string[]
   /** The pods' ACL login settings; undefined without ACLs. */
-  readonly login: PodLogin | undefined
+  readonly login: PodLoginSettings | undefined
 }
 
 /** The ServiceAccounts of a pod's namespace, and the ACL permissions that each account gets at login. */
-export interface NamespaceLogins {
+export interface ServiceAccountPermissions {
   readonly rights: Pick<LoginPermissions, 'allows' | 'allowsPodLogin'>
   /** The namespace's ServiceAccounts, by name. */
   readonly accounts: ReadonlyMap<string, KubeObject>
 }
 
 /** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
-export const DEFAULT_RELEASE: PodRegistrationSettings = {
+export const DEFAULT_REGISTRATION_SETTINGS: PodRegistrationSettings = {
   name: 'consul',
   namespace: 'consul',
-  reservedNames: SYSTEM_SERVICES,
+  reservedNames: SYSTEM_SERVICE_NAMES,
   login: undefined,
 }
 
 /** Whether the pod was injected to use the servers of another Helm release. */
 export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRegistrationSettings): boolean {
-  const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER)?.['command']
+  const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER_NAME)?.['command']
   const words: readonly unknown[] = Array.isArray(command) ? command : []
-  const flag = words.find((word): word is string => typeof word === 'string' && word.startsWith(SERVERS_FLAG))
+  const flag = words.find((word): word is string => typeof word === 'string' && word.startsWith(SERVER_ADDRESS_FLAG))
   return (
-    flag !== undefined && URL.parse(flag.slice(SERVERS_FLAG.length))?.hostname !== `${name}-server.${namespace}.svc`
+    flag !== undefined &&
+    URL.parse(flag.slice(SERVER_ADDRESS_FLAG.length))?.hostname !== `${name}-server.${namespace}.svc`
   )
 }
 
 /** Returns why nothing in a cluster may use a service name; undefined if the name is not reserved. */
-export function reservedNameReason(service: string, reservedNames: readonly string[]): string | undefined {
+export function checkReservedServiceName(service: string, reservedNames: readonly string[]): string | undefined {
   const folded = foldCase(service)
   if (reservedNames.some((reserved) => foldCase(reserved) === folded)) {
     return `the service name "${service}" is reserved for the servers or a gateway`
@@ -74,17 +75,17 @@ export function reservedNameReason(service: string, reservedNames: readonly stri
 }
 
 /** The inputs that determine which service names a pod may register. */
-export interface PodNameContext {
+export interface ServiceNameAuthorizerInputs {
   readonly settings: Pick<InjectionSettings, 'qualifiedNames' | 'nameMigration'>
   readonly reservedNames?: readonly string[]
   /** The ServiceAccounts of the pod's namespace and their permissions; undefined if ACLs are disabled. */
-  readonly logins?: NamespaceLogins | undefined
+  readonly logins?: ServiceAccountPermissions | undefined
   /** The flat names under which the pod is already registered in the catalog. */
   readonly registeredNames?: readonly string[]
 }
 
 /** Checks which service names one pod may register. A denial is returned as an Error, to be reported in a pod Event. */
-export interface PodNameRules {
+export interface ServiceNameAuthorizer {
   /** The name of the pod's ServiceAccount, or the account's `service-name` annotation. */
   readonly accountService: string
   isReserved(service: string): boolean
@@ -97,18 +98,21 @@ export interface PodNameRules {
   qualifiedDenial(name: string, belongsToOthers: boolean): Error | undefined
 }
 
-export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNameRules {
-  const { settings, reservedNames = SYSTEM_SERVICES, logins, registeredNames = [] } = context
+export function createServiceNameAuthorizer(
+  pod: InjectablePod,
+  context: ServiceNameAuthorizerInputs,
+): ServiceNameAuthorizer {
+  const { settings, reservedNames = SYSTEM_SERVICE_NAMES, logins, registeredNames = [] } = context
   const { namespace = '' } = pod.metadata
   const accountName = serviceAccountNameOf(pod)
   // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
   const own = logins?.accounts.get(accountName) ?? { metadata: { name: accountName, namespace } }
-  const accountService = new Annotations(own.metadata.annotations).text('service-name') || accountName
+  const accountService = new AnnotationReader(own.metadata.annotations).text('service-name') || accountName
   const denied = (reason: string | undefined, remedy: string) =>
     reason === undefined ? undefined : kubernetesError('POD_NAME_DENIED', { reason, remedy })
 
   const flatReason = (service: string, count: number): string | undefined => {
-    const reserved = reservedNameReason(service, reservedNames)
+    const reserved = checkReservedServiceName(service, reservedNames)
     if (reserved !== undefined || logins === undefined) return reserved
     // A pod with several services mounts the tokens of other ServiceAccounts of its namespace.
     const accounts = count > 1 ? [own, ...logins.accounts.values()] : [own]
@@ -128,7 +132,7 @@ export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNa
 
   return {
     accountService,
-    isReserved: (service) => reservedNameReason(service, reservedNames) !== undefined,
+    isReserved: (service) => checkReservedServiceName(service, reservedNames) !== undefined,
     flatDenial(services) {
       const reason = services.map((service) => flatReason(service, services.length)).find(Boolean)
       if (reason !== undefined) return kubernetesError('POD_SERVICE_DENIED', { reason })
@@ -145,13 +149,13 @@ export function podNameRules(pod: InjectablePod, context: PodNameContext): PodNa
         : isNamespaceName(name)
           ? undefined
           : name
-      const isTaken = logins !== undefined && belongsToOthers && name !== asServiceName(accountService)
+      const isTaken = logins !== undefined && belongsToOthers && name !== sanitizeServiceName(accountService)
       return (
         denied(
           invalid === undefined ? undefined : `"${invalid}" is not a valid service name`,
           'use letters, digits and "-" in the annotations connect-service and service-name; the namespace is added automatically',
         ) ??
-        denied(reservedNameReason(qualifiedName(namespace, name), reservedNames), "rename the pod's service") ??
+        denied(checkReservedServiceName(qualifiedName(namespace, name), reservedNames), "rename the pod's service") ??
         denied(
           logins?.rights.allowsPodLogin(own) === false
             ? `its ServiceAccount "${accountName}" is not allowed to log in`

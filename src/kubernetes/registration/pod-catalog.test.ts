@@ -4,18 +4,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HttpClient, serviceHealthResource } from '#client'
-import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY } from '#mesh'
+import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { PodCatalog } from './pod-catalog.ts'
-import type { Registration } from './pod-instances.ts'
+import { PodCatalogCache } from './pod-catalog.ts'
+import type { CatalogRegistration } from './pod-instances.ts'
 import { type PodFields, TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
 
 /** Envoy cannot listen on one port for two upstreams. */
 const INVALID = { annotations: { 'connect-service-upstreams': 'a:1,b:1' } }
 
 /** The registrations of a namespaced pod that the Service of its name selects. */
-function registrationsOf(key: string, fields: PodFields = {}, nameMigration = ''): readonly Registration[] {
+function registrationsOf(key: string, fields: PodFields = {}, nameMigration = ''): readonly CatalogRegistration[] {
   const cluster = new TestCluster({ qualifiedNames: true, nameMigration })
   cluster.put(testService(key.replace(/-.*/, '')), testPod(key, fields)).sync()
   return [...cluster.registered.values()].flat()
@@ -25,9 +25,9 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const client = new HttpClient({ address: server.client.address })
   context.after(() => client.close())
-  const catalog = new PodCatalog('consul')
+  const catalog = new PodCatalogCache('consul')
   await eventually('the server is ready', () => catalog.read(client))
-  const write = (uid: string, registrations: readonly Registration[]) =>
+  const write = (uid: string, registrations: readonly CatalogRegistration[]) =>
     catalog.write(
       client,
       new Set([uid]),
@@ -77,12 +77,12 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
     // Without a pod UID, service:write is enough for this registration.
     const proxy = {
       DestinationServiceName: 'b_x',
-      Config: { [ADDITIONAL_PROXIES_CONFIG]: ['web-1-web-sidecar-proxy'] },
+      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: ['web-1-web-sidecar-proxy'] },
     }
-    const Meta = { 'managed-by': POD_MANAGED_BY }
+    const Meta = { 'managed-by': POD_MANAGED_BY_META_VALUE }
     const Service = { Kind: 'connect-proxy', Service: 'b_x-sidecar-proxy', Port: 20_000, Meta, Proxy: proxy }
     await client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1-virtual', SkipNodeUpdate: true, Service } })
-    const restarted = new PodCatalog('consul')
+    const restarted = new PodCatalogCache('consul')
     await restarted.read(client)
     const owner = { node: 'n1-virtual', namespace: 'a', pod: 'web-1', uid: 'uid-a-web-1', index: 0 }
     assert.equal(restarted.ids.idOf(owner, 'web'), 'web-1-web')

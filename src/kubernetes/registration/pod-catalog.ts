@@ -10,11 +10,16 @@
 import { hash } from 'node:crypto'
 import { clientError, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, int, list, map, string, struct } from '#codec'
-import { ADDITIONAL_PROXIES_CONFIG, POD_MANAGED_BY, POD_NODE_SUFFIX, POD_UID_META } from '#mesh'
+import {
+  ADDITIONAL_PROXIES_CONFIG_KEY,
+  POD_MANAGED_BY_META_VALUE,
+  POD_UID_META_KEY,
+  VIRTUAL_NODE_NAME_SUFFIX,
+} from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
-import { forEachConcurrently, type Rejection } from './concurrent-writes.ts'
-import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
-import { NAMESPACED_POD_META, type Registration } from './pod-instances.ts'
+import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
+import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
+import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-instances.ts'
 
 /** Service meta key with a hash of the registration, used to detect whether an update is needed. */
 const CONTENT_HASH_META = 'hanse-content'
@@ -70,10 +75,10 @@ const instanceOf = (
     Kind,
     Service,
     Meta,
-  }: Omit<Registration['Service'], 'Meta'> & { readonly Meta: Registration['Service']['Meta'] | null },
+  }: Omit<CatalogRegistration['Service'], 'Meta'> & { readonly Meta: CatalogRegistration['Service']['Meta'] | null },
 ): RegisteredInstance => ({
   ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
-  ...{ service: String(Service), isFlat: !Kind && !Meta?.[NAMESPACED_POD_META] },
+  ...{ service: String(Service), isFlat: !Kind && !Meta?.[USES_QUALIFIED_NAMES_META_KEY] },
 })
 
 const deletionOf = ({ node, id }: RegisteredInstance) => ({
@@ -81,9 +86,9 @@ const deletionOf = ({ node, id }: RegisteredInstance) => ({
 })
 
 /** A cached view of the pod instances in the catalog. */
-export class PodCatalog {
+export class PodCatalogCache {
   /** The instance IDs assigned to pods. */
-  readonly ids: InstanceIds
+  readonly ids: InstanceIdAllocator
   /** The instances in the catalog, by pod UID. */
   #registered = new Map<string, readonly RegisteredInstance[]>()
   /** Nodes that had no services at the last read. */
@@ -93,7 +98,7 @@ export class PodCatalog {
 
   /** @param release - the Helm release's name prefix */
   constructor(release: string) {
-    this.ids = new InstanceIds(release)
+    this.ids = new InstanceIdAllocator(release)
   }
 
   readonly flatNamesOf = (uid: string): readonly string[] =>
@@ -110,32 +115,32 @@ export class PodCatalog {
     const nodes = await client.get(NODES, { query: { filter: 'Meta["synthetic-node"] == "true"' } })
     const held = new Map<string, RegisteredInstance[]>()
     const foreign: { readonly node: string; readonly id: string }[] = []
-    const learned: Parameters<InstanceIds['learn']>[] = []
+    const learned: Parameters<InstanceIdAllocator['learn']>[] = []
     const empty = new Set<string>()
     const rejections = await forEachConcurrently(nodes, async ({ Node: node }) => {
       const path = `/v1/catalog/node-services/${encodePathSegment(node)}`
       const services = (await client.get({ path, kind: NodeServices })).Services ?? []
-      if (services.length === 0 && node.endsWith(POD_NODE_SUFFIX)) {
+      if (services.length === 0 && node.endsWith(VIRTUAL_NODE_NAME_SUFFIX)) {
         if (this.#empty.has(node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: node } })
         else empty.add(node)
       }
       // The instances of API gateways in other namespaces have the same meta, but another task manages them.
       const { ofPods = [], others = [] } = Object.groupBy(services, ({ Kind, Meta }) =>
-        Meta?.['managed-by'] === POD_MANAGED_BY && Kind !== 'api-gateway' ? 'ofPods' : 'others',
+        Meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE && Kind !== 'api-gateway' ? 'ofPods' : 'others',
       )
       for (const { ID } of others) foreign.push({ node, id: ID })
       // Key each sidecar's list of additional proxies by its pod UID. Any service can register a sidecar that lists
       // another pod's proxy IDs, and such a list must not affect that other pod.
       const listed = new Set(
         ofPods.flatMap(({ Meta, Proxy: { Config } }) =>
-          [Config?.[ADDITIONAL_PROXIES_CONFIG] ?? []]
+          [Config?.[ADDITIONAL_PROXIES_CONFIG_KEY] ?? []]
             .flat()
-            .flatMap((id) => (typeof id === 'string' ? `${Meta?.[POD_UID_META]}/${id}` : [])),
+            .flatMap((id) => (typeof id === 'string' ? `${Meta?.[POD_UID_META_KEY]}/${id}` : [])),
         ),
       )
       for (const service of ofPods) {
         const { ID, Kind, Port, Meta, Proxy: proxy } = service
-        const uid = Meta?.[POD_UID_META] ?? ''
+        const uid = Meta?.[POD_UID_META_KEY] ?? ''
         const instance = instanceOf(node, service)
         // Reuse the cached object if it is unchanged, so that the new copy is short-lived and cheap to garbage-collect.
         held.set(uid, [...(held.get(uid) ?? []), this.#registered.get(uid)?.find(isUnchanged(instance)) ?? instance])
@@ -171,8 +176,8 @@ export class PodCatalog {
     client: HttpClient,
     pending: Set<string>,
     isDeleted: (uid: string) => boolean,
-    registrationsOf: (uid: string) => readonly Registration[],
-  ): Promise<readonly Rejection<string>[]> {
+    registrationsOf: (uid: string) => readonly CatalogRegistration[],
+  ): Promise<readonly RejectedWrite<string>[]> {
     // Write previously rejected pods last. A run stops after too many rejections, so they could starve the other pods.
     const rejected = this.#rejected
     const uids = [
@@ -210,7 +215,7 @@ export class PodCatalog {
    * Deregisters a rejected pod from the services that it no longer has. Otherwise an invalid annotation would let the
    * pod keep their traffic and certificates.
    */
-  async #deleteOtherServices(client: HttpClient, uid: string, wanted: readonly Registration[]): Promise<void> {
+  async #deleteOtherServices(client: HttpClient, uid: string, wanted: readonly CatalogRegistration[]): Promise<void> {
     const { kept = [], other = [] } = Object.groupBy(this.#registered.get(uid) ?? [], ({ service }) =>
       wanted.some(({ Service }) => Service.Service === service) ? 'kept' : 'other',
     )
@@ -219,7 +224,7 @@ export class PodCatalog {
     this.#registered.set(uid, kept)
   }
 
-  async #writePod(client: HttpClient, uid: string, registrations: readonly Registration[]): Promise<void> {
+  async #writePod(client: HttpClient, uid: string, registrations: readonly CatalogRegistration[]): Promise<void> {
     const held = this.#registered.get(uid) ?? []
     const wanted = registrations.map(({ Node, Service }) => instanceOf(Node, Service))
     const gone = held.filter((instance) => !wanted.some(isSameInstance(instance)))
@@ -269,7 +274,7 @@ async function transact(client: HttpClient, operations: readonly object[]): Prom
  * @throws API_STATUS as the servers would, if the registrations are too large. A pod's tags and meta are repeated in
  *   each of them, so one request could otherwise exhaust the controller's memory.
  */
-function withContents(registrations: readonly Registration[]): readonly Registration[] {
+function withContents(registrations: readonly CatalogRegistration[]): readonly CatalogRegistration[] {
   let characters = 0
   return registrations.map((registration) => {
     const text = JSON.stringify(registration)

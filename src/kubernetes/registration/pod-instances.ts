@@ -6,35 +6,40 @@
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
 import {
-  ADDITIONAL_PROXIES_CONFIG,
-  BYPASS_OWN_SERVICE_CONFIG,
-  HEADLESS_SERVICE_CONFIG,
-  LOCAL_FALLBACK_ADDRESS_CONFIG,
-  MAX_PORTS,
-  POD_HOSTNAME_META,
-  POD_MANAGED_BY,
-  POD_NODE_SUFFIX,
-  POD_UID_META,
+  ADDITIONAL_PROXIES_CONFIG_KEY,
+  BYPASS_OWN_SERVICE_CONFIG_KEY,
+  HEADLESS_SERVICE_CONFIG_KEY,
+  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
+  MAX_NAMED_PORTS_PER_SERVICE,
+  POD_HOSTNAME_META_KEY,
+  POD_MANAGED_BY_META_VALUE,
+  POD_UID_META_KEY,
+  VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
-import { Annotations } from '../injection/annotations.ts'
+import { AnnotationReader } from '../injection/annotations.ts'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { type PodOptions, podOptions } from '../injection/pod-options.ts'
-import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
+import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
+import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { NodeLocality } from './node-localities.ts'
-import { isRegistrable, type PlannedInstance, type PodPlan, planPod } from './pod-plan.ts'
+import {
+  type PlannedServiceInstance,
+  type PodRegistrationPlan,
+  planPodRegistration,
+  shouldRegisterPod,
+} from './pod-plan.ts'
 import { isHeadless, ServiceIndex } from './service-index.ts'
-import { namespacePortName } from './service-ports.ts'
-import type { MeshPod, SelectingService } from './trimmed-objects.ts'
+import { namespaceScopedPortName } from './service-ports.ts'
+import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
-export type { SelectingService }
+export type { TrimmedKubeService }
 
 /** Service meta key that marks all instances of a pod that uses namespace-qualified service names. */
-export const NAMESPACED_POD_META = 'k8s-namespaced-pod'
+export const USES_QUALIFIED_NAMES_META_KEY = 'k8s-namespaced-pod'
 const CHECK = 'Kubernetes Readiness Check'
 
 /** The registration of one instance, in the form of `/v1/catalog/register`. */
-export interface Registration {
+export interface CatalogRegistration {
   readonly Node: string
   readonly Address: string
   readonly NodeMeta: Readonly<Record<string, string>>
@@ -50,27 +55,27 @@ export interface Registration {
 /** What a pod's registrations depend on apart from its plan. */
 export interface RegistrationContext {
   readonly settings: InjectionSettings
-  readonly idOf: InstanceIds['idOf']
+  readonly idOf: InstanceIdAllocator['idOf']
   /** Whether pods of several namespaces have this service name. */
   isShared(name: string): boolean
   /** Whether the Service has ready endpoints, but none of them is in the mesh. */
-  isServedOutside(service: SelectingService): boolean
+  isServedOutside(service: TrimmedKubeService): boolean
   localityOf?(node: string): NodeLocality | undefined
 }
 
 /**
  * Returns a function that gives a pod's registrations as if no other pod existed and ACLs were disabled. The function
- * throws the errors of planPod().
+ * throws the errors of planPodRegistration().
  */
-export function createPodRegistrar(
-  services: readonly SelectingService[],
+export function createPodRegistrationBuilder(
+  services: readonly TrimmedKubeService[],
   settings: InjectionSettings,
-): (pod: MeshPod) => readonly Registration[] {
+): (pod: MeshPod) => readonly CatalogRegistration[] {
   const context = { settings, services: new ServiceIndex(services) }
   return (pod) => {
-    if (!isRegistrable(pod)) return []
-    const { idOf } = new InstanceIds('consul')
-    return buildPodRegistrations(planPod(pod, context), {
+    if (!shouldRegisterPod(pod)) return []
+    const { idOf } = new InstanceIdAllocator('consul')
+    return buildPodRegistrations(planPodRegistration(pod, context), {
       settings,
       idOf,
       isShared: () => false,
@@ -80,21 +85,24 @@ export function createPodRegistrar(
 }
 
 /** The synthetic catalog node for a pod's Kubernetes node. No agent runs for it. */
-const nodeOf = ({ spec }: MeshPod): string => `${spec.nodeName}${POD_NODE_SUFFIX}`
+const nodeOf = ({ spec }: MeshPod): string => `${spec.nodeName}${VIRTUAL_NODE_NAME_SUFFIX}`
 
 /** One of the services of a pod. */
-interface Instance extends PlannedInstance {
+interface Instance extends PlannedServiceInstance {
   readonly pod: MeshPod
   readonly isNamespaced: boolean
-  readonly options: PodOptions
+  readonly options: PodMeshOptions
   readonly id: string
 }
 
-export function buildPodRegistrations(plan: PodPlan, context: RegistrationContext): readonly Registration[] {
+export function buildPodRegistrations(
+  plan: PodRegistrationPlan,
+  context: RegistrationContext,
+): readonly CatalogRegistration[] {
   const { pod, isNamespaced } = plan
   if (plan.instances.length === 0) return []
   // The options are parsed again because keeping them for every pod would cost more memory than the pod itself.
-  const options = podOptions(pod, {}, context.settings)
+  const options = resolvePodMeshOptions(pod, {}, context.settings)
   const { name, namespace = '', uid = '' } = pod.metadata
   const instances = plan.instances.map((planned): Instance => {
     const additional = planned.isAdditional ? planned.name : undefined
@@ -129,12 +137,12 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   const usesPodIP =
     isNamespaced &&
     options.transparentProxy &&
-    new Annotations(pod.metadata.annotations).text('connect-service-port') === ''
+    new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
   const LocalServicePorts = namedPortsOf(instance, context)
   const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
   const Config = {
-    ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG]: podIP }),
-    ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG]: true } : {}),
+    ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
+    ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),
   }
   const inbound = {
     DestinationServiceName: name,
@@ -148,7 +156,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   // Set the list of additional proxies even if it is empty. Envoy then matches filter chains by SNI from the start, so
   // adding a Service later does not drain the listener.
   const listed = options.isNamespaced
-    ? { [ADDITIONAL_PROXIES_CONFIG]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
+    ? { [ADDITIONAL_PROXIES_CONFIG_KEY]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
     : {}
   return {
     ...inbound,
@@ -183,10 +191,10 @@ function namedPortsOf(
       ...{ Name, Port, ...(isMain ? { Default: true } : {}) },
       ...(protocol === '' ? {} : { Protocol: protocol }),
     }))
-  if (!isCalled || port === 0 || !context.isShared(name)) return ports.slice(0, MAX_PORTS)
+  if (!isCalled || port === 0 || !context.isShared(name)) return ports.slice(0, MAX_NAMED_PORTS_PER_SERVICE)
   const main = ports.find((each) => each.Default && each.Port === port)
-  const Name = namespacePortName(pod.metadata.namespace ?? '')
-  return [...ports.slice(0, MAX_PORTS - 1), { ...main, Name, Port: port, Default: true }]
+  const Name = namespaceScopedPortName(pod.metadata.namespace ?? '')
+  return [...ports.slice(0, MAX_NAMED_PORTS_PER_SERVICE - 1), { ...main, Name, Port: port, Default: true }]
 }
 
 /**
@@ -217,19 +225,24 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
   return {
     ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),
     ...(redirectsIPv6 && hasIPv6 ? { dual_stack: true } : {}),
-    ...(hasPlaintextPeers ? { [BYPASS_OWN_SERVICE_CONFIG]: true } : {}),
+    ...(hasPlaintextPeers ? { [BYPASS_OWN_SERVICE_CONFIG_KEY]: true } : {}),
   }
 }
 
 function registration(
   service: { readonly ID: string; readonly Service: string; readonly [field: string]: unknown },
   { pod, options, shortName, service: found, problem, host, isNamespaced }: Instance,
-): Registration {
+): CatalogRegistration {
   const { metadata, status } = pod
   const namespace = metadata.namespace ?? ''
   const node = nodeOf(pod)
   // Servers and the controller act on these keys, so a pod's annotations must not set them.
-  const { [POD_HOSTNAME_META]: _host, [POD_UID_META]: _uid, [NAMESPACED_POD_META]: _mark, ...meta } = options.meta
+  const {
+    [POD_HOSTNAME_META_KEY]: _host,
+    [POD_UID_META_KEY]: _uid,
+    [USES_QUALIFIED_NAMES_META_KEY]: _mark,
+    ...meta
+  } = options.meta
   return {
     Node: node,
     Address: status?.hostIP ?? '',
@@ -245,10 +258,10 @@ function registration(
           'k8s-namespace': namespace,
           'k8s-service-name': found?.metadata.name ?? shortName,
         },
-        ...{ 'managed-by': POD_MANAGED_BY, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
-        ...(metadata.uid ? { [POD_UID_META]: metadata.uid } : {}),
-        ...(host === '' ? {} : { [POD_HOSTNAME_META]: host }),
-        ...(isNamespaced ? { [NAMESPACED_POD_META]: 'true' } : {}),
+        ...{ 'managed-by': POD_MANAGED_BY_META_VALUE, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
+        ...(metadata.uid ? { [POD_UID_META_KEY]: metadata.uid } : {}),
+        ...(host === '' ? {} : { [POD_HOSTNAME_META_KEY]: host }),
+        ...(isNamespaced ? { [USES_QUALIFIED_NAMES_META_KEY]: 'true' } : {}),
       },
     },
     Check: {

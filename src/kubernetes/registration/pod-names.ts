@@ -1,7 +1,7 @@
 /**
  * Chooses the service names of a pod. No I/O.
  */
-import { isHeadless, type ServiceSelection } from './service-index.ts'
+import { isHeadless, type PodServiceMatch } from './service-index.ts'
 import type { MeshPod } from './trimmed-objects.ts'
 
 const MAX_NAME_LENGTH = 63
@@ -20,7 +20,7 @@ export function workloadNameOf({ metadata: { name, labels, ownerReferences } }: 
 }
 
 /** Turns the name of a Kubernetes object, which may be long and contain dots, into a DNS label. */
-export const asServiceName = (name: string): string =>
+export const sanitizeServiceName = (name: string): string =>
   name
     .toLowerCase()
     .replaceAll(/[^a-z0-9]/g, '-')
@@ -37,9 +37,9 @@ export const asServiceName = (name: string): string =>
  */
 export function choosePrimaryService(
   pod: MeshPod,
-  selecting: readonly ServiceSelection[],
+  selecting: readonly PodServiceMatch[],
   account: string,
-): ServiceSelection | undefined {
+): PodServiceMatch | undefined {
   const named = (name: string) => selecting.find(({ service }) => service.metadata.name === name)
   return (
     named(account) ??
@@ -57,9 +57,9 @@ export function choosePrimaryService(
  *
  * @param isTaken - whether the pod's namespace has a Service with this name
  */
-export function clientOnlyName(pod: MeshPod, account: string, isTaken: (name: string) => boolean): string {
-  if (account !== 'default') return asServiceName(account)
-  const workload = asServiceName(workloadNameOf(pod))
+export function chooseClientOnlyServiceName(pod: MeshPod, account: string, isTaken: (name: string) => boolean): string {
+  if (account !== 'default') return sanitizeServiceName(account)
+  const workload = sanitizeServiceName(workloadNameOf(pod))
   const stem = workload.slice(0, MAX_NAME_LENGTH - CLIENT_SUFFIX.length - 8) + CLIENT_SUFFIX
   let name = workload
   for (let attempt = 1; isTaken(name); attempt++) name = attempt === 1 ? stem : `${stem}-${attempt}`
@@ -74,7 +74,7 @@ export function clientOnlyName(pod: MeshPod, account: string, isTaken: (name: st
  *
  * @param selecting - the Services with a selector that select the pod, oldest first
  */
-export function defaultFlatServiceName(pod: MeshPod, selecting: readonly ServiceSelection[]): string {
+export function defaultFlatServiceName(pod: MeshPod, selecting: readonly PodServiceMatch[]): string {
   const account = serviceAccountNameOf(pod)
   const own = selecting.find(({ service }) => service.metadata.name === account) ?? selecting[0]
   return own?.service.metadata.name ?? (account === 'default' ? (pod.spec.containers[0]?.name ?? '') : account)

@@ -3,35 +3,35 @@
  *
  * A "flat" pod, injected without Consul namespaces, has one mesh service per Envoy. A "namespaced" pod, injected with
  * them, has a mesh service for each Kubernetes Service that selects it. During a name migration, a namespaced pod is
- * also registered under its flat name. The controller, admission and `hanse k8s` all use planPod().
+ * also registered under its flat name. The controller, admission and `hanse k8s` all use planPodRegistration().
  */
 import { foldCase } from '#base'
 import { qualifiedName } from '#mesh'
-import { isReady } from '../api/resources.ts'
+import { isPodReady } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { Annotations, INJECTED_STATUS, INJECTION_KEYS } from '../injection/annotations.ts'
+import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { type PodOptions, podOptions } from '../injection/pod-options.ts'
-import { type PodNameRules, podNameRules } from './pod-authorization.ts'
-import { choosePrimaryService, clientOnlyName, defaultFlatServiceName } from './pod-names.ts'
-import { isHeadless, type ServiceIndex, type ServiceSelection } from './service-index.ts'
+import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
+import { createServiceNameAuthorizer, type ServiceNameAuthorizer } from './pod-authorization.ts'
+import { chooseClientOnlyServiceName, choosePrimaryService, defaultFlatServiceName } from './pod-names.ts'
+import { isHeadless, type PodServiceMatch, type ServiceIndex } from './service-index.ts'
 import {
-  declaredPorts,
+  declaredContainerPorts,
   MAX_SERVICE_PORTS,
-  mapFlatServicePorts,
   mapServicePorts,
+  mapServicePortsForFlatNaming,
   type PortMapping,
-  withMainTarget,
+  withMainTargetPort,
   withPodPorts,
 } from './service-ports.ts'
-import type { MeshPod, SelectingService } from './trimmed-objects.ts'
+import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
 /** Maximum number of Services per pod. It keeps all of a pod's registrations within one transaction. */
 export const MAX_SERVICES_PER_POD = 16
 
 /** A pod's membership in a Kubernetes Service, with the mapping from Service ports to pod ports. */
 export interface ServiceMembership {
-  readonly service: SelectingService
+  readonly service: TrimmedKubeService
   /** Whether `routes` belong to the pod's flat name. */
   readonly isFlat: boolean
   /**
@@ -45,7 +45,7 @@ export interface ServiceMembership {
 }
 
 /** One mesh service of a pod. */
-export interface PlannedInstance {
+export interface PlannedServiceInstance {
   /** The name in the catalog. */
   readonly name: string
   /** The name without its namespace. */
@@ -59,7 +59,7 @@ export interface PlannedInstance {
   /** The default port; 0 if there is none. */
   readonly port: number
   /** The Kubernetes Service that corresponds to this instance, if any. */
-  readonly service: SelectingService | undefined
+  readonly service: TrimmedKubeService | undefined
   /** Whether the instance is meant to receive traffic at all. */
   readonly isCalled: boolean
   /** Why the instance receives no traffic now; undefined if it is healthy. */
@@ -69,16 +69,16 @@ export interface PlannedInstance {
   readonly memberships: readonly ServiceMembership[]
 }
 
-export interface PodPlan {
+export interface PodRegistrationPlan {
   readonly pod: MeshPod
   readonly isNamespaced: boolean
   /** Empty if the pod does not belong in the catalog. Each Envoy's primary instance precedes its additional ones. */
-  readonly instances: readonly PlannedInstance[]
+  readonly instances: readonly PlannedServiceInstance[]
   /** A problem that affects only some of the pod's Services. */
   readonly warning?: unknown
 }
 
-export interface PlanContext {
+export interface PodRegistrationPlanInputs {
   readonly settings: InjectionSettings
   /** The Services of all namespaces that may join the mesh. */
   readonly services: ServiceIndex
@@ -86,19 +86,19 @@ export interface PlanContext {
    * Restricts the pod's service names. Defaults to the rules of a release with the chart's default names and without
    * ACLs.
    */
-  readonly rules?: PodNameRules
+  readonly rules?: ServiceNameAuthorizer
 }
 
 /** The inputs for one pod. */
-interface Planning extends Required<PlanContext> {
+interface Planning extends Required<PodRegistrationPlanInputs> {
   readonly pod: MeshPod
-  readonly options: PodOptions
-  readonly selecting: readonly ServiceSelection[]
+  readonly options: PodMeshOptions
+  readonly selecting: readonly PodServiceMatch[]
 }
 
 /** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
-export const isRegistrable = ({ metadata, status, spec }: MeshPod): boolean =>
-  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED_STATUS &&
+export const shouldRegisterPod = ({ metadata, status, spec }: MeshPod): boolean =>
+  metadata.annotations?.[INJECTED_METADATA_KEYS.status] === INJECTED_STATUS &&
   status?.podIP !== undefined &&
   spec.nodeName !== undefined &&
   status.phase !== 'Succeeded' &&
@@ -109,12 +109,15 @@ export const isRegistrable = ({ metadata, status, spec }: MeshPod): boolean =>
  *
  * @throws ANNOTATION_INVALID, POD_SERVICE_DENIED, POD_NAME_DENIED
  */
-export function planPod(pod: MeshPod, { settings, services, rules: given }: PlanContext): PodPlan {
+export function planPodRegistration(
+  pod: MeshPod,
+  { settings, services, rules: given }: PodRegistrationPlanInputs,
+): PodRegistrationPlan {
   // Namespace labels only matter at injection time.
-  const options = podOptions(pod, {}, settings)
-  const only = new Annotations(pod.metadata.annotations).text('kubernetes-service')
+  const options = resolvePodMeshOptions(pod, {}, settings)
+  const only = new AnnotationReader(pod.metadata.annotations).text('kubernetes-service')
   const selecting = services.selecting(pod).filter(({ service }) => only === '' || service.metadata.name === only)
-  const rules = given ?? podNameRules(pod, { settings })
+  const rules = given ?? createServiceNameAuthorizer(pod, { settings })
   const planning = { pod, options, selecting, settings, services, rules }
   const isNamespaced = settings.qualifiedNames && options.isNamespaced
   if (!isNamespaced) {
@@ -132,14 +135,14 @@ export function planPod(pod: MeshPod, { settings, services, rules: given }: Plan
   return { pod, isNamespaced, ...qualified, instances }
 }
 
-type Planned = Pick<PodPlan, 'instances' | 'warning'>
+type Planned = Pick<PodRegistrationPlan, 'instances' | 'warning'>
 
 /**
  * Returns why a pod is unhealthy, if so. A terminating pod is unhealthy at once, so that callers stop sending requests
  * before the pod stops responding.
  */
-function readinessProblem(pod: MeshPod, selection?: ServiceSelection): string | undefined {
-  const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isReady(pod)
+function readinessProblem(pod: MeshPod, selection?: PodServiceMatch): string | undefined {
+  const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isPodReady(pod)
   const isServing = pod.metadata.deletionTimestamp === undefined && (selection?.listed?.isReady ?? isPublished)
   return isServing ? undefined : 'is not ready'
 }
@@ -148,16 +151,16 @@ function readinessProblem(pod: MeshPod, selection?: ServiceSelection): string | 
  * Assigns a service to an Envoy. With Consul namespaces, all of a pod's services share one Envoy. Without them, each
  * name in `connect-service` has a separate Envoy.
  */
-const envoyOf = ({ isNamespaced }: PodOptions, position: number) =>
+const envoyOf = ({ isNamespaced }: PodMeshOptions, position: number) =>
   isNamespaced ? { index: 0, isAdditional: position > 0 } : { index: position, isAdditional: false }
 
 const notSelected = (name: string): string => `is not selected by any Service, so it receives no traffic for "${name}"`
 
 /** Whether the pod's traffic redirection sends connections to these ports to the sidecar. */
-const isIntercepted = ({ transparentProxy, excluded }: PodOptions, routes: readonly PortMapping[]): boolean =>
+const isIntercepted = ({ transparentProxy, excluded }: PodMeshOptions, routes: readonly PortMapping[]): boolean =>
   transparentProxy && !routes.some(({ target }) => excluded.inboundPorts.includes(target))
 
-const leftOut = (selections: readonly ServiceSelection[], reason: string) =>
+const leftOut = (selections: readonly PodServiceMatch[], reason: string) =>
   selections.length === 0
     ? undefined
     : kubernetesError('POD_SERVICES_LEFT_OUT', {
@@ -169,8 +172,8 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
   // Only a Service with a selector can provide the pod's flat service name.
   const naming = selecting.filter(({ listed }) => !listed)
   const hasHeadless = selecting.some(({ service }) => isHeadless(service))
-  const skipped: ServiceSelection[] = []
-  const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedInstance => {
+  const skipped: PodServiceMatch[] = []
+  const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedServiceInstance => {
     const name = annotated || defaultFlatServiceName(pod, naming)
     const own = naming.find(({ service }) => service.metadata.name === name) ?? naming[0]
     const port = declared || (own && mapServicePorts(own, pod)[0]?.target) || 0
@@ -180,7 +183,7 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
     // like calls to an excluded port.
     for (const selection of options.transparentProxy ? new Set([...(own ? [own] : []), ...selecting]) : []) {
       const isOwn = selection === own
-      const routes = mapFlatServicePorts(selection, pod, { defaultPort: port, isOwn })
+      const routes = mapServicePortsForFlatNaming(selection, pod, { defaultPort: port, isOwn })
       if (!isOwn && !isIntercepted(options, routes)) continue
       const count = routes.filter((route) => route.name !== '').length
       if (namedPorts + count > MAX_SERVICE_PORTS) {
@@ -216,7 +219,9 @@ function qualifiedInstances(planning: Planning): Planned {
   const preferred = choosePrimaryService(pod, allowed, rules.accountService)
   const names = options.services.map(
     ({ name }) =>
-      foldCase(name) || preferred?.service.metadata.name || clientOnlyName(pod, rules.accountService, isTaken),
+      foldCase(name) ||
+      preferred?.service.metadata.name ||
+      chooseClientOnlyServiceName(pod, rules.accountService, isTaken),
   )
   for (const name of names) {
     const denial = rules.qualifiedDenial(name, named(name) === undefined && isTaken(name))
@@ -224,9 +229,9 @@ function qualifiedInstances(planning: Planning): Planned {
   }
   const others = allowed.filter(({ service }) => !names.includes(service.metadata.name))
   const room = Math.max(MAX_SERVICES_PER_POD - names.length, 0)
-  const hasOwnPort = new Annotations(pod.metadata.annotations).text('connect-service-port') !== ''
+  const hasOwnPort = new AnnotationReader(pod.metadata.annotations).text('connect-service-port') !== ''
   const selected = { ...planning, selecting: allowed }
-  const primaries = options.services.map(({ port }, index): PlannedInstance => {
+  const primaries = options.services.map(({ port }, index): PlannedServiceInstance => {
     const shortName = names[index] ?? ''
     const own = named(shortName)
     if (own !== undefined)
@@ -252,18 +257,18 @@ function qualifiedInstances(planning: Planning): Planned {
  *
  * @param mainTarget - overrides the target of the main port unless 0
  */
-function serviceInstance(selection: ServiceSelection, planning: Planning, mainTarget: number): PlannedInstance {
+function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTarget: number): PlannedServiceInstance {
   const { pod, options, selecting } = planning
   const { service } = selection
   const { name, namespace = '' } = service.metadata
   let routes = mapServicePorts(selection, pod)
-  if (mainTarget > 0) routes = withMainTarget(routes, mainTarget)
+  if (mainTarget > 0) routes = withMainTargetPort(routes, mainTarget)
   if (isHeadless(service)) {
     // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and ports of
     // other Services, which those Services' intentions govern.
     const { inboundPorts } = options.excluded
     const ofOthers = selecting.flatMap((other) => (other === selection ? [] : mapServicePorts(other, pod)))
-    const free = [mainTarget, ...declaredPorts(pod).map(({ containerPort }) => containerPort)].filter(
+    const free = [mainTarget, ...declaredContainerPorts(pod).map(({ containerPort }) => containerPort)].filter(
       (port) => port > 0 && !inboundPorts.includes(port) && !ofOthers.some(({ target }) => target === port),
     )
     const kept = routes.filter(({ isMain, target }) => isMain || !inboundPorts.includes(target))
@@ -287,11 +292,11 @@ function serviceInstance(selection: ServiceSelection, planning: Planning, mainTa
  * can be identical, and the two instances are then merged.
  */
 function withFlatNames(
-  qualified: readonly PlannedInstance[],
-  flat: readonly PlannedInstance[],
+  qualified: readonly PlannedServiceInstance[],
+  flat: readonly PlannedServiceInstance[],
   isFlatPrimary: boolean,
-): readonly PlannedInstance[] {
-  const isSame = (a: PlannedInstance) => (b: PlannedInstance) => a.name === foldCase(b.name)
+): readonly PlannedServiceInstance[] {
+  const isSame = (a: PlannedServiceInstance) => (b: PlannedServiceInstance) => a.name === foldCase(b.name)
   const merged = qualified.map((instance) => {
     const twin = flat.find(isSame(instance))
     return {

@@ -1,7 +1,7 @@
 /**
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -10,14 +10,14 @@ import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import { ClusterModel, type ServiceNamespaces } from './cluster-model.ts'
+import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
 import { LoginPermissions } from './login-permissions.ts'
-import type { NodeLocalities } from './node-localities.ts'
-import { DEFAULT_RELEASE, type PodRegistrationSettings } from './pod-authorization.ts'
-import { PodCatalog } from './pod-catalog.ts'
+import type { NodeLocalityCache } from './node-localities.ts'
+import { DEFAULT_REGISTRATION_SETTINGS, type PodRegistrationSettings } from './pod-authorization.ts'
+import { PodCatalogCache } from './pod-catalog.ts'
 import { buildPodRegistrations } from './pod-instances.ts'
-import { recordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
-import { RegistrationEvents } from './registration-events.ts'
+import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
+import { RegistrationEventReporter } from './registration-events.ts'
 import {
   ENDPOINT_SLICES,
   type MeshPod,
@@ -27,7 +27,7 @@ import {
   trimServiceAccount,
 } from './trimmed-objects.ts'
 
-export type { ServiceNamespaces }
+export type { NamespacesByServiceName }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
@@ -38,23 +38,23 @@ const PODS_PER_PAGE = 200
  * Registers a Helm release's injected pods in the catalog. Each pod is registered only under the service names that the
  * pod is authorized to use.
  */
-export class PodRegistrations {
+export class PodRegistrationReconciler {
   readonly #settings: InjectionSettings
   readonly #release: PodRegistrationSettings
   readonly #dependencies: InformerDependencies
   readonly #onChange: () => void
-  readonly #model: ClusterModel
+  readonly #model: DesiredCatalogModel
   readonly #pods: Informer<MeshPod>
   readonly #informers: readonly { readonly ready: Promise<void> }[]
-  readonly #catalog: PodCatalog
+  readonly #catalog: PodCatalogCache
   readonly #records = new ServiceRecordSync()
-  readonly #podEvents: RegistrationEvents
-  readonly #serviceEvents: RegistrationEvents
+  readonly #podEvents: RegistrationEventReporter
+  readonly #serviceEvents: RegistrationEventReporter
   /** The pods (by UID) and Services (by `namespace/name`) whose desired state is not known to be on the servers. */
   readonly #pendingPods = new Set<string>()
   readonly #pendingServices = new Set<string>()
   /** Undefined without zone-aware routing. */
-  readonly #nodes: NodeLocalities | undefined
+  readonly #nodes: NodeLocalityCache | undefined
   readonly #relabeledNodes = new Set<string>()
   /** Undefined without ACLs. */
   #permissions: LoginPermissions | undefined
@@ -67,8 +67,8 @@ export class PodRegistrations {
     settings: InjectionSettings,
     dependencies: InformerDependencies,
     onChange: () => void,
-    release = DEFAULT_RELEASE,
-    nodes?: NodeLocalities,
+    release = DEFAULT_REGISTRATION_SETTINGS,
+    nodes?: NodeLocalityCache,
   ) {
     this.#nodes = nodes
     nodes?.onChange((node) => {
@@ -79,10 +79,10 @@ export class PodRegistrations {
     this.#release = release
     this.#dependencies = dependencies
     this.#onChange = onChange
-    this.#catalog = new PodCatalog(release.name)
-    this.#podEvents = new RegistrationEvents(PODS, dependencies)
-    this.#serviceEvents = new RegistrationEvents(SERVICES, dependencies)
-    const model = new ClusterModel(settings, release)
+    this.#catalog = new PodCatalogCache(release.name)
+    this.#podEvents = new RegistrationEventReporter(PODS, dependencies)
+    this.#serviceEvents = new RegistrationEventReporter(SERVICES, dependencies)
+    const model = new DesiredCatalogModel(settings, release)
     this.#model = model
     this.#pods = new Informer<MeshPod>(
       {
@@ -116,7 +116,7 @@ export class PodRegistrations {
    * For each service, the namespaces that its pods run in. A service without pods retains its last known namespaces.
    * Undefined until the pods have been processed.
    */
-  get namespaces(): ServiceNamespaces | undefined {
+  get namespaces(): NamespacesByServiceName | undefined {
     return this.#isPlanned ? this.#model.namespaces : undefined
   }
 
@@ -161,7 +161,7 @@ export class PodRegistrations {
     } catch (error) {
       if (this.#permissions === undefined) throw error
       log.warn('failed to read the ACL binding rules for pod logins; using the rules that were last read', {
-        error: messageOf(error),
+        error: errorMessageOf(error),
       })
     }
     for (const uid of await this.#catalog.read(client)) this.#pendingPods.add(uid)
@@ -219,7 +219,7 @@ export class PodRegistrations {
     try {
       const rejections = await this.#records.write(client, pending, (key) => model.outcomeOf(key).records)
       for (const { item: key, error } of rejections) {
-        const reason = recordLimitMessage(error)
+        const reason = extractRecordLimitMessage(error)
         if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
       }
       if (rejections[0] !== undefined) throw rejections[0].error
@@ -251,7 +251,7 @@ export class PodRegistrations {
       const errors = rejections.map(({ item: uid, error }) => {
         const refused = kubernetesError('POD_REFUSED', {
           id: model.planOf(uid)?.pod.metadata.name ?? uid,
-          reason: messageOf(error),
+          reason: errorMessageOf(error),
         })
         report(uid, refused)
         return refused

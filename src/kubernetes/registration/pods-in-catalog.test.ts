@@ -10,14 +10,14 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi, type KubeObject } from '../api/kube-api.ts'
-import { applicationBindingRule } from '../controller/acl-objects.ts'
-import { podRegistrationSettingsOf } from '../controller/pod-release.ts'
+import { serviceAccountBindingRule } from '../controller/acl-objects.ts'
+import { buildPodRegistrationSettings } from '../controller/pod-release.ts'
 import { ControllerSettings } from '../controller/settings.ts'
-import { INJECTION_KEYS } from '../injection/annotations.ts'
-import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
+import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { NodeLocalities } from './node-localities.ts'
-import { CATALOG_RESYNC_MS, PodRegistrations } from './pod-registrations.ts'
+import { NodeLocalityCache } from './node-localities.ts'
+import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
 
 const RECORDS = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
@@ -70,7 +70,7 @@ async function cluster(
   const clock = new ManualClock(0, systemClock.wallMs())
   const dependencies = { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal }
   const start = () =>
-    new PodRegistrations(
+    new PodRegistrationReconciler(
       InjectionSettings.of({
         enabled: true,
         allowNamespaces: ['*'],
@@ -80,8 +80,8 @@ async function cluster(
       }),
       dependencies,
       () => {},
-      podRegistrationSettingsOf({ ...RELEASE, acls: { ...acls, manage: hasAcl } }, () => client),
-      zoneAwareRouting ? new NodeLocalities(dependencies) : undefined,
+      buildPodRegistrationSettings({ ...RELEASE, acls: { ...acls, manage: hasAcl } }, () => client),
+      zoneAwareRouting ? new NodeLocalityCache(dependencies) : undefined,
     )
   let pods = start()
   await eventually('the server is ready', () => pods.reconcile(client))
@@ -104,13 +104,13 @@ async function cluster(
     pod(namespace: string, name: string, account = name, podIP = '10.1.0.1', extras: PodExtras = {}) {
       const { services = '', upstreams = '', servers = 'consul-server.consul.svc' } = extras
       const ports = services.split(',').map((_, index) => 8080 + index)
-      const named = { [`${PREFIX}connect-service`]: services, [INJECTION_KEYS.servicePort]: ports.join() }
-      const initContainers = [{ name: INIT_CONTAINER, command: ['hanse', `-http-addr=https://${servers}:8501`] }]
+      const named = { [`${PREFIX}connect-service`]: services, [INJECTED_METADATA_KEYS.servicePort]: ports.join() }
+      const initContainers = [{ name: INIT_CONTAINER_NAME, command: ['hanse', `-http-addr=https://${servers}:8501`] }]
       kube.put(`/api/v1/pods/${namespace}.${name}`, {
         metadata: {
-          ...{ name, namespace, labels: { app: account, [INJECTION_KEYS.status]: 'injected' } },
+          ...{ name, namespace, labels: { app: account, [INJECTED_METADATA_KEYS.status]: 'injected' } },
           annotations: {
-            [INJECTION_KEYS.status]: 'injected',
+            [INJECTED_METADATA_KEYS.status]: 'injected',
             [`${PREFIX}connect-service-upstreams`]: upstreams,
             ...named,
           },
@@ -301,7 +301,7 @@ test('with ACLs a pod is registered only as a service that its login may write',
 
   // An operator's own binding rule counts too.
   const put = (path: string, body: object) => client.expect('PUT', `/v1/acl/${path}`, { body })
-  const { AuthMethod } = applicationBindingRule(RELEASE)
+  const { AuthMethod } = serviceAccountBindingRule(RELEASE)
   const CACert = createCertificateAuthority({}, { clock: systemClock }).certPem
   const Config = { Host: 'https://127.0.0.1:1', CACert, ServiceAccountJWT: 'e30.e30.x' }
   await put('auth-method', { Name: AuthMethod, Type: 'kubernetes', Config })

@@ -8,7 +8,7 @@ import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { recordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
+import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 
 const { recordsPerNamespace } = KUBERNETES_SERVICE_LIMITS
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => `${prefix}${index}`)
@@ -48,7 +48,7 @@ test('records on a real server', { timeout: 120_000 }, async (context) => {
     assert.equal(rejections.length, 499)
     for (const { error } of rejections)
       assert.equal(
-        recordLimitMessage(error),
+        extractRecordLimitMessage(error),
         `namespace "greedy" has reached the limit of ${recordsPerNamespace} records`,
       )
     assert.ok(requests.mock.callCount() < 20)

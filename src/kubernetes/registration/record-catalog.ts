@@ -1,11 +1,11 @@
 /**
  * Syncs KubernetesService records to the servers. Like the pods' instances, the records are cached between resyncs.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { clientError, type HttpClient, nonNullList } from '#client'
 import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
-import type { Rejection } from './concurrent-writes.ts'
+import type { RejectedWrite } from './concurrent-writes.ts'
 
 const RECORDS = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
@@ -23,7 +23,7 @@ interface Change {
 /** The state of one call of write(). */
 interface Run {
   readonly pending: Set<string>
-  readonly rejections: Rejection<string>[]
+  readonly rejections: RejectedWrite<string>[]
   /** The limit error of each namespace that is full. New records in such a namespace fail without another request. */
   readonly full: Map<string, unknown>
 }
@@ -31,8 +31,8 @@ interface Run {
 const namespaceOf = (key: string): string => key.slice(0, key.indexOf('/'))
 
 /** Returns the servers' reason if they rejected a write because there are too many records. */
-export const recordLimitMessage = (error: unknown): string | undefined =>
-  /(?:the datacenter|namespace \S+) has reached the limit of \d+ records/.exec(messageOf(error))?.[0]
+export const extractRecordLimitMessage = (error: unknown): string | undefined =>
+  /(?:the datacenter|namespace \S+) has reached the limit of \d+ records/.exec(errorMessageOf(error))?.[0]
 
 /** Serializes records for comparison, treating an empty list and null as equal. */
 const textOf = (records: readonly KubernetesService[]): string =>
@@ -82,7 +82,7 @@ export class ServiceRecordSync {
     client: HttpClient,
     pending: Set<string>,
     wantedOf: (key: string) => readonly KubernetesService[],
-  ): Promise<readonly Rejection<string>[]> {
+  ): Promise<readonly RejectedWrite<string>[]> {
     if (!this.isKnown) return []
     const changes: Change[] = []
     for (const key of pending) {
@@ -118,7 +118,7 @@ export class ServiceRecordSync {
       }
       for (const { key } of batch) {
         run.rejections.push({ item: key, error })
-        if (recordLimitMessage(error) !== undefined) run.full.set(namespaceOf(key), error)
+        if (extractRecordLimitMessage(error) !== undefined) run.full.set(namespaceOf(key), error)
       }
     }
   }

@@ -2,8 +2,8 @@
  * Reports the problems of pods or Services, in the log and in an Event on the object, and resolves the Event once the
  * problem is gone.
  */
-import { messageOf } from '#base'
-import type { ObjectMeta, Resource } from '../api/kube-api.ts'
+import { errorMessageOf } from '#base'
+import type { KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
 import { type EventsDependencies, reportTaskEvent } from '../controller/events.ts'
 
 const SUBJECT = 'service registration'
@@ -23,13 +23,13 @@ interface Problem {
   reportedMs?: number
 }
 
-export class RegistrationEvents {
-  readonly #resource: Resource
+export class RegistrationEventReporter {
+  readonly #resource: KubeResourceType
   readonly #dependencies: EventsDependencies
   readonly #problems = new Map<string, Problem>()
   readonly #due = new Set<string>()
 
-  constructor(resource: Resource, dependencies: EventsDependencies) {
+  constructor(resource: KubeResourceType, dependencies: EventsDependencies) {
     this.#resource = resource
     this.#dependencies = dependencies
   }
@@ -40,7 +40,7 @@ export class RegistrationEvents {
    * @param error - undefined if the object has no problem
    */
   set(key: string, metadata: ObjectMeta | undefined, error: unknown): void {
-    const message = error === undefined ? undefined : messageOf(error)
+    const message = error === undefined ? undefined : errorMessageOf(error)
     if (metadata === undefined) {
       this.#problems.delete(key)
       this.#due.delete(key)

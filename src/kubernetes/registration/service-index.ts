@@ -2,7 +2,7 @@
  * Finds the Kubernetes Services that select a pod, at a cost that does not grow with the number of Services. No I/O.
  */
 import { foldCase } from '#base'
-import { Annotations } from '../injection/annotations.ts'
+import { AnnotationReader } from '../injection/annotations.ts'
 import { SetMap } from './set-map.ts'
 import {
   type EndpointSlice,
@@ -10,33 +10,33 @@ import {
   namespacedNameOf,
   podIPsOf,
   SERVICE_NAME_LABEL,
-  type SelectingService,
+  type TrimmedKubeService,
 } from './trimmed-objects.ts'
 
 /** A Service that selects a pod. */
-export interface ServiceSelection {
-  readonly service: SelectingService
+export interface PodServiceMatch {
+  readonly service: TrimmedKubeService
   /** Set if the Service has no selector, and this EndpointSlice lists the pod. */
   readonly listed?: { readonly slice: EndpointSlice; readonly isReady: boolean }
 }
 
-export const isHeadless = ({ spec }: SelectingService): boolean => spec?.clusterIP === 'None'
+export const isHeadless = ({ spec }: TrimmedKubeService): boolean => spec?.clusterIP === 'None'
 
 /** Whether the mesh ignores a Service, because it is an ExternalName Service or has the `service-ignore` label. */
-export const isServiceIgnored = ({ metadata, spec }: SelectingService): boolean =>
-  spec?.type === 'ExternalName' || new Annotations(metadata.labels).text('service-ignore') === 'true'
+export const isServiceIgnored = ({ metadata, spec }: TrimmedKubeService): boolean =>
+  spec?.type === 'ExternalName' || new AnnotationReader(metadata.labels).text('service-ignore') === 'true'
 
-export const hasSelector = ({ spec }: SelectingService): boolean => Object.keys(spec?.selector ?? {}).length > 0
+export const hasSelector = ({ spec }: TrimmedKubeService): boolean => Object.keys(spec?.selector ?? {}).length > 0
 
 /** The `namespace/name` of an EndpointSlice's Service. */
-export const serviceKeyOf = ({ metadata }: EndpointSlice): string =>
+export const endpointSliceServiceKey = ({ metadata }: EndpointSlice): string =>
   `${metadata.namespace ?? ''}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`
 
 /** `namespace/address` for each endpoint of a slice. */
-export const endpointKeysOf = ({ metadata, endpoints }: EndpointSlice): readonly string[] =>
+export const endpointAddressKeys = ({ metadata, endpoints }: EndpointSlice): readonly string[] =>
   (endpoints ?? []).flatMap(({ addresses }) => addresses.map((address) => `${metadata.namespace}/${address}`))
 
-const ageOf = ({ service: { metadata } }: ServiceSelection): string => `${metadata.creationTimestamp} ${metadata.name}`
+const ageOf = ({ service: { metadata } }: PodServiceMatch): string => `${metadata.creationTimestamp} ${metadata.name}`
 
 /** The values of some labels, as one key. Label names and values contain no spaces, and a missing label is `?`. */
 const valuesOf = (names: readonly string[], labels: Readonly<Record<string, string>> = {}): string =>
@@ -45,24 +45,24 @@ const valuesOf = (names: readonly string[], labels: Readonly<Record<string, stri
 /** The Services of one namespace whose selectors use the same label names. */
 interface SelectorGroup {
   readonly names: readonly string[]
-  readonly byValues: SetMap<SelectingService>
+  readonly byValues: SetMap<TrimmedKubeService>
 }
 
 export class ServiceIndex {
-  readonly #services = new Map<string, SelectingService>()
+  readonly #services = new Map<string, TrimmedKubeService>()
   readonly #namespacesByName = new SetMap<string>()
   readonly #groups = new Map<string, Map<string, SelectorGroup>>()
   readonly #slices = new SetMap<EndpointSlice>()
   /** The slices of Services without a selector, by `namespace/address`. */
   readonly #listing = new SetMap<EndpointSlice>()
 
-  constructor(services: Iterable<SelectingService> = [], slices: Iterable<EndpointSlice> = []) {
+  constructor(services: Iterable<TrimmedKubeService> = [], slices: Iterable<EndpointSlice> = []) {
     for (const service of services) this.add(service)
     for (const slice of slices) this.addSlice(slice)
   }
 
   /** @param key - `namespace/name` */
-  get(key: string): SelectingService | undefined {
+  get(key: string): TrimmedKubeService | undefined {
     return this.#services.get(key)
   }
 
@@ -85,7 +85,7 @@ export class ServiceIndex {
     return this.#slices.get(key)
   }
 
-  add(service: SelectingService): void {
+  add(service: TrimmedKubeService): void {
     const { namespace = '', name } = service.metadata
     this.#services.set(namespacedNameOf(service), service)
     this.#namespacesByName.add(name, namespace)
@@ -100,7 +100,7 @@ export class ServiceIndex {
     group.byValues.add(valuesOf(names, service.spec?.selector), service)
   }
 
-  delete(service: SelectingService): void {
+  delete(service: TrimmedKubeService): void {
     const { namespace = '', name } = service.metadata
     this.#services.delete(namespacedNameOf(service))
     this.#namespacesByName.delete(name, namespace)
@@ -114,34 +114,34 @@ export class ServiceIndex {
   }
 
   addSlice(slice: EndpointSlice): void {
-    this.#slices.add(serviceKeyOf(slice), slice)
-    const service = this.get(serviceKeyOf(slice))
+    this.#slices.add(endpointSliceServiceKey(slice), slice)
+    const service = this.get(endpointSliceServiceKey(slice))
     if (service !== undefined && !hasSelector(service)) this.#list(slice)
   }
 
   deleteSlice(slice: EndpointSlice): void {
-    this.#slices.delete(serviceKeyOf(slice), slice)
+    this.#slices.delete(endpointSliceServiceKey(slice), slice)
     this.#unlist(slice)
   }
 
   #list(slice: EndpointSlice): void {
-    for (const key of endpointKeysOf(slice)) this.#listing.add(key, slice)
+    for (const key of endpointAddressKeys(slice)) this.#listing.add(key, slice)
   }
 
   #unlist(slice: EndpointSlice): void {
-    for (const key of endpointKeysOf(slice)) this.#listing.delete(key, slice)
+    for (const key of endpointAddressKeys(slice)) this.#listing.delete(key, slice)
   }
 
   /** The Services that select a pod, oldest first, without those that the mesh ignores. */
-  selecting(pod: MeshPod): readonly ServiceSelection[] {
+  selecting(pod: MeshPod): readonly PodServiceMatch[] {
     const { namespace = '', name, labels } = pod.metadata
-    const found = new Map<SelectingService, ServiceSelection>()
+    const found = new Map<TrimmedKubeService, PodServiceMatch>()
     for (const { names, byValues } of this.#groups.get(namespace)?.values() ?? []) {
       for (const service of byValues.get(valuesOf(names, labels))) found.set(service, { service })
     }
     for (const address of podIPsOf(pod)) {
       for (const slice of this.#listing.get(`${namespace}/${address}`)) {
-        const service = this.get(serviceKeyOf(slice))
+        const service = this.get(endpointSliceServiceKey(slice))
         // Compare the pod name too, because a stale endpoint may refer to a deleted pod whose IP this pod now has.
         const endpoint = slice.endpoints?.find(
           ({ addresses, targetRef }) => addresses.includes(address) && (targetRef?.name ?? name) === name,

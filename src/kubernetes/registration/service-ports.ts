@@ -2,13 +2,13 @@
  * Maps the ports of a Kubernetes Service to the ports of one pod. No I/O.
  */
 import { hash } from 'node:crypto'
-import { MAX_PORTS } from '#mesh'
+import { MAX_NAMED_PORTS_PER_SERVICE } from '#mesh'
 import { isNativeSidecar } from '../injection/pods.ts'
-import { isHeadless, type ServiceSelection } from './service-index.ts'
-import { type MeshPod, namespacedNameOf, type SelectingService, type ServicePortSpec } from './trimmed-objects.ts'
+import { isHeadless, type PodServiceMatch } from './service-index.ts'
+import { type MeshPod, namespacedNameOf, type ServicePortSpec, type TrimmedKubeService } from './trimmed-objects.ts'
 
-/** Maximum number of Service ports per sidecar. One named port is reserved for namespacePortName(). */
-export const MAX_SERVICE_PORTS = MAX_PORTS - 1
+/** Maximum number of Service ports per sidecar. One named port is reserved for namespaceScopedPortName(). */
+export const MAX_SERVICE_PORTS = MAX_NAMED_PORTS_PER_SERVICE - 1
 
 const PROTOCOLS: ReadonlyMap<string, string> = new Map([
   ['http', 'http'],
@@ -33,10 +33,11 @@ export interface PortMapping {
 
 const isTcp = ({ protocol = 'TCP' }: { readonly protocol?: string }): boolean => protocol === 'TCP'
 
-export const tcpPortsOf = ({ spec }: SelectingService): readonly ServicePortSpec[] => (spec?.ports ?? []).filter(isTcp)
+export const tcpPortsOf = ({ spec }: TrimmedKubeService): readonly ServicePortSpec[] =>
+  (spec?.ports ?? []).filter(isTcp)
 
 /** The TCP ports that the pod's own long-running containers declare. */
-export function declaredPorts({
+export function declaredContainerPorts({
   spec,
 }: MeshPod): readonly { readonly name?: string; readonly containerPort: number }[] {
   return [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
@@ -47,17 +48,17 @@ export function declaredPorts({
 
 function targetOf(
   { name = '', port, targetPort }: ServicePortSpec,
-  { listed }: ServiceSelection,
+  { listed }: PodServiceMatch,
   pod?: MeshPod,
 ): number {
   // Without a selector, Kubernetes ignores `targetPort` and uses the endpoints' port of the same name.
   if (listed) return listed.slice.ports?.find((each) => (each.name ?? '') === name)?.port ?? 0
   if (typeof targetPort !== 'string') return targetPort || port
-  return (pod && declaredPorts(pod).find((each) => each.name === targetPort)?.containerPort) ?? 0
+  return (pod && declaredContainerPorts(pod).find((each) => each.name === targetPort)?.containerPort) ?? 0
 }
 
 /** A Service's TCP ports with their targets in a pod. The first is the main port. */
-export function mapServicePorts(selection: ServiceSelection, pod?: MeshPod): readonly PortMapping[] {
+export function mapServicePorts(selection: PodServiceMatch, pod?: MeshPod): readonly PortMapping[] {
   return tcpPortsOf(selection.service)
     .slice(0, MAX_SERVICE_PORTS)
     .map((spec, index) => {
@@ -74,7 +75,7 @@ export function mapServicePorts(selection: ServiceSelection, pod?: MeshPod): rea
 }
 
 /** Makes the pod's `port` the main port, as the annotation `connect-service-port` demands. */
-export function withMainTarget(routes: readonly PortMapping[], port: number): readonly PortMapping[] {
+export function withMainTargetPort(routes: readonly PortMapping[], port: number): readonly PortMapping[] {
   const main = routes.find(({ target }) => target === port) ?? routes[0]
   return routes.map((route) =>
     route === main ? { ...route, target: port, isMain: true } : { ...route, isMain: false },
@@ -102,15 +103,15 @@ const digestOf = (text: string): string => hash('sha256', text).slice(0, 20)
  * Returns a port name that is unique to a namespace. If several namespaces share a service name, routing to this named
  * port reaches only that namespace's instances, on their default port.
  */
-export const namespacePortName = (namespace: string): string =>
+export const namespaceScopedPortName = (namespace: string): string =>
   namespace.length <= 60 ? `ns-${namespace}` : `n-${digestOf(namespace)}`
 
 /** Returns a port name that is unique to a Kubernetes Service. With flat names, it selects only that Service's pods. */
-export const flatPortName = (service: SelectingService, port: number): string =>
+export const serviceScopedPortName = (service: TrimmedKubeService, port: number): string =>
   `${port}-${digestOf(namespacedNameOf(service))}`
 
 /** The inputs for mapping a Service's ports to a pod that uses flat service names. */
-export interface FlatPorts {
+export interface FlatNamingPortInputs {
   /** The pod's default port; 0 if it has none. */
   readonly defaultPort: number
   /** Whether this is the Service whose ClusterIP is the instance's `virtual` tagged address. */
@@ -122,13 +123,13 @@ export interface FlatPorts {
  * unnamed whenever possible. An unnamed port routes to the default port of every instance of the mesh service, which
  * subsets and splitters rely on.
  */
-export function mapFlatServicePorts(
-  selection: ServiceSelection,
+export function mapServicePortsForFlatNaming(
+  selection: PodServiceMatch,
   pod: MeshPod,
-  { defaultPort, isOwn }: FlatPorts,
+  { defaultPort, isOwn }: FlatNamingPortInputs,
 ): readonly PortMapping[] {
   const routes = mapServicePorts(selection, pod)
-  const declared = declaredPorts(pod).map(({ containerPort }) => containerPort)
+  const declared = declaredContainerPorts(pod).map(({ containerPort }) => containerPort)
   const main = routes.find(({ target }) => target === defaultPort) ?? (isOwn ? routes[0] : undefined)
   // Consul ignores `targetPort`, so manifests written for Consul may have a wrong value. `targetPort` therefore
   // overrides the default port only if it is a declared container port, and the default port is simply the pod's first
@@ -140,6 +141,6 @@ export function mapFlatServicePorts(
     const isMain = route.target === main?.target || (ignoresTargets && !declared.includes(route.target))
     const unnamed = { ...route, name: '', target: defaultPort, protocol: '', isMain }
     if (isMain && usesDefault) return unnamed
-    return { ...unnamed, name: flatPortName(selection.service, route.port), target: route.target }
+    return { ...unnamed, name: serviceScopedPortName(selection.service, route.port), target: route.target }
   })
 }

@@ -3,27 +3,27 @@
  */
 import { foldCase } from '#base'
 import { KubernetesService, type KubernetesServicePort } from '#codec'
-import { KUBERNETES_SERVICE_LIMITS, kubernetesServiceProblem, qualifiedName } from '#mesh'
+import { findKubernetesServiceProblem, KUBERNETES_SERVICE_LIMITS, qualifiedName } from '#mesh'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { reservedNameReason } from './pod-authorization.ts'
-import type { PlannedInstance, PodPlan, ServiceMembership } from './pod-plan.ts'
+import { checkReservedServiceName } from './pod-authorization.ts'
+import type { PlannedServiceInstance, PodRegistrationPlan, ServiceMembership } from './pod-plan.ts'
 import { isHeadless, isServiceIgnored } from './service-index.ts'
 import {
-  flatPortName,
   MAX_SERVICE_PORTS,
   mapServicePorts,
-  namespacePortName,
+  namespaceScopedPortName,
   type PortMapping,
+  serviceScopedPortName,
   tcpPortsOf,
 } from './service-ports.ts'
-import { type EndpointSlice, namespacedNameOf, podIPsOf, type SelectingService } from './trimmed-objects.ts'
+import { type EndpointSlice, namespacedNameOf, podIPsOf, type TrimmedKubeService } from './trimmed-objects.ts'
 
-export interface RecordContext {
+export interface ServiceRecordPlanInputs {
   readonly settings: InjectionSettings
   readonly reservedNames: readonly string[]
   /** The pods that the Service selects. */
-  readonly plans: Iterable<PodPlan>
+  readonly plans: Iterable<PodRegistrationPlan>
   readonly slices: Iterable<EndpointSlice>
   /** The Service's current records. */
   readonly before: readonly KubernetesService[]
@@ -41,24 +41,28 @@ export interface ServiceRecordPlan {
   readonly problem?: unknown
 }
 
-export const NO_RECORDS: ServiceRecordPlan = { records: [], names: [], isServedOutside: false }
+export const EMPTY_SERVICE_RECORD_PLAN: ServiceRecordPlan = { records: [], names: [], isServedOutside: false }
 
 interface Member extends ServiceMembership {
-  readonly instance: PlannedInstance
+  readonly instance: PlannedServiceInstance
 }
 
 const hasReady = (members: readonly Member[]): boolean => members.some(({ instance }) => instance.problem === undefined)
 
 /** Returns the error for a Service whose mesh service also has pods in other namespaces. */
-export function nameClash(name: string, namespace: string, namespaces: readonly string[]): Error | undefined {
+export function findCrossNamespaceNameConflict(
+  name: string,
+  namespace: string,
+  namespaces: readonly string[],
+): Error | undefined {
   const others = namespaces.filter((each) => each !== namespace).sort()
   return others.length === 0
     ? undefined
     : kubernetesError('SERVICE_NAME_CLASH', { name, namespaces: others.join(', ') })
 }
 
-export function planServiceRecords(service: SelectingService, context: RecordContext): ServiceRecordPlan {
-  if (isServiceIgnored(service)) return NO_RECORDS
+export function planServiceRecords(service: TrimmedKubeService, context: ServiceRecordPlanInputs): ServiceRecordPlan {
+  if (isServiceIgnored(service)) return EMPTY_SERVICE_RECORD_PLAN
   const { qualifiedNames, nameMigration } = context.settings
   const { name, namespace = '' } = service.metadata
   const members: Member[] = []
@@ -102,15 +106,17 @@ export function planServiceRecords(service: SelectingService, context: RecordCon
     ...(isFlatOwner || flat.length > 0 ? [recordOf(true, flatName, flat)] : []),
   ].filter(
     (record) =>
-      reservedNameReason(record.Service, context.reservedNames) === undefined &&
+      checkReservedServiceName(record.Service, context.reservedNames) === undefined &&
       // Most Services of a cluster may have nothing to do with the mesh, and need no record.
       (record.ClusterIPs?.length ||
         record.DialedDirectly ||
         (record.AppliesToVirtualIPs && (members.length > 0 || !hasOutside))),
   )
-  const clashes = candidates.map(({ Service }) => nameClash(Service, namespace, context.namespacesOf(Service)))
+  const clashes = candidates.map(({ Service }) =>
+    findCrossNamespaceNameConflict(Service, namespace, context.namespacesOf(Service)),
+  )
   const records = candidates.map((record, at) => (clashes[at] === undefined ? record : confinedToNamespace(record)))
-  const invalid = records.map(kubernetesServiceProblem)
+  const invalid = records.map(findKubernetesServiceProblem)
   return {
     records: records.filter((_, at) => invalid[at] === undefined),
     names: records.map(({ Service }) => foldCase(Service)),
@@ -122,7 +128,7 @@ export function planServiceRecords(service: SelectingService, context: RecordCon
   }
 }
 
-function limitProblem(service: SelectingService, members: readonly Member[], invalid: string | undefined): unknown {
+function limitProblem(service: TrimmedKubeService, members: readonly Member[], invalid: string | undefined): unknown {
   const { hosts } = KUBERNETES_SERVICE_LIMITS
   const reason =
     tcpPortsOf(service).length > MAX_SERVICE_PORTS
@@ -166,7 +172,7 @@ function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
 const distinct = (routes: readonly PortMapping[]): readonly PortMapping[] =>
   routes.filter(({ port }, at) => routes.findIndex((other) => other.port === port) === at)
 
-function qualifiedFields(service: SelectingService, members: readonly Member[]): Partial<KubernetesService> {
+function qualifiedFields(service: TrimmedKubeService, members: readonly Member[]): Partial<KubernetesService> {
   const routes = members.length === 0 ? distinct(mapServicePorts({ service })) : mergedRoutes(members)
   const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map(({ port, name, protocol, isMain }, at) => {
     const Default = isMain && at === 0
@@ -183,7 +189,7 @@ function qualifiedFields(service: SelectingService, members: readonly Member[]):
 }
 
 function flatFields(
-  service: SelectingService,
+  service: TrimmedKubeService,
   members: readonly Member[],
   before: KubernetesService | undefined,
 ): Partial<KubernetesService> {
@@ -198,16 +204,16 @@ function flatFields(
 }
 
 /** Without pods, a Service keeps the ports that it had, so that failover treats each port as before. */
-function routesWithoutPods(service: SelectingService, before: KubernetesService | undefined): readonly PortMapping[] {
+function routesWithoutPods(service: TrimmedKubeService, before: KubernetesService | undefined): readonly PortMapping[] {
   const routes = distinct(mapServicePorts({ service }))
   const known = before?.Ports ?? []
   if (known.length > 0 && known.every(({ Port }) => routes.some(({ port }) => port === Port))) {
     return known.map(({ Port: port, Name, Default: isMain }) => {
-      const name = Name === flatPortName(service, port) ? Name : ''
+      const name = Name === serviceScopedPortName(service, port) ? Name : ''
       return { port, name, target: 0, protocol: '', isMain }
     })
   }
-  return routes.map((route) => ({ ...route, name: route.isMain ? '' : flatPortName(service, route.port) }))
+  return routes.map((route) => ({ ...route, name: route.isMain ? '' : serviceScopedPortName(service, route.port) }))
 }
 
 /**
@@ -215,6 +221,6 @@ function routesWithoutPods(service: SelectingService, before: KubernetesService 
  * port would route to the mesh service's instances in all namespaces.
  */
 function confinedToNamespace(record: KubernetesService): KubernetesService {
-  const Name = namespacePortName(record.Namespace)
+  const Name = namespaceScopedPortName(record.Namespace)
   return { ...record, Ports: (record.Ports ?? []).map((port) => (port.Name === '' ? { ...port, Name } : port)) }
 }

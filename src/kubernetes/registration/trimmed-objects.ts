@@ -2,19 +2,19 @@
  * The fields of pods, Services, EndpointSlices and ServiceAccounts that registration reads. The informers keep only
  * these fields, because a stored pod has about 10 kB and tenants decide how many objects there are.
  */
-import type { KubeObject, ObjectMeta, Resource } from '../api/kube-api.ts'
-import { isReady, type Service } from '../api/resources.ts'
-import { INIT_CONTAINER } from '../injection/injected-pod.ts'
+import type { KubeObject, KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
+import { isPodReady, type Service } from '../api/resources.ts'
+import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from '../injection/pods.ts'
 
-export const ENDPOINT_SLICES: Resource = {
+export const ENDPOINT_SLICES: KubeResourceType = {
   ...{ group: 'discovery.k8s.io', version: 'v1' },
   ...{ plural: 'endpointslices', kind: 'EndpointSlice', namespaced: true },
 }
 /** The label that names an EndpointSlice's Service. */
 export const SERVICE_NAME_LABEL = 'kubernetes.io/service-name'
 /** The init container's flag that names the servers of the pod's Helm release. */
-export const SERVERS_FLAG = '-http-addr='
+export const SERVER_ADDRESS_FLAG = '-http-addr='
 const CONSUL_PREFIX = 'consul.hashicorp.com/'
 
 /** An injected pod as stored in the cluster. */
@@ -39,7 +39,7 @@ export interface ServicePortSpec {
 }
 
 /** A Service, with the fields that determine its pods and ports. */
-export interface SelectingService extends KubeObject {
+export interface TrimmedKubeService extends KubeObject {
   readonly spec?: Omit<NonNullable<Service['spec']>, 'ports'> & {
     readonly selector?: Readonly<Record<string, string>>
     readonly ports?: readonly ServicePortSpec[]
@@ -88,19 +88,19 @@ export function trimPod(pod: MeshPod): MeshPod {
       containers: spec.containers.map(({ name, ports }) => (ports ? { name, ports } : { name })),
       initContainers: (spec.initContainers ?? []).flatMap(trimInitContainer),
     },
-    status: { ...pick(status, ['phase', 'podIP', 'podIPs', 'hostIP']), conditions: isReady(pod) ? READY : NONE },
+    status: { ...pick(status, ['phase', 'podIP', 'podIPs', 'hostIP']), conditions: isPodReady(pod) ? READY : NONE },
   }
 }
 
 function trimInitContainer(container: Container): readonly Container[] {
   const { name, command, ports } = container
-  if (name !== INIT_CONTAINER)
+  if (name !== INIT_CONTAINER_NAME)
     return ports && isNativeSidecar(container) ? [{ name, ports, restartPolicy: 'Always' }] : []
   const words: readonly unknown[] = Array.isArray(command) ? command : []
-  return [{ name, command: words.filter((word) => typeof word === 'string' && word.startsWith(SERVERS_FLAG)) }]
+  return [{ name, command: words.filter((word) => typeof word === 'string' && word.startsWith(SERVER_ADDRESS_FLAG)) }]
 }
 
-export const trimService = ({ metadata, spec = {} }: SelectingService): SelectingService => ({
+export const trimService = ({ metadata, spec = {} }: TrimmedKubeService): TrimmedKubeService => ({
   metadata: {
     ...pick(metadata, ['name', 'namespace', 'uid', 'creationTimestamp']),
     labels: consulKeys(metadata.labels),

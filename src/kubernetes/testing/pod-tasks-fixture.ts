@@ -6,10 +6,10 @@ import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { KubeApi, type KubeApiOptions } from '../api/kube-api.ts'
 import { Reconciler } from '../controller/reconciler.ts'
-import { Webhook } from '../controller/webhook.ts'
+import { AdmissionWebhook } from '../controller/webhook.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { PodAdmissions } from '../injection/pod-admissions.ts'
-import { CATALOG_RESYNC_MS, PodRegistrations } from '../registration/pod-registrations.ts'
+import { PodAdmissionController } from '../injection/pod-admissions.ts'
+import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
 
 export { CATALOG_RESYNC_MS }
 
@@ -31,15 +31,21 @@ export async function startPodTasks({ kube, server, webhookPort, qualifiedNames 
     ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, overwriteProbes: true, nativeSidecars: true },
     ...{ image: 'hanse', envoyImage: 'envoy', concurrency: 2, qualifiedNames },
   })
-  const pods = new PodRegistrations(settings, dependencies, () => task.trigger())
+  const pods = new PodRegistrationReconciler(settings, dependencies, () => task.trigger())
   const task = new Reconciler(
     { name: 'pods', everyMs: CATALOG_RESYNC_MS, run: () => pods.reconcile(client) },
     dependencies,
   )
   const servers = () => ({ httpAddress: server, grpcAddress: server, caPem: '', authMethod: '' })
-  const { admit } = new PodAdmissions({ settings, servers }, dependencies)
+  const { admit } = new PodAdmissionController({ settings, servers }, dependencies)
   const probes = { isReady: () => true, stuck: () => [] }
-  const webhook = new Webhook({ port: webhookPort, datacenter: 'dc1', log: silentLogger, admitPod: admit, probes })
+  const webhook = new AdmissionWebhook({
+    port: webhookPort,
+    datacenter: 'dc1',
+    log: silentLogger,
+    admitPod: admit,
+    probes,
+  })
   const ca = createCertificateAuthority({}, { clock: systemClock })
   await webhook.useCertificate(
     createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], days: 1 }, { clock: systemClock }),

@@ -8,16 +8,16 @@ import { Intention, ServiceIntentions, SourceIntention } from '#codec'
 import {
   authorizeConnection,
   authorizeRequest,
+  ConfigEntrySet,
   checkIntention,
-  EntrySet,
-  entryFromValue,
+  decodeEntryValue,
   normalizeEntry,
   SidecarConfig,
   upsertIntention,
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
-import { interpretPath } from './request-path.ts'
+import { computePathInterpretations } from './request-path.ts'
 
 const WEB = 'spiffe://t.consul/ns/default/dc/dc1/svc/web'
 
@@ -88,7 +88,7 @@ test('authorizeRequest() applies the first matching permission, or else the defa
 
 test('a deny matches the caller name case-insensitively, in the sidecar and in the intention check API', () => {
   const Sources = [SourceIntention.of({ Name: 'λόγος', Action: 'deny' })]
-  const entries = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
+  const entries = new ConfigEntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
   const Rules = [{ Source: 'λόγος', Principal: '', Action: 'deny', Permissions: [] }]
   const json = {
     Kind: 'connect-proxy',
@@ -107,7 +107,7 @@ test('a deny matches the caller name case-insensitively, in the sidecar and in t
 
 test('a deny replaces an allow whose source differs only in case, and an entry cannot have both', () => {
   const allowed = SourceIntention.of({ Name: 'WEB', Action: 'allow' })
-  const before = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources: [allowed] })])
+  const before = new ConfigEntrySet([ServiceIntentions.of({ Name: 'api', Sources: [allowed] })])
   const intention = Intention.of({ Action: 'deny', SourceType: 'consul' })
   const after = upsertIntention(before, { source: 'web', destination: 'api', intention })
   assert.deepEqual(
@@ -122,14 +122,14 @@ test('a deny replaces an allow whose source differs only in case, and an entry c
       { Name: 'web', Action: 'deny' },
     ],
   }
-  assert.throws(() => validateEntry(normalizeEntry(entryFromValue(both))), /defines "web" more than once/)
+  assert.throws(() => validateEntry(normalizeEntry(decodeEntryValue(both))), /defines "web" more than once/)
 })
 
 for (const strict of ['deny', '']) {
   test(`the more restrictive source wins if an earlier release stored two that differ only in case: "${strict}"`, () => {
     const source = (Name: string, Action: string) => ({ Name, Action, Precedence: 9 })
     const Sources = [source('WEB', 'allow'), source('web', strict)].map((each) => SourceIntention.of(each))
-    const entries = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
+    const entries = new ConfigEntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
     assert.equal(
       checkIntention(entries, { source: 'web', datacenter: 'dc1', destination: 'api', defaultAllow: true }).allowed,
       false,
@@ -178,13 +178,13 @@ test('an allow of a prefix that ends in a dot allows no other path', () => {
   assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
 })
 
-test('interpretPath() handles arbitrary input and leaves no dot segments or percent-encoded letters', () => {
+test('computePathInterpretations() handles arbitrary input and leaves no dot segments or percent-encoded letters', () => {
   const random = seededRandom(5)
   const parts = ['/', '.', '..', '%2e', '%2F', '%25', '%5c', '\\', ';', 'a', '%61', '?', '%', '\u0000', '%41', '//']
   for (let round = 0; round < 20_000; round++) {
     const length = 1 + Math.floor(random.float() * 12)
     const text = `/${Array.from({ length }, () => parts[Math.floor(random.float() * parts.length)]).join('')}`
-    const { exact = [], generous = [] } = interpretPath(text) ?? {}
+    const { exact = [], generous = [] } = computePathInterpretations(text) ?? {}
     for (const reading of [...exact, ...generous]) {
       assert.ok(reading.startsWith('/'))
       assert.doesNotMatch(reading, /\/\.\.?(\/|$)|%(61|41|2e)/i, text)

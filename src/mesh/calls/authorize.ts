@@ -8,14 +8,14 @@
  *
  * Source: Consul's documentation of service-intentions (order of permissions, default when none matches).
  */
-import { patternCoversName } from '#base'
+import { intentionPatternCovers } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
-import { winningRule } from '../intentions/view.ts'
+import { pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarConfig } from '../proxy-config/types.ts'
 import { headerValues, type MatchableRequest, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
-import { interpretPath, type PathInterpretations, pathConditions } from './request-path.ts'
-import { isPresenceOnly, matchesCondition, type TextCondition } from './text-match.ts'
+import { buildPathMatchers, computePathInterpretations, type PathInterpretations } from './request-path.ts'
+import { isPresenceOnly, matchesStringCondition, type StringMatchCondition } from './text-match.ts'
 
 /**
  * The L4 decision for a downstream service, with the intention rule that matched. `rule` is undefined if the default
@@ -46,10 +46,10 @@ export function authorizeConnection(proxyConfig: AuthorizationConfig, spiffeId: 
   }
   const { Rules, DefaultAllow, Protocol } = proxyConfig.Public
   const datacenter = caller.datacenter.toLowerCase()
-  const rule = winningRule(
+  const rule = pickHighestPrecedenceRule(
     Rules.filter(
       ({ Source, SourceDatacenter }) =>
-        patternCoversName(Source, caller.service) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
+        intentionPatternCovers(Source, caller.service) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
     ),
   )
   if (!rule) return { allowed: DefaultAllow, byRequest: false, rule }
@@ -67,7 +67,7 @@ export function authorizeRequest(
 ): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, spiffeId)
   if (!byRequest || !rule) return allowed
-  const readings = interpretPath(request.target)
+  const readings = computePathInterpretations(request.target)
   if (!readings) return false
   const isNormalized = !proxyConfig.Public.Normalization?.InsecureDisablePathNormalization
   const paths = { ...readings, sent: request.target.split('?', 1), isNormalized }
@@ -97,11 +97,11 @@ function permissionMatches(permission: IntentionPermission, request: MatchableRe
  * @param grants - whether a match allows the request
  */
 function pathMatches(http: HttpPermission, paths: Paths, grants: boolean): boolean {
-  const conditions = pathConditions(http, grants)
+  const conditions = buildPathMatchers(http, grants)
   if (!conditions) return true
   const { literal, exact, generous, deniesDecoded, deniesDots } = conditions
-  const match = (condition: TextCondition, texts: readonly string[]) =>
-    texts.map((text) => matchesCondition(condition, text, !grants))
+  const match = (condition: StringMatchCondition, texts: readonly string[]) =>
+    texts.map((text) => matchesStringCondition(condition, text, !grants))
   const results = [
     ...match(exact, paths.exact),
     ...match(generous, deniesDecoded ? [...paths.generous, ...paths.exact] : paths.generous),
@@ -119,7 +119,7 @@ function headerMatches(condition: HeaderPermission, values: readonly string[] | 
   if (!values || isPresenceOnly(condition)) return (values !== undefined) !== Invert
   const found =
     grants === Invert
-      ? matchesAnyHeaderForm(values, (value) => matchesCondition(condition, value, true))
-      : matchesAllHeaderForms(values, (value) => matchesCondition(condition, value, false))
+      ? matchesAnyHeaderForm(values, (value) => matchesStringCondition(condition, value, true))
+      : matchesAllHeaderForms(values, (value) => matchesStringCondition(condition, value, false))
   return found !== Invert
 }

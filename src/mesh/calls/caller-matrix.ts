@@ -4,44 +4,46 @@
  * permissions counts as denied at L4.
  */
 import { foldCase, matchingIntentionPatterns } from '#base'
-import { winningRule } from '../intentions/view.ts'
+import { pickHighestPrecedenceRule } from '../intentions/view.ts'
 import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 
 /** A service's intention rules and default policy. */
-export type CallerPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
+export type InboundIntentionPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
 
 /**
  * Placeholder for all source services or datacenters that appear in no intention rule. The value cannot collide with a
  * valid service or datacenter name.
  */
-export const OTHER_CALLERS = ''
+export const UNLISTED_SOURCE_PLACEHOLDER = ''
 
 /**
  * Returns the caller classes that a source belongs to, most specific first: the source itself, its namespace wildcard
- * if any, then OTHER_CALLERS.
+ * if any, then UNLISTED_SOURCE_PLACEHOLDER.
  */
 const classesOf = (name: string): readonly string[] =>
-  name === OTHER_CALLERS ? [name] : matchingIntentionPatterns(name).map((each) => (each === '*' ? OTHER_CALLERS : each))
+  name === UNLISTED_SOURCE_PLACEHOLDER
+    ? [name]
+    : matchingIntentionPatterns(name).map((each) => (each === '*' ? UNLISTED_SOURCE_PLACEHOLDER : each))
 
 /**
  * The L4 decision for each class of downstream services that the intention rules distinguish. Names are normalized with
  * `foldCase()`.
  */
-export class CallerMatrix {
+export class IntentionDecisionTable {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
   /**
-   * The sources named in intention rules, plus OTHER_CALLERS. A namespace wildcard represents the services in that
+   * The sources named in intention rules, plus UNLISTED_SOURCE_PLACEHOLDER. A namespace wildcard represents the services in that
    * namespace that have no rule of their own.
    */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>
 
-  constructor({ Rules, DefaultAllow }: CallerPolicy) {
+  constructor({ Rules, DefaultAllow }: InboundIntentionPolicy) {
     this.#defaultAllow = DefaultAllow
-    const nameOf = ({ Source }: IntentionRule) => (Source === '*' ? OTHER_CALLERS : foldCase(Source))
-    this.services = new Set([OTHER_CALLERS, ...Rules.map(nameOf)])
-    this.datacenters = new Set([OTHER_CALLERS, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
+    const nameOf = ({ Source }: IntentionRule) => (Source === '*' ? UNLISTED_SOURCE_PLACEHOLDER : foldCase(Source))
+    this.services = new Set([UNLISTED_SOURCE_PLACEHOLDER, ...Rules.map(nameOf)])
+    this.datacenters = new Set([UNLISTED_SOURCE_PLACEHOLDER, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
     const covered = Map.groupBy(
       [...this.services].flatMap((name) => classesOf(name).map((source) => ({ source, name }))),
       ({ source }) => source,
@@ -58,8 +60,8 @@ export class CallerMatrix {
 
   allows(service: string, datacenter: string): boolean {
     const known = classesOf(service).find((name) => this.services.has(name))
-    const rules = this.#byService.get(known ?? OTHER_CALLERS) ?? []
-    const rule = winningRule(
+    const rules = this.#byService.get(known ?? UNLISTED_SOURCE_PLACEHOLDER) ?? []
+    const rule = pickHighestPrecedenceRule(
       rules.filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter),
     )
     return rule ? rule.Action === 'allow' : this.#defaultAllow
@@ -67,8 +69,8 @@ export class CallerMatrix {
 }
 
 /** Whether the policy `now` denies any downstream service that the policy `before` allowed to connect. */
-export function revokesCallers(before: CallerPolicy, now: CallerPolicy): boolean {
-  const [old, next] = [new CallerMatrix(before), new CallerMatrix(now)]
+export function deniesPreviouslyAllowedCaller(before: InboundIntentionPolicy, now: InboundIntentionPolicy): boolean {
+  const [old, next] = [new IntentionDecisionTable(before), new IntentionDecisionTable(now)]
   const datacenters = [...new Set([...old.datacenters, ...next.datacenters])]
   return [...new Set([...old.services, ...next.services])].some((service) =>
     datacenters.some((datacenter) => old.allows(service, datacenter) && !next.allows(service, datacenter)),

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import {
-  dialPlan,
   pickWeighted,
+  planDialAttempts,
   type ResolvedCluster,
   type ResolvedEndpoint,
   type ResolvedTarget,
@@ -51,13 +51,13 @@ function proxyConfig(
 const planOf = (...[all, upstream, random, dead = []]: [SidecarConfig, ResolvedUpstream, Random, number[]?]) => {
   const chosen = pickWeighted(upstream.Splits, random)
   const found = all.Clusters.find(({ Name }) => Name === chosen?.Cluster)
-  return dialPlan(found, { random, isAvoided: (attempt) => dead.includes(attempt.endpoint.Port) })
+  return planDialAttempts(found, { random, isAvoided: (attempt) => dead.includes(attempt.endpoint.Port) })
 }
 
-const ids = (plan: ReturnType<typeof dialPlan>) =>
+const ids = (plan: ReturnType<typeof planDialAttempts>) =>
   plan.map(({ target: { TargetID }, endpoint: { Port } }) => `${TargetID}:${Port}`)
 
-test('dialPlan() fails over to the next target and skips unhealthy endpoints', () => {
+test('planDialAttempts() fails over to the next target and skips unhealthy endpoints', () => {
   const [all, upstream] = proxyConfig(
     { web: 100 },
     cluster('web', target('dc1', endpoint(1, 1, false)), target('dc2', endpoint(2)), target('dc3', endpoint(3))),
@@ -68,7 +68,7 @@ test('dialPlan() fails over to the next target and skips unhealthy endpoints', (
   assert.deepEqual(planOf(none, { ...nowhere, Splits: [] }, seededRandom(1)), [])
 })
 
-test('dialPlan() tries at most three endpoints of a target, each once', () => {
+test('planDialAttempts() tries at most three endpoints of a target, each once', () => {
   const endpoints = Array.from({ length: 50 }, (_, i) => endpoint(i + 1))
   const [all, upstream] = proxyConfig(
     { web: 100 },
@@ -80,7 +80,7 @@ test('dialPlan() tries at most three endpoints of a target, each once', () => {
   assert.equal(plan.at(-1), 'dc2:99')
 })
 
-test('pickWeighted() and dialPlan() respect split and endpoint weights', () => {
+test('pickWeighted() and planDialAttempts() respect split and endpoint weights', () => {
   const [all, upstream] = proxyConfig(
     { v1: 90, v2: 10 },
     cluster('v1', target('v1', endpoint(1, 9), endpoint(2, 1))),
@@ -96,7 +96,7 @@ test('pickWeighted() and dialPlan() respect split and endpoint weights', () => {
   assert.ok(Math.abs(share('v1:1') - 81) <= 3 && Math.abs(share('v1:2') - 9) <= 3 && Math.abs(share('v2:3') - 10) <= 3)
 })
 
-test('dialPlan() tries recently failed endpoints last, so the only live endpoint comes first', () => {
+test('planDialAttempts() tries recently failed endpoints last, so the only live endpoint comes first', () => {
   const six = [1, 2, 3, 4, 5, 6].map((port) => endpoint(port))
   const [all, upstream] = proxyConfig({ web: 100 }, cluster('web', target('dc1', ...six), target('dc2', endpoint(9))))
   const plan = ids(planOf(all, upstream, seededRandom(1), [1, 2, 3, 4, 6]))

@@ -26,7 +26,10 @@ export interface DialContext {
 }
 
 /** Returns the ordered dial attempts for a new connection; empty if there is no healthy endpoint. */
-export function dialPlan(cluster: ResolvedCluster | undefined, { random, isAvoided }: DialContext): DialAttempt[] {
+export function planDialAttempts(
+  cluster: ResolvedCluster | undefined,
+  { random, isAvoided }: DialContext,
+): DialAttempt[] {
   const avoidedLast = (attempts: readonly DialAttempt[]) => [
     ...attempts.filter((attempt) => !isAvoided(attempt)),
     ...attempts.filter(isAvoided),

@@ -2,11 +2,11 @@
  * Request normalization in the built-in sidecar. Applies the HTTP settings of the `mesh` config entry to an inbound
  * request before intentions are evaluated, as Envoy's HTTP connection manager does.
  */
-import type { InboundHttp } from '../proxy-config/inbound-http.ts'
+import type { InboundHttpSettings } from '../proxy-config/inbound-http.ts'
 import type { MatchableRequest } from './request-headers.ts'
 import { normalizedPath } from './request-path.ts'
 
-export const XFCC = 'x-forwarded-client-cert'
+export const XFCC_HEADER = 'x-forwarded-client-cert'
 const ESCAPED_SLASH = /%2f|%5c/gi
 const SLASH_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'])
 const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP_HEADER'])
@@ -23,20 +23,20 @@ export interface NormalizedRequest {
 }
 
 /** Whether the settings can modify or reject a request, in which case the sidecar must parse every request. */
-export const normalizesRequests = ({ HidesCaller, Normalization }: InboundHttp): boolean =>
+export const needsRequestNormalization = ({ HidesCaller, Normalization }: InboundHttpSettings): boolean =>
   HidesCaller || changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
 
-const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttp['Normalization']): boolean =>
+const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttpSettings['Normalization']): boolean =>
   MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
 
 /** Normalizes a request. If no path setting is enabled, the application receives the path unchanged. */
-export function normalizeRequest(settings: InboundHttp, request: MatchableRequest): NormalizedRequest {
-  if (!normalizesRequests(settings)) return { request, removedHeaders: [] }
+export function normalizeRequest(settings: InboundHttpSettings, request: MatchableRequest): NormalizedRequest {
+  if (!needsRequestNormalization(settings)) return { request, removedHeaders: [] }
   const { HidesCaller, Normalization } = settings
   const { PathWithEscapedSlashesAction: slashes, HeadersWithUnderscoresAction: underscores } = Normalization
   const names = [...request.headers.keys()]
   const underscored = UNDERSCORE_ACTIONS.has(underscores) ? names.filter((name) => name.includes('_')) : []
-  const removedHeaders = [...underscored, ...(HidesCaller && request.headers.has(XFCC) ? [XFCC] : [])]
+  const removedHeaders = [...underscored, ...(HidesCaller && request.headers.has(XFCC_HEADER) ? [XFCC_HEADER] : [])]
   const headers = new Map(request.headers)
   for (const name of removedHeaders) headers.delete(name)
 
@@ -53,7 +53,7 @@ export function normalizeRequest(settings: InboundHttp, request: MatchableReques
 }
 
 /** Normalizes a path in the same order of steps as Envoy. */
-function pathOf(settings: InboundHttp['Normalization'], path: string): string {
+function pathOf(settings: InboundHttpSettings['Normalization'], path: string): string {
   if (!path.startsWith('/')) return path
   const { PathWithEscapedSlashesAction: slashes, InsecureDisablePathNormalization, MergeSlashes } = settings
   const unescaped = SLASH_ACTIONS.has(slashes) ? path.replace(ESCAPED_SLASH, decodeURIComponent) : path

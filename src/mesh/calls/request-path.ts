@@ -8,9 +8,9 @@
  *
  * xds/resources/request-reader.ts implements the same readings in Envoy. Change both together.
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import type { HttpPermission } from '#codec'
-import type { TextCondition } from './text-match.ts'
+import type { StringMatchCondition } from './text-match.ts'
 
 /** Maximum number of times that a lenient server is assumed to percent-decode a path. */
 export const MAX_PERCENT_DECODE_PASSES = 3
@@ -41,7 +41,7 @@ export interface PathInterpretations {
  * Envoy normalizes a path first and forwards the result. The interpretations of the normalized path are included too,
  * so that no request is allowed that Envoy would deny.
  */
-export function interpretPath(target: string): PathInterpretations | undefined {
+export function computePathInterpretations(target: string): PathInterpretations | undefined {
   const [path = ''] = target.split('?', 1)
   if (PLAIN.test(path)) return { literal: [path], exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
@@ -61,14 +61,14 @@ export function interpretPath(target: string): PathInterpretations | undefined {
 }
 
 /** A permission's path condition, in one form for each interpretation of the request path (see PathInterpretations). */
-export interface PathConditions {
+export interface PathMatchers {
   /**
    * The condition for the path as the application receives it. Used for deny permissions, and when normalization is
    * disabled.
    */
-  readonly literal: TextCondition
-  readonly exact: TextCondition
-  readonly generous: TextCondition
+  readonly literal: StringMatchCondition
+  readonly exact: StringMatchCondition
+  readonly generous: StringMatchCondition
   /**
    * Whether the `generous` (leniently decoded) condition is also matched against the `exact` (RFC 3986) form of the
    * request path. For example, a permission that denies `/a%40b` must also deny `/a@b`, and that path has only an
@@ -83,22 +83,22 @@ export interface PathConditions {
 }
 
 /** Memoized because the built-in sidecar needs the conditions for every request. */
-const cached = new IdentityMemo<readonly (PathConditions | undefined)[]>()
+const cached = new ObjectIdentityMemo<readonly (PathMatchers | undefined)[]>()
 
 /**
  * Returns a permission's path conditions, or undefined if it has none.
  *
  * @param grants - whether a match allows the request
  */
-export function pathConditions(http: HttpPermission, grants: boolean): PathConditions | undefined {
+export function buildPathMatchers(http: HttpPermission, grants: boolean): PathMatchers | undefined {
   return cached.get([http], () => [conditionsOf(http, false), conditionsOf(http, true)])[Number(grants)]
 }
 
-function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | undefined {
+function conditionsOf(http: HttpPermission, grants: boolean): PathMatchers | undefined {
   const { PathExact, PathPrefix, PathRegex: Regex } = http
   const path = PathExact || PathPrefix
   if (path === '') return Regex === '' ? undefined : { literal: { Regex }, exact: { Regex }, generous: { Regex } }
-  const condition = (reading: (path: string) => string): TextCondition =>
+  const condition = (reading: (path: string) => string): StringMatchCondition =>
     PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
   const literal = PathExact === '' ? { Prefix: path } : { Exact: path }
   if (grants) return { literal, exact: condition(exactReading), generous: condition(generousReading) }

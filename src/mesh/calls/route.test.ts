@@ -6,9 +6,9 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import {
   buildUpstream,
-  compileChain,
-  EntrySet,
-  entryFromValue,
+  ConfigEntrySet,
+  compileDiscoveryChain,
+  decodeEntryValue,
   normalizeAndHashEntry,
   type ResolvedUpstream,
   routeRequest,
@@ -20,11 +20,13 @@ const SERVICES = ['web', 'admin', 'beta'].map((Name) => ({ ...HTTP, Name }))
 
 /** Builds the upstream `web` from these config entries. */
 function web(...entries: readonly object[]): ResolvedUpstream {
-  const set = new EntrySet([...SERVICES, ...entries].map((entry) => normalizeAndHashEntry(entryFromValue(entry))))
+  const set = new ConfigEntrySet(
+    [...SERVICES, ...entries].map((entry) => normalizeAndHashEntry(decodeEntryValue(entry))),
+  )
   const chain = { service: 'web', datacenter: 'dc1', trustDomain: 't.consul', overrideMeshGatewayMode: '' }
   const question = { id: 'web', name: 'web', datacenter: 'dc1', chain, config: {} } as unknown as UpstreamQuery
   const sources = { datacenter: 'dc1', instances: () => [], gateways: () => [] }
-  return buildUpstream(question, compileChain(set, chain), sources).upstream
+  return buildUpstream(question, compileDiscoveryChain(set, chain), sources).upstream
 }
 
 const routes = (...Routes: readonly object[]) => ({ Kind: 'service-router', Name: 'web', Routes })

@@ -11,7 +11,7 @@ import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDest
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { pickWeighted } from './dial-plan.ts'
 import { type MatchableRequest, routeHeaderValues } from './request-headers.ts'
-import { isFullRegexMatch, isPresenceOnly, matchesCondition } from './text-match.ts'
+import { isFullRegexMatch, isPresenceOnly, matchesStringCondition } from './text-match.ts'
 
 const NS_PER_MS = 1e6
 
@@ -82,11 +82,11 @@ function matches(match: RouteHttpMatch | null, request: MatchableRequest, path: 
       const values = routeHeaderValues(request, condition.Name)
       // A missing header never matches a condition on the header's value, even if the condition is inverted.
       if (!values) return condition.Invert && isPresenceOnly(condition)
-      return values.some((value) => matchesCondition(condition, value, false)) !== condition.Invert
+      return values.some((value) => matchesStringCondition(condition, value, false)) !== condition.Invert
     }) &&
     (match.QueryParam ?? []).every((condition) => {
       const value = parameterOf(query, condition.Name)
-      return value !== undefined && matchesCondition(condition, value, false)
+      return value !== undefined && matchesStringCondition(condition, value, false)
     })
   )
 }
@@ -100,7 +100,7 @@ function parameterOf(query: string, name: string): string | undefined {
 function pathMatches({ PathExact, PathPrefix, PathRegex, CaseInsensitive }: RouteHttpMatch, path: string): boolean {
   if (PathRegex !== '') return isFullRegexMatch(CaseInsensitive ? `(?i)${PathRegex}` : PathRegex, path, false)
   if (PathExact === '' && PathPrefix === '') return true
-  return matchesCondition({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
+  return matchesStringCondition({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
 }
 
 /** Replaces the matched prefix of the path, or the whole path for an exact match. */

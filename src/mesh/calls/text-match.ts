@@ -4,7 +4,7 @@
 import { proxyRegexMatches } from '#codec'
 
 /** A string matcher. Config entries set one field; if none is set, every string matches. */
-export interface TextCondition {
+export interface StringMatchCondition {
   readonly Present?: boolean
   readonly Exact?: string
   readonly Prefix?: string
@@ -19,7 +19,7 @@ export interface TextCondition {
  *
  * @param ifTooCostly - the result for a regex that exceeds the matching budget
  */
-export function matchesCondition(condition: TextCondition, text: string, ifTooCostly: boolean): boolean {
+export function matchesStringCondition(condition: StringMatchCondition, text: string, ifTooCostly: boolean): boolean {
   const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
   // Envoy ignores the case of ASCII letters only.
   const folded = (either: string) => (IgnoreCase ? either.replace(/[A-Z]+/g, (upper) => upper.toLowerCase()) : either)
@@ -32,7 +32,7 @@ export function matchesCondition(condition: TextCondition, text: string, ifTooCo
 }
 
 /** Whether a condition only tests for presence. */
-export const isPresenceOnly = ({ Exact, Prefix, Suffix, Contains, Regex }: TextCondition): boolean =>
+export const isPresenceOnly = ({ Exact, Prefix, Suffix, Contains, Regex }: StringMatchCondition): boolean =>
   !(Exact || Prefix || Suffix || Contains || Regex)
 
 /**

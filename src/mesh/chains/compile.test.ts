@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { messageOf, parseDuration } from '#base'
+import { errorMessageOf, parseDuration } from '#base'
 import { CompiledDiscoveryChain, type ConfigEntryKind, isConfigEntryKind } from '#codec'
-import { checkDelete, checkWrite } from '../entries/check-write.ts'
-import { entryFromValue } from '../entries/decode.ts'
-import { EntrySet } from '../entries/entry-source.ts'
-import { compileChain } from './compile.ts'
+import { validateConfigEntryDelete, validateConfigEntryWrite } from '../entries/check-write.ts'
+import { decodeEntryValue } from '../entries/decode.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { compileDiscoveryChain } from './compile.ts'
 import { customizationHash } from './customization-hash.ts'
 
 interface Write {
@@ -42,35 +42,35 @@ const { cases }: { cases: Case[] } = JSON.parse(
 const TRUST_DOMAIN = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
 
 /** Returns the entries after a write, or the error message if the write is rejected. */
-function write(entries: EntrySet, { put, delete: removed }: Write): EntrySet | string {
+function write(entries: ConfigEntrySet, { put, delete: removed }: Write): ConfigEntrySet | string {
   try {
     if (put !== undefined) {
-      const entry = checkWrite(entries, entryFromValue(put), 'dc1')
+      const entry = validateConfigEntryWrite(entries, decodeEntryValue(put), 'dc1')
       return entries.with({ kind: entry.Kind, name: 'Name' in entry ? entry.Name : 'mesh', entry })
     }
     const [kind = '', name = ''] = (removed ?? '').split('/')
     assert.ok(isConfigEntryKind(kind))
     const known: ConfigEntryKind = kind
-    checkDelete(entries, known, name, 'dc1')
+    validateConfigEntryDelete(entries, known, name, 'dc1')
     return entries.with({ kind: known, name, entry: undefined })
   } catch (thrown) {
-    return messageOf(thrown)
+    return errorMessageOf(thrown)
   }
 }
 
 assert.equal(cases.length, 33)
 for (const { name, writes, chains } of cases) {
-  test(`compileChain(): ${name}`, () => {
-    let entries = new EntrySet()
+  test(`compileDiscoveryChain(): ${name}`, () => {
+    let entries = new ConfigEntrySet()
     for (const step of writes) {
       const result = write(entries, step)
-      if (step.status === 200) assert.ok(result instanceof EntrySet, String(result))
+      if (step.status === 200) assert.ok(result instanceof ConfigEntrySet, String(result))
       else assert.equal(result, step.body)
-      if (result instanceof EntrySet) entries = result
+      if (result instanceof ConfigEntrySet) entries = result
     }
     for (const { path, request_body: overrides = {}, response } of chains) {
       const url = new URL(path, 'http://localhost')
-      const chain = compileChain(entries, {
+      const chain = compileDiscoveryChain(entries, {
         service: url.pathname.split('/').at(-1) ?? '',
         datacenter: url.searchParams.get('compile-dc') ?? 'dc1',
         trustDomain: TRUST_DOMAIN,
@@ -105,53 +105,61 @@ test('customizationHash() matches a real server, for single and combined overrid
 })
 
 /** A series of splitters that each split to the next two. */
-function doubling(count: number): EntrySet {
+function doubling(count: number): ConfigEntrySet {
   const entries = [{ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }].map((value) =>
-    entryFromValue(value),
+    decodeEntryValue(value),
   )
   for (let i = 0; i < count; i++) {
     const Splits = [
       { Weight: 50, Service: `s${i + 1}` },
       { Weight: 50, Service: `s${i + 2}` },
     ]
-    entries.push(entryFromValue({ Kind: 'service-splitter', Name: `s${i}`, Splits }))
+    entries.push(decodeEntryValue({ Kind: 'service-splitter', Name: `s${i}`, Splits }))
   }
-  return new EntrySet(entries)
+  return new ConfigEntrySet(entries)
 }
 
-test('compileChain() rejects exponentially growing splitters, and reports the chain and the limit', () => {
-  assert.throws(() => compileChain(doubling(40), { service: 's0', datacenter: 'dc1', trustDomain: 't' }), {
+test('compileDiscoveryChain() rejects exponentially growing splitters, and reports the chain and the limit', () => {
+  assert.throws(() => compileDiscoveryChain(doubling(40), { service: 's0', datacenter: 'dc1', trustDomain: 't' }), {
     code: 'CHAIN_TOO_LARGE',
     message: /^Failed to compile discovery chain "s0": more than 1024 splits in one splitter$/,
   })
 })
 
-test('compileChain() rejects splitters that are nested too deeply', () => {
+test('compileDiscoveryChain() rejects splitters that are nested too deeply', () => {
   const entries = Array.from({ length: 100 }, (_, i) =>
-    entryFromValue({ Kind: 'service-splitter', Name: `s${i}`, Splits: [{ Weight: 100, Service: `s${i + 1}` }] }),
+    decodeEntryValue({ Kind: 'service-splitter', Name: `s${i}`, Splits: [{ Weight: 100, Service: `s${i + 1}` }] }),
   )
-  assert.throws(() => compileChain(new EntrySet(entries), { service: 's0', datacenter: 'dc1', trustDomain: 't' }), {
-    code: 'CHAIN_TOO_LARGE',
+  assert.throws(
+    () => compileDiscoveryChain(new ConfigEntrySet(entries), { service: 's0', datacenter: 'dc1', trustDomain: 't' }),
+    {
+      code: 'CHAIN_TOO_LARGE',
+    },
+  )
+})
+
+test('compileDiscoveryChain() follows a thousand redirects and detects a cycle at their end', () => {
+  const redirects = Array.from({ length: 1000 }, (_, i) =>
+    decodeEntryValue({ Kind: 'service-resolver', Name: `r${i}`, Redirect: { Service: `r${i + 1}` } }),
+  )
+  const request = { service: 'r0', datacenter: 'dc1', trustDomain: 't' }
+  assert.equal(
+    compileDiscoveryChain(new ConfigEntrySet(redirects), request).StartNode,
+    'resolver:r1000.default.default.dc1',
+  )
+  const back = decodeEntryValue({ Kind: 'service-resolver', Name: 'r1000', Redirect: { Service: 'r0' } })
+  assert.throws(() => compileDiscoveryChain(new ConfigEntrySet([...redirects, back]), request), {
+    code: 'CHAIN_INVALID',
   })
 })
 
-test('compileChain() follows a thousand redirects and detects a cycle at their end', () => {
-  const redirects = Array.from({ length: 1000 }, (_, i) =>
-    entryFromValue({ Kind: 'service-resolver', Name: `r${i}`, Redirect: { Service: `r${i + 1}` } }),
-  )
-  const request = { service: 'r0', datacenter: 'dc1', trustDomain: 't' }
-  assert.equal(compileChain(new EntrySet(redirects), request).StartNode, 'resolver:r1000.default.default.dc1')
-  const back = entryFromValue({ Kind: 'service-resolver', Name: 'r1000', Redirect: { Service: 'r0' } })
-  assert.throws(() => compileChain(new EntrySet([...redirects, back]), request), { code: 'CHAIN_INVALID' })
-})
-
-test('compileChain() bypasses mesh gateways for an external service, wherever a mode is configured', () => {
+test('compileDiscoveryChain() bypasses mesh gateways for an external service, wherever a mode is configured', () => {
   const service = { Kind: 'service-defaults', Name: 'c', ExternalSNI: 'c.example.com', MeshGateway: { Mode: 'remote' } }
   const everyone = { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } }
-  const entries = new EntrySet([service, everyone].map((body) => entryFromValue(body)))
+  const entries = new ConfigEntrySet([service, everyone].map((body) => decodeEntryValue(body)))
   const request = { service: 'c', datacenter: 'dc1', trustDomain: TRUST_DOMAIN }
   for (const overrideMeshGatewayMode of ['', 'local']) {
-    const { Targets, CustomizationHash } = compileChain(entries, { ...request, overrideMeshGatewayMode })
+    const { Targets, CustomizationHash } = compileDiscoveryChain(entries, { ...request, overrideMeshGatewayMode })
     const [target] = Object.values(Targets ?? {})
     assert.deepEqual([target?.SNI, target?.MeshGateway.Mode], ['c.example.com', ''])
     assert.equal(CustomizationHash, '')

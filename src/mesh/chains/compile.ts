@@ -5,23 +5,23 @@
  * Compilation is pure: the same entries and request produce the same chain in every datacenter.
  */
 import { CompiledDiscoveryChain, type DiscoveryGraphNode } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
-import { frozen } from '../entries/frozen.ts'
-import { isL7Protocol, targetId } from '../names.ts'
-import { ChainContext, type ChainRequest } from './context.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { discoveryTargetId, isL7Protocol } from '../names.ts'
+import { ChainCompileContext, type ChainCompileRequest } from './context.ts'
 import { customizationHash } from './customization-hash.ts'
-import { ChainResolvers } from './resolvers.ts'
-import { ChainRoutes } from './routes.ts'
+import { ResolverNodeBuilder } from './resolvers.ts'
+import { RouterAndSplitterNodeBuilder } from './routes.ts'
 
 /**
  * Compiles a service's discovery chain.
  *
  * @throws HanseError CHAIN_INVALID (circular, mixed protocols, unknown subset, routes on TCP); CHAIN_TOO_LARGE
  */
-export function compileChain(source: EntrySource, request: ChainRequest): CompiledDiscoveryChain {
-  const context = new ChainContext(source, request)
-  const resolvers = new ChainResolvers(context)
-  const routes = new ChainRoutes(context, resolvers)
+export function compileDiscoveryChain(source: ConfigEntrySource, request: ChainCompileRequest): CompiledDiscoveryChain {
+  const context = new ChainCompileContext(source, request)
+  const resolvers = new ResolverNodeBuilder(context)
+  const routes = new RouterAndSplitterNodeBuilder(context, resolvers)
   const start = routes.start()
   const override = request.overrideProtocol ?? ''
   if (override !== '' && override !== context.protocol) context.effective.protocol = override
@@ -54,7 +54,7 @@ export function compileChain(source: EntrySource, request: ChainRequest): Compil
     AutoVirtualIPs: request.autoVirtualIps ?? null,
     ManualVirtualIPs: request.manualVirtualIps ?? null,
   })
-  return frozen(chain)
+  return deepFreeze(chain)
 }
 
 /**
@@ -83,7 +83,7 @@ function usedTargets(nodes: ReadonlyMap<string, DiscoveryGraphNode>): Set<string
 }
 
 /** Whether this is the default chain, which resolves directly to the service as if there were no config entries. */
-function isDefault({ service, datacenter }: ChainRequest, start: DiscoveryGraphNode | undefined): boolean {
-  const own = targetId({ service, datacenter, subset: '', peer: '' })
+function isDefault({ service, datacenter }: ChainCompileRequest, start: DiscoveryGraphNode | undefined): boolean {
+  const own = discoveryTargetId({ service, datacenter, subset: '', peer: '' })
   return start?.Resolver?.Default === true && start.Resolver.Target === own
 }

@@ -3,12 +3,12 @@
  * chain's protocol.
  */
 import type { Nanoseconds } from '#base'
-import type { EntrySource } from '../entries/entry-source.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 
 /** The service whose chain is compiled, and the client's overrides. */
-export interface ChainRequest {
+export interface ChainCompileRequest {
   readonly service: string
   /** The default datacenter for targets. */
   readonly datacenter: string
@@ -22,11 +22,11 @@ export interface ChainRequest {
 }
 
 /** Connect timeout used when the service-resolver sets none. */
-export const CONNECT_TIMEOUT_NS_DEFAULT = 5_000_000_000
+export const DEFAULT_CONNECT_TIMEOUT_NS = 5_000_000_000
 
-export class ChainContext {
-  readonly source: EntrySource
-  readonly request: ChainRequest
+export class ChainCompileContext {
+  readonly source: ConfigEntrySource
+  readonly request: ChainCompileRequest
   readonly effective: { meshGatewayMode: string; protocol: string; connectTimeoutNs: Nanoseconds } = {
     meshGatewayMode: '',
     protocol: '',
@@ -34,7 +34,7 @@ export class ChainContext {
   }
   #protocol: string | undefined
 
-  constructor(source: EntrySource, request: ChainRequest) {
+  constructor(source: ConfigEntrySource, request: ChainCompileRequest) {
     this.source = source
     this.request = request
   }
@@ -67,7 +67,7 @@ export class ChainContext {
   }
 
   connectTimeoutNs(configuredNs: Nanoseconds): Nanoseconds {
-    const timeoutNs = configuredNs === 0 ? CONNECT_TIMEOUT_NS_DEFAULT : configuredNs
+    const timeoutNs = configuredNs === 0 ? DEFAULT_CONNECT_TIMEOUT_NS : configuredNs
     const override = this.request.overrideConnectTimeoutNs ?? 0
     if (override === 0 || override === timeoutNs) return timeoutNs
     this.effective.connectTimeoutNs = override
@@ -94,11 +94,11 @@ export class ChainContext {
  * Returns a service's protocol in lower case: from its service-defaults, otherwise from proxy-defaults, otherwise
  * `tcp`.
  */
-export function serviceProtocol(source: EntrySource, service: string): string {
+export function serviceProtocol(source: ConfigEntrySource, service: string): string {
   return protocolOf(source, service).toLowerCase()
 }
 
-function protocolOf(source: EntrySource, service: string): string {
+function protocolOf(source: ConfigEntrySource, service: string): string {
   const own = source.get('service-defaults', service)
   if (own !== undefined) return own.Protocol === '' ? 'tcp' : own.Protocol
   const everyone = source.get('proxy-defaults', 'global')

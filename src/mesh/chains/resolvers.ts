@@ -12,20 +12,20 @@ import {
   type ServiceResolver,
 } from '#codec'
 import { LOCALITY_MODES } from '../entries/resolver.ts'
-import { serviceSni, type TargetName, targetId } from '../names.ts'
-import type { ChainContext } from './context.ts'
+import { type DiscoveryTargetRef, discoveryTargetId, serviceSni } from '../names.ts'
+import type { ChainCompileContext } from './context.ts'
 
-/** Matches the name formats of portSni() and destinationSni(). */
+/** Matches the name formats of namedPortSni() and externalDestinationSni(). */
 const RESERVED_NAME = /^(?:[^.]+\.port|destination\.[^.]+)\../
 const DOTTED_PREFIX = 'service~'
 
 /** Collects a chain's resolver nodes and their targets. */
-export class ChainResolvers {
+export class ResolverNodeBuilder {
   readonly nodes = new Map<string, DiscoveryGraphNode>()
   readonly targets = new Map<string, DiscoveryTarget>()
-  readonly #context: ChainContext
+  readonly #context: ChainCompileContext
 
-  constructor(context: ChainContext) {
+  constructor(context: ChainCompileContext) {
     this.#context = context
   }
 
@@ -41,8 +41,8 @@ export class ChainResolvers {
     return key
   }
 
-  #idOf(name: TargetName): string {
-    return `${this.#prefixOf(name)}${targetId(name)}`
+  #idOf(name: DiscoveryTargetRef): string {
+    return `${this.#prefixOf(name)}${discoveryTargetId(name)}`
   }
 
   /**
@@ -50,7 +50,7 @@ export class ChainResolvers {
    * subset `v1` of `web`; named ports and destinations can collide in the same way. Without the prefix, a proxy would
    * use one cluster for both targets and misroute their traffic.
    */
-  #prefixOf({ service, subset }: TargetName): string {
+  #prefixOf({ service, subset }: DiscoveryTargetRef): string {
     const dot = service.indexOf('.')
     if (dot < 0) return ''
     if (RESERVED_NAME.test(subset === '' ? service : `${subset}.${service}`)) return DOTTED_PREFIX
@@ -58,7 +58,7 @@ export class ChainResolvers {
     return Object.hasOwn(parent?.Subsets ?? {}, service.slice(0, dot)) ? DOTTED_PREFIX : ''
   }
 
-  #node(id: string, target: TargetName): DiscoveryGraphNode {
+  #node(id: string, target: DiscoveryTargetRef): DiscoveryGraphNode {
     const entry = target.peer === '' ? this.#context.source.get('service-resolver', target.service) : undefined
     this.#addTarget(target, entry)
     const failover = entry === undefined ? [] : this.#failoverTargets(id, target, entry)
@@ -77,15 +77,15 @@ export class ChainResolvers {
   }
 
   /** Follows redirects, then the default subset. */
-  #resolve(asked: TargetName): TargetName {
-    const path = [targetId(asked)]
+  #resolve(asked: DiscoveryTargetRef): DiscoveryTargetRef {
+    const path = [discoveryTargetId(asked)]
     for (let name = asked; ; ) {
       if (name.peer !== '') return name
       this.#context.visit(name.service)
       const entry = this.#context.source.get('service-resolver', name.service)
       const next = entry?.Redirect ? redirected(name, entry.Redirect) : name
-      const id = targetId(next)
-      if (id === targetId(name)) return this.#withSubset(name, entry)
+      const id = discoveryTargetId(next)
+      if (id === discoveryTargetId(name)) return this.#withSubset(name, entry)
       const circular = path.includes(id)
       path.push(id)
       if (circular) this.#context.fail(`detected circular resolver redirect: [${path.join(' -> ')}]`)
@@ -93,7 +93,7 @@ export class ChainResolvers {
     }
   }
 
-  #withSubset(name: TargetName, entry: ServiceResolver | undefined): TargetName {
+  #withSubset(name: DiscoveryTargetRef, entry: ServiceResolver | undefined): DiscoveryTargetRef {
     const subset = name.subset === '' ? (entry?.DefaultSubset ?? '') : name.subset
     if (subset !== '' && !Object.hasOwn(entry?.Subsets ?? {}, subset)) {
       this.#context.fail(
@@ -103,7 +103,7 @@ export class ChainResolvers {
     return { ...name, subset }
   }
 
-  #failoverTargets(id: string, target: TargetName, entry: ServiceResolver): string[] {
+  #failoverTargets(id: string, target: DiscoveryTargetRef, entry: ServiceResolver): string[] {
     const policies = entry.Failover ?? {}
     const policy = Object.hasOwn(policies, target.subset) ? policies[target.subset] : policies['*']
     if (policy === undefined) return []
@@ -118,7 +118,7 @@ export class ChainResolvers {
     return [...ids]
   }
 
-  #addTarget(name: TargetName, entry: ServiceResolver | undefined): void {
+  #addTarget(name: DiscoveryTargetRef, entry: ServiceResolver | undefined): void {
     const id = this.#idOf(name)
     if (this.targets.has(id)) return
     const { source, request } = this.#context
@@ -154,7 +154,7 @@ export class ChainResolvers {
   }
 }
 
-function redirected(name: TargetName, redirect: NonNullable<ServiceResolver['Redirect']>): TargetName {
+function redirected(name: DiscoveryTargetRef, redirect: NonNullable<ServiceResolver['Redirect']>): DiscoveryTargetRef {
   const service = redirect.Service === '' ? name.service : redirect.Service
   const kept = service === name.service ? name.subset : ''
   return {
@@ -166,8 +166,8 @@ function redirected(name: TargetName, redirect: NonNullable<ServiceResolver['Red
 }
 
 /** Returns the targets that a failover policy lists, in order, before redirects are applied. */
-function failoverNames(target: TargetName, policy: ResolverFailover): TargetName[] {
-  const named = (service: string, subset: string, datacenter: string, peer: string): TargetName => ({
+function failoverNames(target: DiscoveryTargetRef, policy: ResolverFailover): DiscoveryTargetRef[] {
+  const named = (service: string, subset: string, datacenter: string, peer: string): DiscoveryTargetRef => ({
     service: service === '' ? target.service : service,
     // A subset is defined per service, so it carries over only if the failover target is the same service.
     subset: subset === '' && (service === '' || service === target.service) && peer === '' ? target.subset : subset,

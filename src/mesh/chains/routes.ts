@@ -12,22 +12,22 @@ import {
   ServiceRoute,
   type ServiceSplit,
 } from '#codec'
-import type { ChainContext } from './context.ts'
-import type { ChainResolvers } from './resolvers.ts'
+import type { ChainCompileContext } from './context.ts'
+import type { ResolverNodeBuilder } from './resolvers.ts'
 
 /** Maximum number of splits in one splitter, after flattening nested splitters. */
-export const MAX_SPLITS = 1024
+export const MAX_SPLITS_PER_SPLITTER = 1024
 /** Maximum nesting depth of splitters. */
 export const MAX_SPLITTER_DEPTH = 64
 
 /** Collects the router and splitter nodes of a chain. */
-export class ChainRoutes {
+export class RouterAndSplitterNodeBuilder {
   readonly nodes = new Map<string, DiscoveryGraphNode>()
-  readonly #context: ChainContext
-  readonly #resolvers: ChainResolvers
+  readonly #context: ChainCompileContext
+  readonly #resolvers: ResolverNodeBuilder
   readonly #path: string[] = []
 
-  constructor(context: ChainContext, resolvers: ChainResolvers) {
+  constructor(context: ChainCompileContext, resolvers: ResolverNodeBuilder) {
     this.#context = context
     this.#resolvers = resolvers
   }
@@ -74,7 +74,8 @@ export class ChainRoutes {
     this.#path.push(key)
     const splits = (entry.Splits ?? []).flatMap((split) => this.#splits(service, split))
     this.#path.pop()
-    if (splits.length > MAX_SPLITS) this.#context.tooLarge('splits in one splitter', MAX_SPLITS)
+    if (splits.length > MAX_SPLITS_PER_SPLITTER)
+      this.#context.tooLarge('splits in one splitter', MAX_SPLITS_PER_SPLITTER)
     this.nodes.set(key, node('splitter', service, { Splits: splits }))
     return key
   }

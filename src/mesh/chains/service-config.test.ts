@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { decode, PeeredServiceName, ServiceConfigRequest, ServiceConfigResponse } from '#codec'
-import { EntrySet, entryFromValue, normalizeAndHashEntry, resolveServiceConfig } from '../index.ts'
+import { ConfigEntrySet, decodeEntryValue, normalizeAndHashEntry, resolveServiceConfig } from '../index.ts'
 
 interface Call {
   readonly method: string
@@ -16,7 +16,8 @@ const recorded: { captured: Call[]; hand_made: Call[] } = JSON.parse(
   readFileSync(new URL('../../../test/vectors/rpc-cross-dc-2.json', import.meta.url), 'utf8'),
 )
 
-const entries = (...bodies: object[]) => new EntrySet(bodies.map((body) => normalizeAndHashEntry(entryFromValue(body))))
+const entries = (...bodies: object[]) =>
+  new ConfigEntrySet(bodies.map((body) => normalizeAndHashEntry(decodeEntryValue(body))))
 
 test('resolveServiceConfig() returns the recorded responses: no defaults, service defaults, global defaults', () => {
   const before = [

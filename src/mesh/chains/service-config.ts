@@ -14,7 +14,7 @@ import {
   type ServiceDefaults,
   type UpstreamConfig,
 } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { serviceProtocol } from './context.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
@@ -33,7 +33,7 @@ export interface ServiceConfigQuery {
 }
 
 /** Merges the config entries. The calling code fills in the response's query metadata. */
-export function resolveServiceConfig(source: EntrySource, question: ServiceConfigQuery): ServiceConfigResponse {
+export function resolveServiceConfig(source: ConfigEntrySource, question: ServiceConfigQuery): ServiceConfigResponse {
   const everyone = source.get('proxy-defaults', 'global')
   const own = source.get('service-defaults', question.service)
   const proxyConfig = { ...everyone?.Config, ...ownConfig(own) }
@@ -97,7 +97,7 @@ function withoutEmptyValues(config: Config): Config {
 const ANY_UPSTREAM = '*'
 
 function upstreamConfigs(
-  source: EntrySource,
+  source: ConfigEntrySource,
   question: ServiceConfigQuery,
   base: ServiceConfigResponse,
   own: ServiceDefaults | undefined,
@@ -125,7 +125,7 @@ function upstreamConfigs(
 }
 
 function oneUpstream(
-  source: EntrySource,
+  source: ConfigEntrySource,
   question: ServiceConfigQuery,
   base: ServiceConfigResponse,
   upstream: PeeredServiceName,

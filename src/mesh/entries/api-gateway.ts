@@ -4,7 +4,7 @@
  */
 import { createPrivateKey } from 'node:crypto'
 import type { ApiGateway, BoundApiGateway, FileSystemCertificate, HttpRoute, InlineCertificate, TcpRoute } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
 function* apiGatewayProblems(entry: ApiGateway): Generator<string> {
   for (const { Protocol } of entry.Listeners ?? []) {
@@ -24,7 +24,7 @@ function* certificateProblems(entry: InlineCertificate): Generator<string> {
   if (!entry.Certificate.includes('-----BEGIN CERTIFICATE-----')) yield 'failed to parse certificate PEM'
 }
 
-export const apiGateway: EntryKind<ApiGateway> = {
+export const apiGatewayKind: EntryKindDefinition<ApiGateway> = {
   about: 'An API gateway into the mesh. Its routes are separate config entries.',
   example: { Name: 'api', Listeners: [{ Name: 'http', Port: 8080, Protocol: 'http' }] },
   read: 'service',
@@ -36,7 +36,7 @@ export const apiGateway: EntryKind<ApiGateway> = {
   problems: apiGatewayProblems,
 }
 
-export const httpRoute: EntryKind<HttpRoute> = {
+export const httpRouteKind: EntryKindDefinition<HttpRoute> = {
   about: 'Routes the HTTP requests of an API gateway to services.',
   example: {
     Name: 'to-web',
@@ -47,7 +47,7 @@ export const httpRoute: EntryKind<HttpRoute> = {
   write: 'mesh',
 }
 
-export const tcpRoute: EntryKind<TcpRoute> = {
+export const tcpRouteKind: EntryKindDefinition<TcpRoute> = {
   about: 'Routes the TCP connections of an API gateway listener to a service.',
   example: { Name: 'to-database', Parents: [{ Kind: 'api-gateway', Name: 'api' }], Services: [{ Name: 'database' }] },
   read: 'mesh',
@@ -55,21 +55,21 @@ export const tcpRoute: EntryKind<TcpRoute> = {
   problems: ({ Services }) => ((Services?.length ?? 0) > 1 ? ['tcp-route currently only supports one service'] : []),
 }
 
-export const fileSystemCertificate: EntryKind<FileSystemCertificate> = {
+export const fileSystemCertificateKind: EntryKindDefinition<FileSystemCertificate> = {
   about: 'A certificate for an API gateway, read from files on the host of the gateway.',
   example: { Name: 'shop', Certificate: '/etc/gateway/shop.crt', PrivateKey: '/etc/gateway/shop.key' },
   read: 'mesh',
   write: 'mesh',
 }
 
-export const inlineCertificate: EntryKind<InlineCertificate> = {
+export const inlineCertificateKind: EntryKindDefinition<InlineCertificate> = {
   about: 'A certificate and private key for an API gateway, stored on the servers.',
   read: 'mesh',
   write: 'mesh',
   problems: certificateProblems,
 }
 
-export const boundApiGateway: EntryKind<BoundApiGateway> = {
+export const boundApiGatewayKind: EntryKindDefinition<BoundApiGateway> = {
   about: 'The routes and certificates bound to the listeners of an API gateway. Written by the servers.',
   read: 'service',
   write: 'mesh',

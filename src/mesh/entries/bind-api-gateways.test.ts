@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConfigEntry, type ConfigEntryKind, configEntryFromJson } from '#codec'
 import { bindApiGateway } from './bind-api-gateways.ts'
-import { EntrySet } from './entry-source.ts'
+import { ConfigEntrySet } from './entry-source.ts'
 
 const entry = (kind: ConfigEntryKind, given: object): ConfigEntry => {
   const { entry: made, problems } = configEntryFromJson(kind, { Kind: kind, ...given })
@@ -33,7 +33,7 @@ const http = (Name: string, SectionName: string, Hostnames: readonly string[] = 
   })
 
 test('bindApiGateway() binds a route to the referenced listeners whose protocol and hostname match', () => {
-  const source = new EntrySet([
+  const source = new ConfigEntrySet([
     gateway,
     entry('inline-certificate', { Name: 'here' }),
     http('everywhere', ''),

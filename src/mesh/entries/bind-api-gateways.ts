@@ -4,10 +4,10 @@
  */
 import { foldCase } from '#base'
 import { type ApiGateway, BoundApiGateway, type ConfigEntryKind, type HttpRoute, type TcpRoute } from '#codec'
-import type { EntrySource } from './entry-source.ts'
+import type { ConfigEntrySource } from './entry-source.ts'
 
 /** The entry kinds that affect bindings. */
-export const BINDING_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
+export const GATEWAY_BINDING_ENTRY_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
   'api-gateway',
   'http-route',
   'tcp-route',
@@ -23,7 +23,7 @@ type Reference = NonNullable<Listener['TLS']['Certificates']>[number]
  * Binds each listener of a gateway to the routes that reference the listener, and to those of the listener's
  * certificates that exist.
  */
-export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundApiGateway {
+export function bindApiGateway(source: ConfigEntrySource, gateway: ApiGateway): BoundApiGateway {
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]
   const bound = (gateway.Listeners ?? []).map((listener) => ({
     listener,
@@ -65,17 +65,18 @@ function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
   const hosts = route.Hostnames ?? []
   return (
     Protocol === 'http' &&
-    (hosts.length === 0 || hosts.some((host) => hostnameCovers(Hostname, host) || hostnameCovers(host, Hostname)))
+    (hosts.length === 0 ||
+      hosts.some((host) => hostnamePatternMatches(Hostname, host) || hostnamePatternMatches(host, Hostname)))
   )
 }
 
 /** Whether the hostname `name`, whose first label may be a wildcard, matches the hostname `other`. */
-export function hostnameCovers(name: string, other: string): boolean {
+export function hostnamePatternMatches(name: string, other: string): boolean {
   if (name === '' || name === '*') return true
   return name.startsWith('*.') ? foldCase(other).endsWith(foldCase(name.slice(1))) : foldCase(name) === foldCase(other)
 }
 
-function certificateExists(source: EntrySource, { Kind, Name }: Pick<Reference, 'Kind' | 'Name'>): boolean {
+function certificateExists(source: ConfigEntrySource, { Kind, Name }: Pick<Reference, 'Kind' | 'Name'>): boolean {
   const kind = Kind === 'file-system-certificate' ? Kind : 'inline-certificate'
   return source.get(kind, Name) !== undefined
 }

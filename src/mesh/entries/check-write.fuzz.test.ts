@@ -6,7 +6,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { type CompiledDiscoveryChain, type ConfigEntryKind, configEntryName } from '#codec'
-import { checkDelete, checkWrite, compileChain, EntrySet, entryFromValue } from '../index.ts'
+import {
+  ConfigEntrySet,
+  compileDiscoveryChain,
+  decodeEntryValue,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
+} from '../index.ts'
 
 const SERVICES = ['a', 'b', 'c', 'd', 'e']
 const one = <T>(random: Random, items: readonly T[]): T => items[random.int(items.length)]!
@@ -53,14 +59,14 @@ const KINDS: readonly ConfigEntryKind[] = [
   'service-router',
 ]
 
-function step(entries: EntrySet, random: Random): EntrySet {
+function step(entries: ConfigEntrySet, random: Random): ConfigEntrySet {
   if (random.int(4) === 0) {
     const kind = one(random, KINDS)
     const name = kind === 'proxy-defaults' ? 'global' : one(random, SERVICES)
-    checkDelete(entries, kind, name, 'dc1')
+    validateConfigEntryDelete(entries, kind, name, 'dc1')
     return entries.with({ kind, name, entry: undefined })
   }
-  const stored = checkWrite(entries, entryFromValue(entry(random)), 'dc1')
+  const stored = validateConfigEntryWrite(entries, decodeEntryValue(entry(random)), 'dc1')
   return entries.with({ kind: stored.Kind, name: configEntryName(stored), entry: stored })
 }
 
@@ -84,7 +90,7 @@ test('every chain compiles after every accepted write; rejected writes throw typ
   let accepted = 0
   let refused = 0
   for (let run = 0; run < 40; run++) {
-    let entries = new EntrySet()
+    let entries = new ConfigEntrySet()
     for (let i = 0; i < 60; i++) {
       try {
         entries = step(entries, random)
@@ -95,7 +101,7 @@ test('every chain compiles after every accepted write; rejected writes throw typ
         continue
       }
       for (const service of SERVICES) {
-        assertClosed(compileChain(entries, { service, datacenter: 'dc1', trustDomain: 't' }))
+        assertClosed(compileDiscoveryChain(entries, { service, datacenter: 'dc1', trustDomain: 't' }))
       }
     }
   }

@@ -5,28 +5,29 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configEntryName, Intention } from '#codec'
 import {
-  checkDelete,
-  checkWrite,
+  ConfigEntrySet,
   createLegacyIntention,
-  EntrySet,
-  entryFromValue,
+  decodeEntryValue,
   normalizeAndHashEntry,
   removeLegacyIntention,
   updateLegacyIntention,
   upsertIntention,
+  validateConfigEntryDelete,
+  validateConfigEntryWrite,
 } from '../index.ts'
 
 /** Writes entries one after the other, as a server does. */
-function written(...bodies: object[]): EntrySet {
-  let entries = new EntrySet()
+function written(...bodies: object[]): ConfigEntrySet {
+  let entries = new ConfigEntrySet()
   for (const body of bodies) {
-    const entry = checkWrite(entries, entryFromValue(body), 'dc1')
+    const entry = validateConfigEntryWrite(entries, decodeEntryValue(body), 'dc1')
     entries = entries.with({ kind: entry.Kind, name: configEntryName(entry), entry })
   }
   return entries
 }
 
-const refusal = (entries: EntrySet, body: object) => () => checkWrite(entries, entryFromValue(body), 'dc1')
+const refusal = (entries: ConfigEntrySet, body: object) => () =>
+  validateConfigEntryWrite(entries, decodeEntryValue(body), 'dc1')
 
 const HTTP = { Kind: 'service-defaults', Name: 'web', Protocol: 'http' }
 const L7 = {
@@ -35,15 +36,15 @@ const L7 = {
   Sources: [{ Name: 'a', Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/' } }] }],
 }
 
-test('checkWrite() rejects a protocol change that would break L7 intentions', () => {
+test('validateConfigEntryWrite() rejects a protocol change that would break L7 intentions', () => {
   const entries = written(HTTP, L7)
   const message = 'service "web" has protocol "tcp", which is incompatible with L7 intentions permissions'
   assert.throws(refusal(entries, { ...HTTP, Protocol: 'tcp' }), { message })
-  assert.throws(() => checkDelete(entries, 'service-defaults', 'web', 'dc1'), { message })
-  checkWrite(entries, entryFromValue({ ...HTTP, Protocol: 'grpc' }), 'dc1')
+  assert.throws(() => validateConfigEntryDelete(entries, 'service-defaults', 'web', 'dc1'), { message })
+  validateConfigEntryWrite(entries, decodeEntryValue({ ...HTTP, Protocol: 'grpc' }), 'dc1')
 })
 
-test('checkWrite() rejects a protocol change that would break an ingress listener, including through proxy-defaults', () => {
+test('validateConfigEntryWrite() rejects a protocol change that would break an ingress listener, including through proxy-defaults', () => {
   const entries = written(
     { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } },
     {
@@ -55,17 +56,17 @@ test('checkWrite() rejects a protocol change that would break an ingress listene
   assert.throws(refusal(entries, { Kind: 'service-defaults', Name: 'api', Protocol: 'grpc' }), {
     message: 'service "api" has protocol "grpc", which does not match defined listener protocol "http"',
   })
-  assert.throws(() => checkDelete(entries, 'proxy-defaults', 'global', 'dc1'), { code: 'ENTRY_INVALID' })
+  assert.throws(() => validateConfigEntryDelete(entries, 'proxy-defaults', 'global', 'dc1'), { code: 'ENTRY_INVALID' })
 })
 
-test('checkWrite() rejects entries that Consul secondaries would not replicate, unless they are already stored', () => {
+test('validateConfigEntryWrite() rejects entries that Consul secondaries would not replicate, unless they are already stored', () => {
   const external = { Kind: 'service-defaults', Name: 'c', ExternalSNI: 'c.example.com' }
   const redirect = { Kind: 'service-resolver', Name: 'c', Redirect: { Service: 'd' } }
   const message = 'service "c" has an external SNI set; cannot define redirects for external services'
   assert.throws(refusal(written(external), redirect), { message })
   assert.throws(refusal(written(redirect), external), { message })
-  const stored = new EntrySet([external, redirect].map((body) => normalizeAndHashEntry(entryFromValue(body))))
-  checkWrite(stored, entryFromValue({ ...external, Meta: { owner: 'x' } }), 'dc1')
+  const stored = new ConfigEntrySet([external, redirect].map((body) => normalizeAndHashEntry(decodeEntryValue(body))))
+  validateConfigEntryWrite(stored, decodeEntryValue({ ...external, Meta: { owner: 'x' } }), 'dc1')
   assert.throws(refusal(stored, { ...redirect, Subsets: { v1: {} } }), { message: /cannot define subsets/ })
 
   const listener = (Protocol: string, Services: object[]) => ({ Listeners: [{ Port: 80, Protocol, Services }] })
@@ -112,33 +113,35 @@ test('checkWrite() rejects entries that Consul secondaries would not replicate, 
   ]
   for (const [body, problem, ...before] of cases) {
     assert.throws(refusal(written(...before), body), { code: 'ENTRY_INVALID', message: problem })
-    const entries = new EntrySet([...before, body].map((each) => normalizeAndHashEntry(entryFromValue(each))))
-    checkWrite(entries, entryFromValue(body), 'dc1')
+    const entries = new ConfigEntrySet([...before, body].map((each) => normalizeAndHashEntry(decodeEntryValue(each))))
+    validateConfigEntryWrite(entries, decodeEntryValue(body), 'dc1')
   }
 })
 
-test('checkWrite() allows changes to the other parts of a stored invalid entry', () => {
+test('validateConfigEntryWrite() allows changes to the other parts of a stored invalid entry', () => {
   const rule = (Value: string) => ({ Matches: [{ Path: { Match: 'prefix', Value } }] })
   const route = (...paths: string[]) => ({ Kind: 'http-route', Name: 'r', Rules: paths.map(rule) })
   const ingress = (Port: number, ...Hosts: string[]) => {
     const Listeners = [{ Port, Protocol: 'tcp', Services: [{ Name: 'a', Hosts }] }]
     return { Kind: 'ingress-gateway', Name: 'g', Listeners }
   }
-  const stored = new EntrySet([route('a'), ingress(80, 'h')].map((body) => normalizeAndHashEntry(entryFromValue(body))))
-  checkWrite(stored, entryFromValue(route('/new', 'a')), 'dc1')
-  checkWrite(stored, entryFromValue(ingress(8080, 'h')), 'dc1')
+  const stored = new ConfigEntrySet(
+    [route('a'), ingress(80, 'h')].map((body) => normalizeAndHashEntry(decodeEntryValue(body))),
+  )
+  validateConfigEntryWrite(stored, decodeEntryValue(route('/new', 'a')), 'dc1')
+  validateConfigEntryWrite(stored, decodeEntryValue(ingress(8080, 'h')), 'dc1')
   assert.throws(refusal(stored, route('a', 'b')), { message: /Rules\[1\].*"b"/ })
   assert.throws(refusal(stored, ingress(80, 'h', 'h')), { message: /must be unique within a listener: "h"/ })
 })
 
-test('checkWrite() accepts proxy-defaults without a name, and an upper-case protocol', () => {
+test('validateConfigEntryWrite() accepts proxy-defaults without a name, and an upper-case protocol', () => {
   const entries = written({ Kind: 'proxy-defaults', Config: { protocol: 'HTTP' } })
   assert.equal(entries.get('proxy-defaults', 'global')?.Name, 'global')
   const routes = { Kind: 'service-router', Name: 'web', Routes: [] }
-  checkWrite(entries, entryFromValue(routes), 'dc1')
+  validateConfigEntryWrite(entries, decodeEntryValue(routes), 'dc1')
 })
 
-test('checkWrite() checks transitive dependents of a service and names the affected service', () => {
+test('validateConfigEntryWrite() checks transitive dependents of a service and names the affected service', () => {
   const entries = written(
     HTTP,
     { ...HTTP, Name: 'a' },
@@ -147,29 +150,31 @@ test('checkWrite() checks transitive dependents of a service and names the affec
     { Kind: 'service-resolver', Name: 'a', Redirect: { Service: 'b', ServiceSubset: 'v1' } },
     { Kind: 'service-splitter', Name: 'web', Splits: [{ Weight: 100, Service: 'a' }] },
   )
-  assert.throws(() => checkDelete(entries, 'service-resolver', 'b', 'dc1'), {
+  assert.throws(() => validateConfigEntryDelete(entries, 'service-resolver', 'b', 'dc1'), {
     message: 'service "b" does not have a subset named "v1"',
   })
   assert.throws(refusal(entries, { ...HTTP, Name: 'b', Protocol: 'tcp' }), { code: 'CHAIN_INVALID' })
-  checkDelete(entries, 'service-splitter', 'web', 'dc1')
-  checkDelete(entries, 'service-router', 'there-is-none', 'dc1')
+  validateConfigEntryDelete(entries, 'service-splitter', 'web', 'dc1')
+  validateConfigEntryDelete(entries, 'service-router', 'there-is-none', 'dc1')
 })
 
-test('checkWrite() accepts permissive mTLS only if the mesh entry allows it', () => {
+test('validateConfigEntryWrite() accepts permissive mTLS only if the mesh entry allows it', () => {
   const permissive = { Kind: 'service-defaults', Name: 'web', MutualTLSMode: 'permissive' }
-  assert.throws(refusal(new EntrySet(), permissive), { message: /AllowEnablingPermissiveMutualTLS is not enabled/ })
+  assert.throws(refusal(new ConfigEntrySet(), permissive), {
+    message: /AllowEnablingPermissiveMutualTLS is not enabled/,
+  })
   written({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true }, permissive)
 })
 
-test('checkWrite() returns the normalized entry, frozen, and does not mutate its input', () => {
-  const body = entryFromValue({
+test('validateConfigEntryWrite() returns the normalized entry, frozen, and does not mutate its input', () => {
+  const body = decodeEntryValue({
     ...L7,
     Sources: [
       { Name: '*', Action: 'deny' },
       { Name: 'a', Action: 'allow' },
     ],
   })
-  const stored = checkWrite(new EntrySet(), body, 'dc1')
+  const stored = validateConfigEntryWrite(new ConfigEntrySet(), body, 'dc1')
   assert.ok(stored.Kind === 'service-intentions' && body.Kind === 'service-intentions')
   assert.deepEqual(
     stored.Sources?.map((source) => [source?.Name, source?.Precedence, source?.Type]),
@@ -185,8 +190,8 @@ test('checkWrite() returns the normalized entry, frozen, and does not mutate its
 test('legacy intentions cannot be added to a name-based entry or moved to another destination', () => {
   const issue = { id: '76258aaf-ed8c-44aa-becb-a9cb96df5acd', now: '2026-11-23T10:20:13Z' }
   const old = Intention.of({ SourceName: 'a', DestinationName: 'db', Action: 'allow' })
-  const entry = createLegacyIntention(new EntrySet(), old, issue)
-  const entries = new EntrySet([entry])
+  const entry = createLegacyIntention(new ConfigEntrySet(), old, issue)
+  const entries = new ConfigEntrySet([entry])
   assert.throws(() => updateLegacyIntention(entries, { ...old, DestinationName: 'other' }, issue), {
     code: 'INTENTION_INVALID',
   })
@@ -194,22 +199,22 @@ test('legacy intentions cannot be added to a name-based entry or moved to anothe
   assert.deepEqual(removeLegacyIntention(entries, issue.id), { destination: 'db', entry: null })
   assert.equal(removeLegacyIntention(entries, 'x'), undefined)
   const mixed = upsertIntention(entries, { source: 'b', destination: 'db', intention: old })
-  assert.throws(() => createLegacyIntention(new EntrySet([mixed]), old, issue), { code: 'INTENTION_INVALID' })
+  assert.throws(() => createLegacyIntention(new ConfigEntrySet([mixed]), old, issue), { code: 'INTENTION_INVALID' })
 })
 
 /** A resolver and L7 intentions for each of `count` services. */
-function many(count: number): EntrySet {
-  const everyone = entryFromValue({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+function many(count: number): ConfigEntrySet {
+  const everyone = decodeEntryValue({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
   const resolvers = Array.from({ length: count }, (_, i) =>
-    entryFromValue({ Kind: 'service-resolver', Name: `s${i}`, Failover: { '*': { Datacenters: ['dc2', 'dc3'] } } }),
+    decodeEntryValue({ Kind: 'service-resolver', Name: `s${i}`, Failover: { '*': { Datacenters: ['dc2', 'dc3'] } } }),
   )
-  const intentions = Array.from({ length: count }, (_, i) => entryFromValue({ ...L7, Name: `s${i}` }))
-  return new EntrySet([everyone, ...resolvers, ...intentions])
+  const intentions = Array.from({ length: count }, (_, i) => decodeEntryValue({ ...L7, Name: `s${i}` }))
+  return new ConfigEntrySet([everyone, ...resolvers, ...intentions])
 }
 
 test('a change to proxy-defaults is checked against every chain', () => {
   const entries = many(500)
-  assert.throws(() => checkDelete(entries, 'proxy-defaults', 'global', 'dc1'), {
+  assert.throws(() => validateConfigEntryDelete(entries, 'proxy-defaults', 'global', 'dc1'), {
     code: 'ENTRY_INVALID',
     message: /^service "s0" /,
   })

@@ -4,13 +4,13 @@
  */
 import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
-import { compileChain } from '../chains/compile.ts'
+import { compileDiscoveryChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
-import { problemIntroducedByWrite } from './consul-validation.ts'
-import { type EntryChange, type EntrySource, entrySourceWithChange } from './entry-source.ts'
+import { findProblemIntroducedByWrite } from './consul-validation.ts'
+import { deepFreeze } from './deep-freeze.ts'
+import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
-import { frozen } from './frozen.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
 import { validateEntry } from './validate.ts'
 
@@ -29,13 +29,17 @@ const CHAIN_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
  * @returns the entry to store: normalized, with its hash
  * @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE
  */
-export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: string): ConfigEntry {
-  const stored = frozen(normalizeAndHashEntry(entry))
+export function validateConfigEntryWrite(
+  source: ConfigEntrySource,
+  entry: ConfigEntry,
+  datacenter: string,
+): ConfigEntry {
+  const stored = deepFreeze(normalizeAndHashEntry(entry))
   validateEntry(stored)
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
-    problemIntroducedByWrite(source, entrySourceWithChange(source, change), change) ??
+    findProblemIntroducedByWrite(source, overlayConfigEntryChange(source, change), change) ??
     findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
@@ -48,7 +52,7 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
  * of those services, its traffic goes to the service with the oldest entry. An older entry therefore must not add an
  * address that a newer entry already lists, because that would hijack the newer service's traffic.
  */
-function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | undefined {
+function takeoverProblem(source: ConfigEntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined
   const before = source.get(entry.Kind, entry.Name)
   if (before === undefined) return undefined
@@ -63,12 +67,17 @@ function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | unde
 }
 
 /** Validates the deletion of an entry. Deleting an entry that does not exist is allowed. */
-export function checkDelete(source: EntrySource, kind: ConfigEntryKind, name: string, datacenter: string): void {
+export function validateConfigEntryDelete(
+  source: ConfigEntrySource,
+  kind: ConfigEntryKind,
+  name: string,
+  datacenter: string,
+): void {
   if (source.get(kind, name) !== undefined) checkChange(source, { kind, name, entry: undefined }, datacenter)
 }
 
 /** Permissive mTLS must first be enabled in the `mesh` config entry. */
-function checkPermissive(source: EntrySource, entry: ConfigEntry): void {
+function checkPermissive(source: ConfigEntrySource, entry: ConfigEntry): void {
   if (entry.Kind !== 'proxy-defaults' && entry.Kind !== 'service-defaults') return
   if (entry.MutualTLSMode !== 'permissive' || source.get('mesh', 'mesh')?.AllowEnablingPermissiveMutualTLS) return
   throw meshError('ENTRY_INVALID', {
@@ -79,8 +88,8 @@ function checkPermissive(source: EntrySource, entry: ConfigEntry): void {
   })
 }
 
-function checkChange(before: EntrySource, change: EntryChange, datacenter: string): void {
-  const after = entrySourceWithChange(before, change)
+function checkChange(before: ConfigEntrySource, change: ConfigEntryChange, datacenter: string): void {
+  const after = overlayConfigEntryChange(before, change)
   const protocolOf = protocolsIn(after, datacenter)
   if (change.kind === 'service-intentions') checkIntentions(after, change.name, protocolOf)
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
@@ -90,7 +99,7 @@ function checkChange(before: EntrySource, change: EntryChange, datacenter: strin
    * Runs a check, but ignores a failure that also occurred before the change. An entry that was already invalid when it
    * was restored or replicated must not block writes to other entries.
    */
-  const rejectNewFailure = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
+  const rejectNewFailure = (check: (source: ConfigEntrySource, protocols: ProtocolOf) => void) => {
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
   }
@@ -125,17 +134,18 @@ function failureOf(check: () => void): HanseError | undefined {
  * Returns a memoized function that looks up a service's protocol. The function compiles the service's discovery chain,
  * so it throws if the chain is invalid.
  */
-function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
+function protocolsIn(source: ConfigEntrySource, datacenter: string): ProtocolOf {
   const protocols = new Map<string, string>()
   return (service) => {
-    const protocol = protocols.get(service) ?? compileChain(source, { service, datacenter, trustDomain: '' }).Protocol
+    const protocol =
+      protocols.get(service) ?? compileDiscoveryChain(source, { service, datacenter, trustDomain: '' }).Protocol
     protocols.set(service, protocol)
     return protocol
   }
 }
 
 /** Maps each service to the services whose entries reference it. */
-function referencedBy(source: EntrySource): Map<string, Set<string>> {
+function referencedBy(source: ConfigEntrySource): Map<string, Set<string>> {
   const users = new Map<string, Set<string>>()
   const note = (user: string, named: string | undefined) => {
     if (named === undefined || named === '' || named === user) return
@@ -159,7 +169,7 @@ function referencedBy(source: EntrySource): Map<string, Set<string>> {
 }
 
 /** Returns the service, followed by all services whose chains may reach it. */
-function dependents(source: EntrySource, service: string): string[] {
+function dependents(source: ConfigEntrySource, service: string): string[] {
   const users = referencedBy(source)
   const found = new Set([service])
   for (const next of found) for (const user of users.get(next) ?? []) found.add(user)
@@ -167,7 +177,7 @@ function dependents(source: EntrySource, service: string): string[] {
 }
 
 /** Returns every service that a config entry applies to. */
-function allServices(source: EntrySource): string[] {
+function allServices(source: ConfigEntrySource): string[] {
   const names = [
     ...source.all('service-router'),
     ...source.all('service-splitter'),
@@ -180,7 +190,7 @@ function allServices(source: EntrySource): string[] {
 
 type ProtocolOf = (service: string) => string
 
-function checkIntentions(source: EntrySource, service: string, protocolOf: ProtocolOf): void {
+function checkIntentions(source: ConfigEntrySource, service: string, protocolOf: ProtocolOf): void {
   const entry = source.get('service-intentions', service)
   if (!entry?.Sources?.some((from) => (from?.Permissions ?? []).length > 0)) return
   const protocol = protocolOf(service)
@@ -192,7 +202,12 @@ function checkIntentions(source: EntrySource, service: string, protocolOf: Proto
   })
 }
 
-function checkIngress(source: EntrySource, gateway: string, only: string | undefined, protocolOf: ProtocolOf): void {
+function checkIngress(
+  source: ConfigEntrySource,
+  gateway: string,
+  only: string | undefined,
+  protocolOf: ProtocolOf,
+): void {
   for (const { Protocol, Services } of source.get('ingress-gateway', gateway)?.Listeners ?? []) {
     for (const { Name } of Services ?? []) {
       if (Name === '*' || (only !== undefined && only !== Name)) continue

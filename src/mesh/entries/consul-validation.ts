@@ -17,21 +17,21 @@ import type {
   ServiceIntentions,
 } from '#codec'
 import { parseExtension } from '../extensions/parse-extension.ts'
-import { plainObject } from '../opaque-config.ts'
-import type { EntrySource } from './entry-source.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import type { ConfigEntrySource } from './entry-source.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
-import { duplicateItems } from './routes.ts'
+import { findDuplicates } from './routes.ts'
 
 /** Returns the first problem that the write introduces in the entry with this kind and name. */
-export function problemIntroducedByWrite(
-  before: EntrySource,
-  after: EntrySource,
+export function findProblemIntroducedByWrite(
+  before: ConfigEntrySource,
+  after: ConfigEntrySource,
   { kind, name }: { readonly kind: ConfigEntryKind; readonly name: string },
 ): string | undefined {
   return firstNewProblem(problemsOf(after, kind, name), () => problemsOf(before, kind, name))
 }
 
-function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): Generator<string> {
+function* problemsOf(source: ConfigEntrySource, kind: ConfigEntryKind, name: string): Generator<string> {
   switch (kind) {
     case 'proxy-defaults':
       yield* extensionProblems(source.get(kind, name))
@@ -68,7 +68,7 @@ function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): 
 }
 
 /** An external service is dialed by its SNI, so its resolver must not redirect traffic. */
-function* externalProblems(source: EntrySource, service: string): Generator<string> {
+function* externalProblems(source: ConfigEntrySource, service: string): Generator<string> {
   const resolver = source.get('service-resolver', service)
   if (!resolver || !source.get('service-defaults', service)?.ExternalSNI) return
   const defined = {
@@ -84,7 +84,7 @@ function* externalProblems(source: EntrySource, service: string): Generator<stri
 
 function* extensionProblems(entry: Pick<ServiceDefaults, 'EnvoyExtensions'> | undefined): Generator<string> {
   for (const [index, { Name, Arguments }] of (entry?.EnvoyExtensions ?? []).entries()) {
-    const read = parseExtension({ Name, Arguments: plainObject(Arguments ?? {}) })
+    const read = parseExtension({ Name, Arguments: msgpackToJsonObject(Arguments ?? {}) })
     if ('problems' in read) yield `invalid EnvoyExtensions[${index}][${Name}]: ${read.problems.join('; ')}`
   }
 }
@@ -94,12 +94,12 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
   if (entry.UpstreamConfig !== null) yield 'UpstreamConfig and Destination are mutually exclusive'
   const addresses = entry.Destination.Addresses ?? []
   if (addresses.some((address) => address.includes('*'))) yield 'Destination: an address cannot contain a wildcard'
-  for (const address of duplicateItems(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
+  for (const address of findDuplicates(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
 }
 
 /** An ingress gateway and a terminating gateway with the same name would be the same service. */
 function* gatewayNameConflictProblems(
-  source: EntrySource,
+  source: ConfigEntrySource,
   kind: ConfigEntryKind,
   other: 'ingress-gateway' | 'terminating-gateway',
   name: string,
@@ -113,7 +113,7 @@ function* hostProblems(entry: IngressGateway | undefined): Generator<string> {
     const hosts = hostsOf(Services)
     const at = `(listener on port ${Port})`
     if (Protocol === 'tcp' && hosts.length > 0) yield `Hosts cannot be set for a listener of protocol 'tcp' ${at}`
-    for (const host of duplicateItems(hosts))
+    for (const host of findDuplicates(hosts))
       yield `Hosts must be unique within a listener: ${JSON.stringify(host)} ${at}`
   }
 }
@@ -122,7 +122,7 @@ function hostsOf(services: IngressListener['Services']): readonly string[] {
   return (services ?? []).flatMap(({ Hosts }) => Hosts ?? [])
 }
 
-function* providerProblems(source: EntrySource, entry: ServiceIntentions | undefined): Generator<string> {
+function* providerProblems(source: ConfigEntrySource, entry: ServiceIntentions | undefined): Generator<string> {
   const permissions = (entry?.Sources ?? []).flatMap((each) => each?.Permissions ?? [])
   const requirements = [entry?.JWT, ...permissions.map((permission) => permission?.JWT)]
   for (const provider of requirements.flatMap((requirement) => requirement?.Providers ?? [])) {
@@ -140,7 +140,7 @@ function* keySetProblems(entry: JwtProvider | undefined): Generator<string> {
 
 function* listenerProblems(entry: ApiGateway | undefined): Generator<string> {
   const listeners = entry?.Listeners ?? []
-  for (const name of duplicateItems(listeners.map(({ Name }) => Name))) {
+  for (const name of findDuplicates(listeners.map(({ Name }) => Name))) {
     yield `found multiple listeners with the name ${JSON.stringify(name)}`
   }
   for (const { Name, Port } of listeners) {

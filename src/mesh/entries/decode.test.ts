@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { CONFIG_ENTRY_KINDS, type ConfigEntry, configEntryToJson, encodeGoJson, parseHcl } from '#codec'
-import { decodeEntryJson, EntrySet, entryFromValue, normalizeAndHashEntry, validateEntry } from '../index.ts'
+import { ConfigEntrySet, decodeEntryJson, decodeEntryValue, normalizeAndHashEntry, validateEntry } from '../index.ts'
 
 /** The entry's API JSON, without the hash. */
 function shown(entry: ConfigEntry): string {
@@ -23,7 +23,7 @@ const problemOf = (read: () => unknown): string => {
   return 'accepted'
 }
 
-test('decodeEntryJson() and entryFromValue() give the same entry for every spelling', () => {
+test('decodeEntryJson() and decodeEntryValue() give the same entry for every spelling', () => {
   const hcl = `
     Kind = "service-resolver"
     Name = "web"
@@ -48,7 +48,7 @@ test('decodeEntryJson() and entryFromValue() give the same entry for every spell
     Failover: { '*': { Targets: [{ Datacenter: 'dc2' }] } },
     LoadBalancer: { Policy: 'ring_hash', RingHashConfig: { MinimumRingSize: '1024' }, HashPolicies: [{ SourceIP: 1 }] },
   }
-  const fromHcl = entryFromValue(parseHcl(hcl, { file: 'web.hcl' }))
+  const fromHcl = decodeEntryValue(parseHcl(hcl, { file: 'web.hcl' }))
   assert.deepEqual(fromHcl, decodeEntryJson(JSON.stringify(json)))
   assert.match(shown(fromHcl), /^\{"ConnectTimeout":"15s","Kind":"service-resolver","Name":"web",/)
 })
@@ -94,23 +94,23 @@ test('keys such as __proto__ and constructor are ordinary data', () => {
 })
 
 test('normalizeAndHashEntry(): the hash depends on the content, not on the indexes', () => {
-  const entry = normalizeAndHashEntry(entryFromValue({ Kind: 'service-defaults', Name: 'x', Protocol: 'http' }))
+  const entry = normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'x', Protocol: 'http' }))
   assert.equal(normalizeAndHashEntry({ ...entry, CreateIndex: 7, ModifyIndex: 9 }).Hash, entry.Hash)
   assert.notEqual(
-    normalizeAndHashEntry(entryFromValue({ Kind: 'service-defaults', Name: 'y', Protocol: 'http' })).Hash,
+    normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'y', Protocol: 'http' })).Hash,
     entry.Hash,
   )
 })
 
-test('EntrySet: a change returns a new set and leaves the original unchanged', () => {
-  const before = new EntrySet([
-    entryFromValue({ Kind: 'mesh' }),
-    entryFromValue({ Kind: 'service-defaults', Name: 'b' }),
+test('ConfigEntrySet: a change returns a new set and leaves the original unchanged', () => {
+  const before = new ConfigEntrySet([
+    decodeEntryValue({ Kind: 'mesh' }),
+    decodeEntryValue({ Kind: 'service-defaults', Name: 'b' }),
   ])
   const added = before.with({
     kind: 'service-defaults',
     name: 'a',
-    entry: entryFromValue({ Kind: 'service-defaults', Name: 'a' }),
+    entry: decodeEntryValue({ Kind: 'service-defaults', Name: 'a' }),
   })
   assert.deepEqual(
     added.all('service-defaults').map(({ Name }) => Name),
@@ -159,7 +159,7 @@ test('fuzz: mutated JSON and HCL are decoded or rejected with a typed error', ()
     }
     try {
       const entry =
-        round % 2 === 0 ? decodeEntryJson(text) : entryFromValue(parseHcl(text.slice(1, -1), { file: 'fuzz.hcl' }))
+        round % 2 === 0 ? decodeEntryJson(text) : decodeEntryValue(parseHcl(text.slice(1, -1), { file: 'fuzz.hcl' }))
       const stored = normalizeAndHashEntry(entry)
       validateEntry(stored)
       configEntryToJson(stored)
@@ -183,7 +183,7 @@ test('fuzz: any value in any field of any kind is decoded or rejected with a typ
   const random = seededRandom(11)
   for (let round = 0; round < 6000; round++) {
     const kind = CONFIG_ENTRY_KINDS[random.int(CONFIG_ENTRY_KINDS.length)]!
-    const fields = Object.keys(configEntryToJson(entryFromValue({ Kind: kind })) as object)
+    const fields = Object.keys(configEntryToJson(decodeEntryValue({ Kind: kind })) as object)
     const extra = [
       'Sources',
       'Routes',
@@ -198,7 +198,7 @@ test('fuzz: any value in any field of any kind is decoded or rejected with a typ
     ]
     const field = [...fields, ...extra][random.int(fields.length + extra.length)]!
     try {
-      validateEntry(normalizeAndHashEntry(entryFromValue({ Name: 'x', [field]: anything(random, 4), Kind: kind })))
+      validateEntry(normalizeAndHashEntry(decodeEntryValue({ Name: 'x', [field]: anything(random, 4), Kind: kind })))
     } catch (thrown) {
       assert.ok(thrown instanceof HanseError, `${kind}.${field}: ${thrown instanceof Error ? thrown.stack : thrown}`)
     }

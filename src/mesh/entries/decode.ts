@@ -5,7 +5,7 @@
 import { HanseError } from '#base'
 import { type ConfigEntry, configEntryFromJson, type DecodeProblems, isConfigEntryKind, parseGoJson } from '#codec'
 import { meshError } from '../errors.ts'
-import { multierror } from './multierror.ts'
+import { formatMultiError } from './multierror.ts'
 
 export const MAX_LISTED_PROBLEMS = 50
 
@@ -15,7 +15,7 @@ export const MAX_LISTED_PROBLEMS = 50
  * @throws HanseError ENTRY_DECODE; `facts.problem` holds the error message without its prefix
  */
 export function decodeEntryJson(text: string): ConfigEntry {
-  return entryFromValue(parsed(() => parseGoJson(text)))
+  return decodeEntryValue(parsed(() => parseGoJson(text)))
 }
 
 function parsed(parse: () => unknown): unknown {
@@ -33,7 +33,7 @@ function parsed(parse: () => unknown): unknown {
  * @param isIgnorable - whether an unknown key, such as `Sources[0].Namespace`, can be ignored
  * @throws HanseError ENTRY_DECODE
  */
-export function entryFromValue(value: unknown, isIgnorable: (key: string) => boolean = () => false): ConfigEntry {
+export function decodeEntryValue(value: unknown, isIgnorable: (key: string) => boolean = () => false): ConfigEntry {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     fail('Payload does not contain a kind/Kind key at the top level')
   }
@@ -51,7 +51,7 @@ function throwIfInvalid({ errors, unknown }: DecodeProblems): void {
     const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
     fail(`${errors.length} error(s) decoding:\n\n${shown.map((error) => `* ${error}`).join('\n')}`)
   }
-  if (unknown.length > 0) fail(multierror(unknown.slice(0, MAX_LISTED_PROBLEMS).sort().map(unknownKey)))
+  if (unknown.length > 0) fail(formatMultiError(unknown.slice(0, MAX_LISTED_PROBLEMS).sort().map(unknownKey)))
 }
 
 const ENTERPRISE_KEYS: Readonly<Record<string, string>> = { namespace: 'namespaces', partition: 'partitions' }

@@ -4,14 +4,14 @@
 import {
   configEntryName,
   type EnvoyExtension,
-  type Mesh,
+  type MeshConfigEntry,
   type ProxyDefaults,
   type ServiceDefaults,
   type UpstreamConfig,
 } from '#codec'
-import { EXTENSION_NAMES } from '../extensions/parse-extension.ts'
-import type { EntryKind } from './kind.ts'
-import { multierror } from './multierror.ts'
+import { BUILTIN_EXTENSION_NAMES } from '../extensions/parse-extension.ts'
+import type { EntryKindDefinition } from './kind.ts'
+import { formatMultiError } from './multierror.ts'
 
 const LOG_TYPES: ReadonlySet<string> = new Set(['', 'stdout', 'stderr', 'file'])
 const MUTUAL_TLS_MODES: ReadonlySet<string> = new Set(['', 'strict', 'permissive'])
@@ -25,7 +25,7 @@ function* proxyDefaultsProblems(entry: ProxyDefaults): Generator<string> {
   yield* accessLogProblems(entry.AccessLogs)
   if (!MUTUAL_TLS_MODES.has(entry.MutualTLSMode)) yield mutualTlsMode(entry.MutualTLSMode)
   const extensions = extensionProblems(entry.EnvoyExtensions)
-  if (extensions.length > 0) yield multierror(extensions)
+  if (extensions.length > 0) yield formatMultiError(extensions)
 }
 
 function* accessLogProblems(logs: ProxyDefaults['AccessLogs']): Generator<string> {
@@ -49,7 +49,7 @@ function isJson(text: string): boolean {
 
 const extensionProblems = (extensions: readonly EnvoyExtension[] | null): string[] =>
   (extensions ?? []).flatMap(({ Name }, index) =>
-    EXTENSION_NAMES.has(Name)
+    BUILTIN_EXTENSION_NAMES.has(Name)
       ? []
       : [`invalid EnvoyExtensions[${index}][${Name}]: name ${JSON.stringify(Name)} is not a built-in extension`],
   )
@@ -86,7 +86,7 @@ const mutualTlsMode = (mode: string) =>
 function* serviceDefaultsProblems(entry: ServiceDefaults): Generator<string> {
   if (entry.Name === '*') yield 'service-defaults name must be the name of a service, and not a wildcard'
   const problems = [...fieldProblems(entry)]
-  if (problems.length > 0) yield multierror(problems)
+  if (problems.length > 0) yield formatMultiError(problems)
 }
 
 function* fieldProblems(entry: ServiceDefaults): Generator<string> {
@@ -133,18 +133,18 @@ function* upstreamProblems(upstream: UpstreamConfig): Generator<string> {
 const TLS_VERSIONS: readonly string[] = ['TLS_AUTO', 'TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3']
 const TLS_RANK = new Map(TLS_VERSIONS.map((version, rank) => [version, rank]))
 
-function* meshProblems(entry: Mesh): Generator<string> {
+function* meshProblems(entry: MeshConfigEntry): Generator<string> {
   for (const direction of ['Incoming', 'Outgoing'] as const) {
     const tls = entry.TLS?.[direction]
     if (!tls) continue
-    for (const problem of tlsVersionProblems(tls.TLSMinVersion, tls.TLSMaxVersion)) {
+    for (const problem of findTlsVersionsProblems(tls.TLSMinVersion, tls.TLSMaxVersion)) {
       yield `error in ${direction.toLowerCase()} TLS configuration: ${problem}`
     }
   }
 }
 
 /** Validates the minimum and maximum TLS version for one direction. */
-export function* tlsVersionProblems(min: string, max: string): Generator<string> {
+export function* findTlsVersionsProblems(min: string, max: string): Generator<string> {
   for (const version of [min, max]) {
     if (version !== '' && !TLS_RANK.has(version)) {
       yield `no matching TLS version found for ${version}, please specify one of [${TLS_VERSIONS.join(', ')}]`
@@ -156,7 +156,7 @@ export function* tlsVersionProblems(min: string, max: string): Generator<string>
   }
 }
 
-export const serviceDefaults: EntryKind<ServiceDefaults> = {
+export const serviceDefaultsKind: EntryKindDefinition<ServiceDefaults> = {
   about: 'Defaults for one service, such as its protocol and connection limits.',
   example: { Name: 'web', Protocol: 'http', MaxInboundConnections: 1024 },
   read: 'service',
@@ -166,7 +166,7 @@ export const serviceDefaults: EntryKind<ServiceDefaults> = {
   problems: serviceDefaultsProblems,
 }
 
-export const proxyDefaults: EntryKind<ProxyDefaults> = {
+export const proxyDefaultsKind: EntryKindDefinition<ProxyDefaults> = {
   about: 'Global defaults for all proxies.',
   example: { Name: 'global', Config: { protocol: 'http' }, MeshGateway: { Mode: 'local' } },
   read: 'anyone',
@@ -180,7 +180,7 @@ export const proxyDefaults: EntryKind<ProxyDefaults> = {
   problems: proxyDefaultsProblems,
 }
 
-export const mesh: EntryKind<Mesh> = {
+export const meshEntryKind: EntryKindDefinition<MeshConfigEntry> = {
   about: 'Mesh-wide settings, such as the minimum TLS version.',
   example: { TLS: { Incoming: { TLSMinVersion: 'TLSv1_2' } } },
   read: 'anyone',

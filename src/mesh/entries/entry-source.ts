@@ -2,24 +2,24 @@
  * Read access to config entries, from a server's state store or from an in-memory set in tests. Either source can be
  * viewed with one pending write applied.
  */
-import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
+import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
 
 /** Finds config entries by kind and name. */
-export interface EntrySource {
-  get<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined
+export interface ConfigEntrySource {
+  get<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined
   /** Sorted by name. */
-  all<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[]
+  all<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[]
 }
 
 /** A single write. `entry` is undefined for a deletion. */
-export interface EntryChange {
+export interface ConfigEntryChange {
   readonly kind: ConfigEntryKind
   readonly name: string
   readonly entry: ConfigEntry | undefined
 }
 
 /** An immutable set of entries. */
-export class EntrySet implements EntrySource {
+export class ConfigEntrySet implements ConfigEntrySource {
   readonly #byKind = new Map<ConfigEntryKind, Map<string, ConfigEntry>>()
 
   constructor(entries: Iterable<ConfigEntry> = []) {
@@ -30,12 +30,12 @@ export class EntrySet implements EntrySource {
     }
   }
 
-  get<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined {
+  get<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined {
     const entry = this.#byKind.get(kind)?.get(name)
     return entry !== undefined && isOf(kind, entry) ? entry : undefined
   }
 
-  all<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[] {
+  all<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[] {
     return sortedByName([...(this.#byKind.get(kind)?.values() ?? [])].filter((entry) => isOf(kind, entry)))
   }
 
@@ -44,13 +44,13 @@ export class EntrySet implements EntrySource {
     return [...this.#byKind.keys()].sort().flatMap((kind) => this.all(kind))
   }
 
-  with({ kind, name, entry }: EntryChange): EntrySet {
+  with({ kind, name, entry }: ConfigEntryChange): ConfigEntrySet {
     const others = this.entries().filter((other) => other.Kind !== kind || configEntryName(other) !== name)
-    return new EntrySet(entry === undefined ? others : [...others, entry])
+    return new ConfigEntrySet(entry === undefined ? others : [...others, entry])
   }
 }
 
-function isOf<K extends ConfigEntryKind>(kind: K, entry: ConfigEntry): entry is EntryOf<K> & ConfigEntry {
+function isOf<K extends ConfigEntryKind>(kind: K, entry: ConfigEntry): entry is ConfigEntryOfKind<K> & ConfigEntry {
   return entry.Kind === kind
 }
 
@@ -59,7 +59,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
 }
 
 /** Returns a view of `source` with the change applied. The entries are not copied. */
-export function entrySourceWithChange(source: EntrySource, change: EntryChange): EntrySource {
+export function overlayConfigEntryChange(source: ConfigEntrySource, change: ConfigEntryChange): ConfigEntrySource {
   return {
     get: (kind, name) => {
       if (kind !== change.kind || name !== change.name) return source.get(kind, name)

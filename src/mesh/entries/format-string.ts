@@ -86,7 +86,7 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
 ]
 
 /** The syntax of each Envoy format variable (command operator), keyed by variable name. */
-export const formatVariables = lazy(
+export const envoyFormatVariableSyntax = lazy(
   (): ReadonlyMap<string, VariableForm> =>
     new Map(FORMS.flatMap(([names, form]) => (names.match(/\w+/g) ?? []).map((name) => [name, form] as const))),
 )
@@ -95,11 +95,11 @@ export const formatVariables = lazy(
 const PERCENT = /%%|%([A-Z0-9_]+)(?:\((.*?)\))?(:\d{1,9})?%|%/g
 
 /** Returns why Envoy would reject a format string, as a reason to append to the field name. */
-export function formatStringProblem(value: string): string | undefined {
+export function findEnvoyFormatStringProblem(value: string): string | undefined {
   for (const [text, name, argument = '', length] of value.matchAll(PERCENT)) {
     if (text === '%%') continue
     if (name === undefined) return 'has a "%" that does not start an Envoy variable: write "%%" for a percent sign'
-    const form = formatVariables().get(name)
+    const form = envoyFormatVariableSyntax().get(name)
     if (!form) return `has the unknown Envoy variable ${JSON.stringify(text)}: write "%%" for a percent sign`
     if (!form.argument.test(argument) || (length !== undefined && !form.truncates)) {
       return `has an Envoy variable with an invalid argument or length: ${JSON.stringify(text)}`
@@ -127,7 +127,7 @@ const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
  * Searches the string instead of parsing it, so that the result does not depend on how a given Envoy version splits the
  * string into variables.
  */
-export function secretLeakProblem(value: string): string | undefined {
+export function findHeaderSecretLeak(value: string): string | undefined {
   if (value.includes('\\') && METADATA_VARIABLE.test(value))
     return 'must not contain both a backslash and a metadata variable'
   const isLiteral = !value.replaceAll('%%', '').includes('%')
@@ -137,7 +137,7 @@ export function secretLeakProblem(value: string): string | undefined {
 
 /**
  * Makes a stored header value safe to send to Envoy. If the value could leak the proxy's secrets (see
- * secretLeakProblem()), all `%` characters are removed so that Envoy treats the value as plain text.
+ * findHeaderSecretLeak()), all `%` characters are removed so that Envoy treats the value as plain text.
  */
-export const disableSecretVariables = (value: string): string =>
-  secretLeakProblem(value) === undefined ? value : value.replaceAll('%', '')
+export const escapeUnsafeFormatVariables = (value: string): string =>
+  findHeaderSecretLeak(value) === undefined ? value : value.replaceAll('%', '')

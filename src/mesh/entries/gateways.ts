@@ -2,7 +2,7 @@
  * Config entry kinds for gateways at the edge of the mesh: ingress-gateway and terminating-gateway.
  */
 import type { IngressGateway, IngressListener, TerminatingGateway } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
 const L7_PROTOCOLS: ReadonlySet<string> = new Set(['http', 'http2', 'grpc'])
 
@@ -48,7 +48,7 @@ function* terminatingGatewayProblems(entry: TerminatingGateway): Generator<strin
   }
 }
 
-export const ingressGateway: EntryKind<IngressGateway> = {
+export const ingressGatewayKind: EntryKindDefinition<IngressGateway> = {
   about: 'The services that an ingress gateway exposes outside the mesh, and their ports.',
   example: {
     Name: 'ingress',
@@ -68,7 +68,7 @@ export const ingressGateway: EntryKind<IngressGateway> = {
   problems: ingressProblems,
 }
 
-export const terminatingGateway: EntryKind<TerminatingGateway> = {
+export const terminatingGatewayKind: EntryKindDefinition<TerminatingGateway> = {
   about: 'The external services that mesh services reach through a terminating gateway.',
   example: { Name: 'terminating', Services: [{ Name: 'billing', SNI: 'billing.example.com' }] },
   read: 'service',

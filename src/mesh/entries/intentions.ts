@@ -1,10 +1,10 @@
 /**
  * The service-intentions config entry: which services may call a service (L4), and with which requests (L7).
  */
-import { foldCase, isNamespaceWildcard, isWildcardName, wildcardRank } from '#base'
+import { foldCase, intentionWildcardRank, isNamespaceWildcard, isWildcardName } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
-import type { EntryKind } from './kind.ts'
-import { duplicateItems } from './routes.ts'
+import type { EntryKindDefinition } from './kind.ts'
+import { findDuplicates } from './routes.ts'
 
 function* intentionsProblems(entry: ServiceIntentions): Generator<string> {
   yield* wildcardProblems('Name', entry.Name)
@@ -84,7 +84,7 @@ function* httpProblems(at: string, http: HttpPermission): Generator<string> {
       yield `${where} should only contain one of Present, Exact, Prefix, Suffix, Contains, or Regex`
     }
   }
-  for (const twice of duplicateItems(methods)) yield `${at}.Methods contains ${JSON.stringify(twice)} more than once`
+  for (const twice of findDuplicates(methods)) yield `${at}.Methods contains ${JSON.stringify(twice)} more than once`
   if (paths === 0 && headers.length === 0 && methods.length === 0) yield `${at} should not be empty`
 }
 
@@ -103,7 +103,9 @@ function normalizeIntentions(entry: ServiceIntentions): ServiceIntentions {
     ...entry,
     Sources: filled.sort(
       (a, b) =>
-        b.Precedence - a.Precedence || wildcardRank(a.Name) - wildcardRank(b.Name) || isGeneral(a) - isGeneral(b),
+        b.Precedence - a.Precedence ||
+        intentionWildcardRank(a.Name) - intentionWildcardRank(b.Name) ||
+        isGeneral(a) - isGeneral(b),
     ),
   }
 }
@@ -129,7 +131,7 @@ export function intentionPrecedence(source: string, destination: string): number
   return isWildcardName(source) ? 8 : 9
 }
 
-export const serviceIntentions: EntryKind<ServiceIntentions> = {
+export const serviceIntentionsKind: EntryKindDefinition<ServiceIntentions> = {
   about: 'Which services may call a service. You can also edit these on the Intentions page.',
   example: { Name: 'web', Sources: [{ Name: 'shop', Action: 'allow' }] },
   read: 'intention',

@@ -2,9 +2,9 @@
  * The jwt-provider config entry: an issuer of JSON Web Tokens that intentions can require.
  */
 import type { JwtProvider } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
-export const jwtProvider: EntryKind<JwtProvider> = {
+export const jwtProviderKind: EntryKindDefinition<JwtProvider> = {
   about: 'An issuer of JSON Web Tokens that intentions can require.',
   example: {
     Name: 'accounts',

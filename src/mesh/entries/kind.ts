@@ -11,7 +11,7 @@ import type { ConfigEntry } from '#codec'
 export type EntryAclResource = 'service' | 'intention' | 'mesh'
 
 /** A config entry kind. Its fields are defined by a schema in `#codec`, because they are also the wire format. */
-export interface EntryKind<E extends ConfigEntry> {
+export interface EntryKindDefinition<E extends ConfigEntry> {
   /** A one-sentence description for users. */
   readonly about: string
   /** A sample entry without its `Kind`. Absent for kinds that the servers write. */

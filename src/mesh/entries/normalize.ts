@@ -3,11 +3,11 @@
  */
 import { createHash } from 'node:crypto'
 import { type ConfigEntry, encodeConfigEntry } from '#codec'
-import { entryKind } from './kinds.ts'
+import { getEntryKindDefinition } from './kinds.ts'
 
 /** Fills in defaults for omitted fields. Does not modify its argument. */
 export function normalizeEntry(entry: ConfigEntry): ConfigEntry {
-  return entryKind(entry.Kind).normalize?.(entry) ?? entry
+  return getEntryKindDefinition(entry.Kind).normalize?.(entry) ?? entry
 }
 
 /** Returns the content hash. Replication skips entries whose hashes are equal. Never 0, which means "unknown". */

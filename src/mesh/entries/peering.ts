@@ -2,7 +2,7 @@
  * Config entry kinds for cluster peering: exported-services and sameness-group.
  */
 import type { ExportedServices, SamenessGroup } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
 function* exportedServicesProblems(entry: ExportedServices): Generator<string> {
   if (entry.Name !== 'default') yield 'exported-services Name must be "default"'
@@ -12,7 +12,7 @@ function* exportedServicesProblems(entry: ExportedServices): Generator<string> {
   }
 }
 
-export const exportedServices: EntryKind<ExportedServices> = {
+export const exportedServicesKind: EntryKindDefinition<ExportedServices> = {
   about: 'The services that cluster peers of this datacenter may call.',
   example: { Name: 'default', Services: [{ Name: 'web', Consumers: [{ Peer: 'partner' }] }] },
   read: 'mesh',
@@ -21,7 +21,7 @@ export const exportedServices: EntryKind<ExportedServices> = {
   problems: exportedServicesProblems,
 }
 
-export const samenessGroup: EntryKind<SamenessGroup> = {
+export const samenessGroupKind: EntryKindDefinition<SamenessGroup> = {
   about: 'A group of clusters that run the same services. Consul Enterprise only.',
   read: 'mesh',
   write: 'mesh',

@@ -3,7 +3,7 @@
  */
 import { formatDuration, HanseError } from '#base'
 import { checkFilterSyntax, type LoadBalancer, type ResolverFailover, type ServiceResolver } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
 /** The values of `PrioritizeByLocality.Mode`. */
 export const LOCALITY_MODES: readonly string[] = ['none', 'failover']
@@ -153,7 +153,7 @@ function* balancerProblems(balancer: LoadBalancer): Generator<string> {
 
 const quoted = (text: string) => JSON.stringify(text)
 
-export const serviceResolver: EntryKind<ServiceResolver> = {
+export const serviceResolverKind: EntryKindDefinition<ServiceResolver> = {
   about: 'How a service resolves to instances: named subsets, redirects, and failover to other datacenters.',
   example: {
     Name: 'web',

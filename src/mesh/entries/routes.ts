@@ -2,7 +2,7 @@
  * The service-router and service-splitter config entries: L7 routing and traffic splitting.
  */
 import type { RouteDestination, RouteHttpMatch, ServiceRouter, ServiceSplit, ServiceSplitter } from '#codec'
-import type { EntryKind } from './kind.ts'
+import type { EntryKindDefinition } from './kind.ts'
 
 /** Envoy's retry conditions. */
 const RETRY_CONDITIONS: ReadonlySet<string> = new Set([
@@ -57,12 +57,12 @@ function* matchProblems(route: string, http: RouteHttpMatch): Generator<string> 
       yield `${route} QueryParam[${index}] should only contain one of Present, Exact, or Regex`
     }
   }
-  for (const twice of duplicateItems(Methods ?? []))
+  for (const twice of findDuplicates(Methods ?? []))
     yield `${route} Methods contains ${JSON.stringify(twice)} more than once`
 }
 
 /** Returns the duplicate items. */
-export function duplicateItems(items: readonly string[]): string[] {
+export function findDuplicates(items: readonly string[]): string[] {
   return items.filter((item, index) => items.indexOf(item) < index)
 }
 
@@ -124,7 +124,7 @@ function destinationText({ Service, ServiceSubset, Namespace, Partition }: Servi
   return `service=${quoted(Service)}, subset=${quoted(ServiceSubset)}, namespace=${quoted(Namespace)}, partition=${quoted(Partition)}`
 }
 
-export const serviceRouter: EntryKind<ServiceRouter> = {
+export const serviceRouterKind: EntryKindDefinition<ServiceRouter> = {
   about: 'Routes the requests of an HTTP service by path, method or header. The first matching route wins.',
   example: {
     Name: 'web',
@@ -146,7 +146,7 @@ export const serviceRouter: EntryKind<ServiceRouter> = {
   problems: routerProblems,
 }
 
-export const serviceSplitter: EntryKind<ServiceSplitter> = {
+export const serviceSplitterKind: EntryKindDefinition<ServiceSplitter> = {
   about:
     'Splits the requests of an HTTP service by weight, for example for a canary release. The weights must add up to 100.',
   example: {

@@ -3,11 +3,11 @@
  */
 import { type ConfigEntry, configEntryName } from '#codec'
 import { meshError } from '../errors.ts'
-import { entryKind } from './kinds.ts'
+import { getEntryKindDefinition } from './kinds.ts'
 
-export const MAX_NAME_CHARACTERS = 512
+export const MAX_ENTRY_NAME_LENGTH = 512
 /** Maximum length of a list in an entry, such as routes, splits or sources. */
-export const MAX_LIST_ITEMS = 4096
+export const MAX_ENTRY_LIST_ITEMS = 4096
 
 /**
  * Validates a normalized entry.
@@ -23,11 +23,11 @@ export function validateEntry(entry: ConfigEntry): void {
 function* problemsOf(entry: ConfigEntry): Generator<string> {
   if (entry.Kind !== 'mesh' && entry.Kind !== 'proxy-defaults') {
     if (entry.Name === '') yield 'Name is required'
-    if (entry.Name.length > MAX_NAME_CHARACTERS) yield `Name must be ${MAX_NAME_CHARACTERS} characters or fewer`
+    if (entry.Name.length > MAX_ENTRY_NAME_LENGTH) yield `Name must be ${MAX_ENTRY_NAME_LENGTH} characters or fewer`
   }
   for (const [field, value] of Object.entries(entry)) {
-    if (Array.isArray(value) && value.length > MAX_LIST_ITEMS)
-      yield `${field} must have ${MAX_LIST_ITEMS} items or fewer`
+    if (Array.isArray(value) && value.length > MAX_ENTRY_LIST_ITEMS)
+      yield `${field} must have ${MAX_ENTRY_LIST_ITEMS} items or fewer`
   }
-  yield* entryKind(entry.Kind).problems?.(entry) ?? []
+  yield* getEntryKindDefinition(entry.Kind).problems?.(entry) ?? []
 }

@@ -55,7 +55,7 @@ export function targetsOutboundListeners({ Name, Arguments }: Parameters<typeof 
 }
 
 /** The names of the built-in extensions. */
-export const EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
+export const BUILTIN_EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 
 /** Parses an Envoy extension. Returns either the extension with typed arguments or all validation problems. */
 export function parseExtension({
@@ -64,7 +64,8 @@ export function parseExtension({
 }: Pick<EnvoyExtension, 'Name'> & { readonly Arguments: Readonly<Record<string, unknown>> | null }):
   | { readonly extension: ParsedExtension }
   | { readonly problems: readonly string[] } {
-  if (!EXTENSION_NAMES.has(Name)) return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
+  if (!BUILTIN_EXTENSION_NAMES.has(Name))
+    return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
   const found: DecodeProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems: found }
   // The cast is safe: `Name` selects the matching schema.
@@ -121,7 +122,7 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
     }
     case 'builtin/aws/lambda': {
       const { ARN, InvocationMode } = extension.arguments
-      if (!LAMBDA_ARN.test(ARN)) yield `ARN: ${quoted(ARN)} is not the ARN of a Lambda function`
+      if (!LAMBDA_ARN_PATTERN.test(ARN)) yield `ARN: ${quoted(ARN)} is not the ARN of a Lambda function`
       if (!['', 'synchronous', 'asynchronous'].includes(InvocationMode.toLowerCase())) {
         yield `InvocationMode: ${quoted(InvocationMode)} must be synchronous or asynchronous`
       }
@@ -149,7 +150,7 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
 }
 
 /** Matches a Lambda function ARN and captures its region. */
-export const LAMBDA_ARN = /^arn:aws[\w-]*:lambda:([a-z0-9-]+):\d+:function:.+$/
+export const LAMBDA_ARN_PATTERN = /^arn:aws[\w-]*:lambda:([a-z0-9-]+):\d+:function:.+$/
 const PROXY_TYPES: ReadonlySet<string> = new Set(['connect-proxy', 'api-gateway', 'terminating-gateway'])
 const RESOURCE_TYPES: ReadonlySet<string> = new Set(['cluster', 'cluster-load-assignment', 'listener', 'route'])
 const DIRECTIONS: ReadonlySet<string> = new Set(['inbound', 'outbound'])

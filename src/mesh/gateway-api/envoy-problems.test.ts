@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createCertificate, createCertificateAuthority, KubernetesGateway, KubernetesRoute } from '#codec'
-import { kubernetesGatewayEnvoyProblem, kubernetesRouteEnvoyProblem } from './envoy-problems.ts'
+import { findGatewayForEnvoyProblem, findRouteForEnvoyProblem } from './envoy-problems.ts'
 
 const STRICT = { unknownKeys: 'skip' } as const
 const ca = createCertificateAuthority()
 
-const ofRule = (rule: object) => kubernetesRouteEnvoyProblem(KubernetesRoute.fromJson({ Rules: [rule] }, '', STRICT))
-const ofGateway = (gateway: object) => kubernetesGatewayEnvoyProblem(KubernetesGateway.fromJson(gateway, '', STRICT))
+const ofRule = (rule: object) => findRouteForEnvoyProblem(KubernetesRoute.fromJson({ Rules: [rule] }, '', STRICT))
+const ofGateway = (gateway: object) => findGatewayForEnvoyProblem(KubernetesGateway.fromJson(gateway, '', STRICT))
 const setting = (Name: string, Value: string) => ({ Filters: { RequestHeaders: { Set: [{ Name, Value }] } } })
 const withTls = (TLS: object) => ({ Backends: [{ Target: { Service: 'api', TLS: { Hostname: 'a.test', ...TLS } } }] })
 

@@ -15,28 +15,28 @@ import {
   type KubernetesGateway,
   type KubernetesRoute,
 } from '#codec'
-import { tlsVersionProblems } from '../entries/defaults.ts'
-import { inlineCertificateProblems, parsePemCertificates } from '../entries/envoy/keys.ts'
+import { findTlsVersionsProblems } from '../entries/defaults.ts'
+import { findInlineCertificateProblems, parsePemCertificates } from '../entries/envoy/keys.ts'
 import {
-  EntryCheck,
-  fieldProblem,
-  itemsWithPaths,
-  MAX_DURATION_MS,
-  type Problems,
-  requiredProblem,
-  uint32Problem,
+  EntryValidationContext,
+  findRequiredProblem,
+  findUint32Problem,
+  itemsWithFieldPaths,
+  MAX_ENVOY_DURATION_MS,
+  type ValidationProblems,
+  yieldFirstFieldProblem,
 } from '../entries/envoy/values.ts'
 import {
-  controlCharacterProblem,
-  headerNameProblem,
-  headerValueProblem,
-  hostNameProblem,
-  methodProblem,
-  modifiedHeaderProblem,
-  portProblem,
-  rangeProblem,
+  findEnvoyHeaderValueProblem,
+  findHostNameProblem,
+  findHttpMethodProblem,
+  findIntegerRangeProblem,
+  findMatchedHeaderNameProblem,
+  findModifiedHeaderNameProblem,
+  findNoControlCharactersProblem,
+  findPortNumberProblem,
 } from '../entries/field-checks.ts'
-import { secretLeakProblem } from '../entries/format-string.ts'
+import { findHeaderSecretLeak } from '../entries/format-string.ts'
 
 /**
  * Maximum number of headers that one filter adds. It keeps a rule's filter plus a backend's filter below Envoy's limit
@@ -52,7 +52,7 @@ const MAX_TEXT_BYTES = 1024
  * Maximum retry backoff. Envoy's longest backoff is twenty times the configured value, and that product must still be a
  * valid duration.
  */
-const MAX_BACKOFF_MS = MAX_DURATION_MS / 100
+const MAX_BACKOFF_MS = MAX_ENVOY_DURATION_MS / 100
 /**
  * Size limit for one route's Envoy configuration, in which filters are repeated for each hostname, match and backend.
  */
@@ -60,13 +60,13 @@ const MAX_EXPANDED_BYTES = 16 * 1024 * 1024
 const REDIRECT_CODES: readonly number[] = [0, 301, 302, 303, 307, 308]
 
 /** Returns the first reason why Envoy would reject a route, starting with the field's name, or undefined. */
-export function kubernetesRouteEnvoyProblem(route: KubernetesRoute): string | undefined {
-  const [problem] = routeProblems(route, new EntryCheck(''))
+export function findRouteForEnvoyProblem(route: KubernetesRoute): string | undefined {
+  const [problem] = routeProblems(route, new EntryValidationContext(''))
   return problem
 }
 
 /** Returns the first reason why Envoy would reject a gateway, or undefined. The reason never includes a private key. */
-export function kubernetesGatewayEnvoyProblem(gateway: KubernetesGateway): string | undefined {
+export function findGatewayForEnvoyProblem(gateway: KubernetesGateway): string | undefined {
   const [problem] = gatewayProblems(gateway)
   return problem
 }
@@ -75,10 +75,12 @@ const oneOf = <T>(value: T, allowed: readonly T[]): string | undefined =>
   allowed.includes(value) ? undefined : `must be one of ${JSON.stringify(allowed)}`
 
 const textProblem = (text: string): string | undefined =>
-  Buffer.byteLength(text) > MAX_TEXT_BYTES ? `must be ${MAX_TEXT_BYTES} bytes or fewer` : controlCharacterProblem(text)
+  Buffer.byteLength(text) > MAX_TEXT_BYTES
+    ? `must be ${MAX_TEXT_BYTES} bytes or fewer`
+    : findNoControlCharactersProblem(text)
 
 const hostProblem = (host: string, wildcard = false): string | undefined =>
-  host === '' ? undefined : hostNameProblem(host, { wildcard })
+  host === '' ? undefined : findHostNameProblem(host, { wildcard })
 
 const caProblem = (pem: string): string | undefined =>
   pem === '' || hasOnlyCertificates(pem) ? undefined : 'is not a list of X.509 certificates in PEM'
@@ -92,18 +94,18 @@ function hasOnlyCertificates(pem: string): boolean {
   return length > 0 && length === pem.split('-----BEGIN ').length - 1
 }
 
-function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: KubernetesGateway): Problems {
-  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of itemsWithPaths('Listeners', Listeners)) {
-    yield* fieldProblem(`${at}.Hostname`, hostProblem(Hostname, true))
-    yield* fieldProblem(`${at}.ClientCAs`, caProblem(ClientCAs))
-    for (const problem of tlsVersionProblems(MinVersion, MaxVersion)) yield `${at}: ${problem}`
+function* gatewayProblems({ Listeners, Certificates, ClientCertificate }: KubernetesGateway): ValidationProblems {
+  for (const [at, { Hostname, MinVersion, MaxVersion, ClientCAs }] of itemsWithFieldPaths('Listeners', Listeners)) {
+    yield* yieldFirstFieldProblem(`${at}.Hostname`, hostProblem(Hostname, true))
+    yield* yieldFirstFieldProblem(`${at}.ClientCAs`, caProblem(ClientCAs))
+    for (const problem of findTlsVersionsProblems(MinVersion, MaxVersion)) yield `${at}: ${problem}`
   }
-  for (const [at, { Name, AreFiles, ...pair }] of itemsWithPaths('Certificates', Certificates)) {
-    yield* fieldProblem(`${at}.Name`, requiredProblem(Name), textProblem(Name))
+  for (const [at, { Name, AreFiles, ...pair }] of itemsWithFieldPaths('Certificates', Certificates)) {
+    yield* yieldFirstFieldProblem(`${at}.Name`, findRequiredProblem(Name), textProblem(Name))
     if (AreFiles) {
       for (const [key, path] of Object.entries(pair))
-        yield* fieldProblem(`${at}.${key}`, requiredProblem(path), textProblem(path))
-    } else for (const problem of inlineCertificateProblems(InlineCertificate.of(pair))) yield `${at}.${problem}`
+        yield* yieldFirstFieldProblem(`${at}.${key}`, findRequiredProblem(path), textProblem(path))
+    } else for (const problem of findInlineCertificateProblems(InlineCertificate.of(pair))) yield `${at}.${problem}`
   }
   if (ClientCertificate !== '' && !Certificates?.some(({ Name }) => Name === ClientCertificate)) {
     yield 'ClientCertificate does not match the name of any entry in Certificates'
@@ -126,124 +128,135 @@ function expandedBytes({ Matches, Filters, Backends }: GatewayRule): number {
 export const estimateRouteBytesPerHost = ({ Rules }: Pick<KubernetesRoute, 'Rules'>): number =>
   (Rules ?? []).reduce((sum, rule) => sum + expandedBytes(rule), 0)
 
-function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryCheck): Problems {
+function* routeProblems({ Hostnames, Rules }: KubernetesRoute, check: EntryValidationContext): ValidationProblems {
   const bytes = (Hostnames?.length || 1) * estimateRouteBytesPerHost({ Rules })
   if (bytes > MAX_EXPANDED_BYTES) {
     yield `Rules expand to ${bytes} bytes when repeated for each hostname, match and backend; the limit is ${MAX_EXPANDED_BYTES}`
   }
-  for (const [at, host] of itemsWithPaths('Hostnames', Hostnames))
-    yield* fieldProblem(at, requiredProblem(host), hostProblem(host, true))
-  for (const [name, rule] of itemsWithPaths('Rules', Rules)) {
-    for (const [at, match] of itemsWithPaths(`${name}.Matches`, rule.Matches)) yield* matchProblems(at, match, check)
+  for (const [at, host] of itemsWithFieldPaths('Hostnames', Hostnames))
+    yield* yieldFirstFieldProblem(at, findRequiredProblem(host), hostProblem(host, true))
+  for (const [name, rule] of itemsWithFieldPaths('Rules', Rules)) {
+    for (const [at, match] of itemsWithFieldPaths(`${name}.Matches`, rule.Matches))
+      yield* matchProblems(at, match, check)
     yield* filterProblems(`${name}.Filters`, rule.Filters, rule)
-    for (const [at, { Target, Weight, Filters }] of itemsWithPaths(`${name}.Backends`, rule.Backends)) {
-      yield* fieldProblem(`${at}.Weight`, uint32Problem(Weight))
+    for (const [at, { Target, Weight, Filters }] of itemsWithFieldPaths(`${name}.Backends`, rule.Backends)) {
+      yield* yieldFirstFieldProblem(`${at}.Weight`, findUint32Problem(Weight))
       yield* targetProblems(`${at}.Target`, Target)
       yield* filterProblems(`${at}.Filters`, Filters, rule)
     }
     if (!rule.Retry) continue
     const { Attempts, Codes, BackoffMs } = rule.Retry
-    yield* fieldProblem(`${name}.Retry.Attempts`, uint32Problem(Attempts))
-    yield* fieldProblem(`${name}.Retry.BackoffMs`, rangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
-    for (const [at, code] of itemsWithPaths(`${name}.Retry.Codes`, Codes))
-      yield* fieldProblem(at, rangeProblem(code, 100, 999))
+    yield* yieldFirstFieldProblem(`${name}.Retry.Attempts`, findUint32Problem(Attempts))
+    yield* yieldFirstFieldProblem(`${name}.Retry.BackoffMs`, findIntegerRangeProblem(BackoffMs, 0, MAX_BACKOFF_MS))
+    for (const [at, code] of itemsWithFieldPaths(`${name}.Retry.Codes`, Codes))
+      yield* yieldFirstFieldProblem(at, findIntegerRangeProblem(code, 100, 999))
   }
 }
 
 function* matchProblems(
   name: string,
   { Path, Method, Headers, Query }: GatewayRouteMatch,
-  check: EntryCheck,
-): Problems {
+  check: EntryValidationContext,
+): ValidationProblems {
   const path = `${name}.Path.Value`
-  yield* fieldProblem(`${name}.Path.Type`, oneOf(Path.Type, ['exact', 'prefix', 'regex', ...(Path.Value ? [] : [''])]))
+  yield* yieldFirstFieldProblem(
+    `${name}.Path.Type`,
+    oneOf(Path.Type, ['exact', 'prefix', 'regex', ...(Path.Value ? [] : [''])]),
+  )
   if (Path.Type === 'regex') {
-    yield* fieldProblem(path, requiredProblem(Path.Value))
+    yield* yieldFirstFieldProblem(path, findRequiredProblem(Path.Value))
     yield* check.regex(path, Path.Value)
   } else if (Path.Type !== '') {
     const isPath = /^\/[^?#]*$/.test(Path.Value)
-    yield* fieldProblem(
+    yield* yieldFirstFieldProblem(
       path,
       textProblem(Path.Value),
       isPath ? undefined : 'must start with "/" and contain no "?" or "#"',
     )
   }
-  if (Method !== '') yield* fieldProblem(`${name}.Method`, methodProblem(Method))
+  if (Method !== '') yield* yieldFirstFieldProblem(`${name}.Method`, findHttpMethodProblem(Method))
   for (const [list, conditions, nameProblem] of [
-    ['Headers', Headers, headerNameProblem],
+    ['Headers', Headers, findMatchedHeaderNameProblem],
     ['Query', Query, textProblem],
   ] as const) {
-    for (const [at, { Name, Type, Value }] of itemsWithPaths(`${name}.${list}`, conditions)) {
-      yield* fieldProblem(`${at}.Name`, requiredProblem(Name), nameProblem(Name))
-      yield* fieldProblem(`${at}.Type`, oneOf(Type, ['exact', 'regex']))
+    for (const [at, { Name, Type, Value }] of itemsWithFieldPaths(`${name}.${list}`, conditions)) {
+      yield* yieldFirstFieldProblem(`${at}.Name`, findRequiredProblem(Name), nameProblem(Name))
+      yield* yieldFirstFieldProblem(`${at}.Type`, oneOf(Type, ['exact', 'regex']))
       if (Type !== 'regex') continue
-      yield* fieldProblem(`${at}.Value`, requiredProblem(Value))
+      yield* yieldFirstFieldProblem(`${at}.Value`, findRequiredProblem(Value))
       yield* check.regex(`${at}.Value`, Value)
     }
   }
 }
 
-function* filterProblems(name: string, filters: GatewayFilters, rule: GatewayRule): Problems {
+function* filterProblems(name: string, filters: GatewayFilters, rule: GatewayRule): ValidationProblems {
   const { RequestHeaders, ResponseHeaders, Redirect, Rewrite, Mirrors, CORS } = filters
   if (RequestHeaders) yield* headerProblems(`${name}.RequestHeaders`, RequestHeaders)
   if (ResponseHeaders) yield* headerProblems(`${name}.ResponseHeaders`, ResponseHeaders)
   if (Redirect) {
-    yield* fieldProblem(`${name}.Redirect.Scheme`, oneOf(Redirect.Scheme, ['', 'http', 'https']))
-    yield* fieldProblem(`${name}.Redirect.Port`, portProblem(Redirect.Port, { optional: true }))
-    yield* fieldProblem(`${name}.Redirect.StatusCode`, oneOf(Redirect.StatusCode, REDIRECT_CODES))
+    yield* yieldFirstFieldProblem(`${name}.Redirect.Scheme`, oneOf(Redirect.Scheme, ['', 'http', 'https']))
+    yield* yieldFirstFieldProblem(`${name}.Redirect.Port`, findPortNumberProblem(Redirect.Port, { optional: true }))
+    yield* yieldFirstFieldProblem(`${name}.Redirect.StatusCode`, oneOf(Redirect.StatusCode, REDIRECT_CODES))
   }
   for (const [at, url] of [
     [`${name}.Redirect`, Redirect],
     [`${name}.Rewrite`, Rewrite],
   ] as const) {
-    if (url) yield* fieldProblem(`${at}.Hostname`, hostProblem(url.Hostname))
+    if (url) yield* yieldFirstFieldProblem(`${at}.Hostname`, hostProblem(url.Hostname))
     if (url?.Path) yield* pathChangeProblems(`${at}.Path`, url.Path, rule)
   }
-  for (const [at, { Target, Percent }] of itemsWithPaths(`${name}.Mirrors`, Mirrors)) {
-    yield* fieldProblem(`${at}.Percent`, rangeProblem(Percent, 0, 100))
+  for (const [at, { Target, Percent }] of itemsWithFieldPaths(`${name}.Mirrors`, Mirrors)) {
+    yield* yieldFirstFieldProblem(`${at}.Percent`, findIntegerRangeProblem(Percent, 0, 100))
     yield* targetProblems(`${at}.Target`, Target)
   }
   if (CORS) yield* corsProblems(`${name}.CORS`, CORS)
 }
 
-function* headerProblems(name: string, { Add, Set: set, Remove }: GatewayHeaderFilter): Problems {
-  const added = [...itemsWithPaths(`${name}.Add`, Add), ...itemsWithPaths(`${name}.Set`, set)]
+function* headerProblems(name: string, { Add, Set: set, Remove }: GatewayHeaderFilter): ValidationProblems {
+  const added = [...itemsWithFieldPaths(`${name}.Add`, Add), ...itemsWithFieldPaths(`${name}.Set`, set)]
   if (added.length > MAX_ADDED_HEADERS)
     yield `${name} must have at most ${MAX_ADDED_HEADERS} headers in Add and Set combined`
   for (const [at, { Name, Value }] of added) {
     const escaped = Value.replaceAll('%', '%%')
-    yield* fieldProblem(`${at}.Name`, modifiedHeaderProblem(Name))
-    yield* fieldProblem(`${at}.Value`, headerValueProblem(escaped), secretLeakProblem(escaped))
+    yield* yieldFirstFieldProblem(`${at}.Name`, findModifiedHeaderNameProblem(Name))
+    yield* yieldFirstFieldProblem(`${at}.Value`, findEnvoyHeaderValueProblem(escaped), findHeaderSecretLeak(escaped))
   }
-  for (const [at, header] of itemsWithPaths(`${name}.Remove`, Remove))
-    yield* fieldProblem(at, modifiedHeaderProblem(header))
+  for (const [at, header] of itemsWithFieldPaths(`${name}.Remove`, Remove))
+    yield* yieldFirstFieldProblem(at, findModifiedHeaderNameProblem(header))
 }
 
-function* pathChangeProblems(name: string, { Type, Value }: GatewayPathChange, { Matches }: GatewayRule): Problems {
-  yield* fieldProblem(`${name}.Type`, oneOf(Type, ['full', 'prefix']))
-  yield* fieldProblem(`${name}.Value`, textProblem(Value))
+function* pathChangeProblems(
+  name: string,
+  { Type, Value }: GatewayPathChange,
+  { Matches }: GatewayRule,
+): ValidationProblems {
+  yield* yieldFirstFieldProblem(`${name}.Type`, oneOf(Type, ['full', 'prefix']))
+  yield* yieldFirstFieldProblem(`${name}.Value`, textProblem(Value))
   if (Type === 'prefix' && Matches?.some(({ Path }) => Path.Type === 'exact' || Path.Type === 'regex')) {
     yield `${name} replaces a prefix, so every match of the rule must be a path prefix`
   }
 }
 
-function* corsProblems(name: string, cors: GatewayCors): Problems {
+function* corsProblems(name: string, cors: GatewayCors): ValidationProblems {
   for (const list of ['AllowOrigins', 'AllowMethods', 'AllowHeaders', 'ExposeHeaders'] as const) {
-    for (const [at, text] of itemsWithPaths(`${name}.${list}`, cors[list]))
-      yield* fieldProblem(at, requiredProblem(text), textProblem(text))
+    for (const [at, text] of itemsWithFieldPaths(`${name}.${list}`, cors[list]))
+      yield* yieldFirstFieldProblem(at, findRequiredProblem(text), textProblem(text))
   }
-  yield* fieldProblem(`${name}.MaxAgeSeconds`, uint32Problem(cors.MaxAgeSeconds))
+  yield* yieldFirstFieldProblem(`${name}.MaxAgeSeconds`, findUint32Problem(cors.MaxAgeSeconds))
 }
 
-function* targetProblems(name: string, { Service, TLS }: GatewayTarget): Problems {
+function* targetProblems(name: string, { Service, TLS }: GatewayTarget): ValidationProblems {
   if (Service !== '' && TLS) yield* backendTlsProblems(`${name}.TLS`, TLS)
 }
 
-function* backendTlsProblems(name: string, { Hostname, CACertificates, DNSNames, URIs }: GatewayBackendTls): Problems {
-  yield* fieldProblem(`${name}.Hostname`, requiredProblem(Hostname), hostProblem(Hostname))
-  yield* fieldProblem(`${name}.CACertificates`, caProblem(CACertificates))
-  for (const [at, host] of itemsWithPaths(`${name}.DNSNames`, DNSNames))
-    yield* fieldProblem(at, requiredProblem(host), hostProblem(host, true))
-  for (const [at, uri] of itemsWithPaths(`${name}.URIs`, URIs))
-    yield* fieldProblem(at, requiredProblem(uri), textProblem(uri))
+function* backendTlsProblems(
+  name: string,
+  { Hostname, CACertificates, DNSNames, URIs }: GatewayBackendTls,
+): ValidationProblems {
+  yield* yieldFirstFieldProblem(`${name}.Hostname`, findRequiredProblem(Hostname), hostProblem(Hostname))
+  yield* yieldFirstFieldProblem(`${name}.CACertificates`, caProblem(CACertificates))
+  for (const [at, host] of itemsWithFieldPaths(`${name}.DNSNames`, DNSNames))
+    yield* yieldFirstFieldProblem(at, findRequiredProblem(host), hostProblem(host, true))
+  for (const [at, uri] of itemsWithFieldPaths(`${name}.URIs`, URIs))
+    yield* yieldFirstFieldProblem(at, findRequiredProblem(uri), textProblem(uri))
 }

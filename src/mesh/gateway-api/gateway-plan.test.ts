@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ApiGateway, KubernetesGateway, KubernetesRoute, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { EntrySet } from '../entries/entry-source.ts'
-import { isConfiguredByKubernetesGateway, kubernetesGatewayPlan } from './gateway-plan.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-plan.ts'
 
 const LENIENT = { unknownKeys: 'skip' } as const
 const gatewayOf = (...Listeners: readonly object[]) =>
   KubernetesGateway.fromJson({ Service: 'edge', Listeners }, '', LENIENT)
-const NO_ENTRIES = new EntrySet([])
+const NO_ENTRIES = new ConfigEntrySet([])
 
 test('a record does not configure a service whose name differs in case, and so has other ACL rules', () => {
   assert.equal(isConfiguredByKubernetesGateway(gatewayOf(), 'edge', NO_ENTRIES, 'dc1'), true)
@@ -18,7 +18,7 @@ test('a record does not configure a service whose name differs in case, and so h
 })
 
 test('a foreign entry replaces a record, unless the record asks for client certificates', () => {
-  const entries = new EntrySet([ApiGateway.of({ Kind: 'api-gateway', Name: 'edge' })])
+  const entries = new ConfigEntrySet([ApiGateway.of({ Kind: 'api-gateway', Name: 'edge' })])
   assert.equal(isConfiguredByKubernetesGateway(gatewayOf({}), 'edge', entries, 'dc1'), false)
   assert.equal(isConfiguredByKubernetesGateway(gatewayOf({ ClientCAs: 'PEM' }), 'edge', entries, 'dc1'), true)
 })
@@ -33,7 +33,7 @@ function route(Namespace: string, Name: string, matches: number, Hostnames: read
 }
 
 function planOf(routes: readonly KubernetesRoute[]) {
-  const { listeners, unsupported } = kubernetesGatewayPlan({
+  const { listeners, unsupported } = planKubernetesGateway({
     ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
     ...{ node: Node.of(), entries: NO_ENTRIES, resolve: () => undefined, routes },
     gateway: gatewayOf(...[80, 81].map((Port) => ({ Name: String(Port), Port, Protocol: 'HTTP' }))),

@@ -3,7 +3,7 @@
  */
 import { foldCase } from '#base'
 import type { HttpRoute, KubernetesGateway, KubernetesListener, KubernetesRoute, Node } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import type { BoundListener } from '../proxy-config/api-gateway.ts'
 import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
@@ -16,9 +16,15 @@ import {
   convertHttpRouteEntry,
   isGeneratedByLocalController,
 } from './entry-routes.ts'
-import { MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit, sizeOfRoute } from './route-budget.ts'
-import { byRouteAge, compileRoutes, type TargetResolver } from './route-table.ts'
-import { ANY_HOST, type AttachedRoute, MAX_INHERITED_ROUTES, misdirectedHosts, virtualHosts } from './virtual-hosts.ts'
+import { estimateRouteBytes, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from './route-budget.ts'
+import { compareRoutesOldestFirst, compileRoutes, type RouteTargetResolver } from './route-table.ts'
+import {
+  ANY_HOST,
+  type AttachedRoute,
+  buildHttp421VirtualHosts,
+  buildVirtualHosts,
+  MAX_INHERITED_ROUTES,
+} from './virtual-hosts.ts'
 
 /** Inputs for resolving a Gateway's listeners and upstream queries. */
 export interface KubernetesGatewayInputs extends UpstreamContext {
@@ -26,8 +32,8 @@ export interface KubernetesGatewayInputs extends UpstreamContext {
   readonly gateway: KubernetesGateway
   /** The routes that are attached to the gateway. */
   readonly routes: readonly KubernetesRoute[]
-  readonly entries: EntrySource
-  readonly resolve: TargetResolver
+  readonly entries: ConfigEntrySource
+  readonly resolve: RouteTargetResolver
 }
 
 /**
@@ -37,7 +43,7 @@ export interface KubernetesGatewayInputs extends UpstreamContext {
 export function isConfiguredByKubernetesGateway(
   { Service, Listeners }: KubernetesGateway,
   service: string,
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   datacenter: string,
 ): boolean {
   // Require an exact match. Store lookups ignore case but ACLs do not, so a gateway registered as "EDGE" must not
@@ -54,7 +60,7 @@ export function isConfiguredByKubernetesGateway(
 }
 
 /** Resolves a Gateway's record into its listeners and upstream queries. */
-export const kubernetesGatewayPlan = (inputs: KubernetesGatewayInputs): IngressPlan => new Planner(inputs).plan()
+export const planKubernetesGateway = (inputs: KubernetesGatewayInputs): IngressPlan => new Planner(inputs).plan()
 
 type Opened = Pick<IngressListenerConfig, 'TLS' | 'Hosts' | 'Servers'>
 
@@ -82,7 +88,7 @@ class Planner {
       const limit = `routes beyond the gateway's limit of ${MAX_GATEWAY_ROUTE_BYTES} bytes of Envoy configuration`
       this.#unsupported.push(`${limit}: ${omitted.length} are left out, starting with ${omitted[0]?.ID}`)
     }
-    for (const route of kept.toSorted(byRouteAge)) {
+    for (const route of kept.toSorted(compareRoutesOldestFirst)) {
       for (const { Gateway, Listener } of route.Gateways ?? []) {
         if (foldCase(Gateway) !== foldCase(gateway.Service)) continue
         this.#records.set(Listener, (this.#records.get(Listener) ?? new Set()).add(route))
@@ -132,7 +138,7 @@ class Planner {
     const names = new Set(byHostname.keys())
     const servers = [...byHostname].map(([Hostname, same]) => {
       const attached = [...new Set(same.flatMap(({ Name }) => this.#attachedTo(Name)))]
-      return { Hostname, TLS: this.#tlsOf(same), Hosts: virtualHosts(Hostname, attached, names, this.#budget) }
+      return { Hostname, TLS: this.#tlsOf(same), Hosts: buildVirtualHosts(Hostname, attached, names, this.#budget) }
     })
     const TLS = this.#tlsOf(together)
     if (!TLS.Enabled) return { TLS, Hosts: servers.flatMap(({ Hosts }) => Hosts) }
@@ -150,7 +156,7 @@ class Planner {
     if (names.size === 1) return { TLS, Hosts }
     const Servers = servers.map((server) => ({
       ...server,
-      Hosts: [...server.Hosts, ...misdirectedHosts(server.Hostname, names)],
+      Hosts: [...server.Hosts, ...buildHttp421VirtualHosts(server.Hostname, names)],
     }))
     return { TLS, Hosts, Servers }
   }
@@ -177,7 +183,12 @@ class Planner {
     if (known) return known
     const { routes, queries } = compileRoutes([record], this.#inputs.resolve, { originatesTls: true })
     for (const query of queries) this.#queries.set(query.id, query)
-    const attached = { hostnames: record.Hostnames ?? [], routes, closesHosts: false, bytes: sizeOfRoute(record) }
+    const attached = {
+      hostnames: record.Hostnames ?? [],
+      routes,
+      closesHosts: false,
+      bytes: estimateRouteBytes(record),
+    }
     this.#compiled.set(record, attached)
     return attached
   }

@@ -38,7 +38,7 @@ function firstProblem<T>(items: readonly T[] | null, problemOf: (item: T) => str
 }
 
 /** Returns why a string cannot identify a gateway or a route, or undefined if it can. */
-export function gatewayApiKeyProblem(field: string, name: string): string | undefined {
+export function findGatewayApiRecordKeyProblem(field: string, name: string): string | undefined {
   const { nameLength } = GATEWAY_API_LIMITS
   if (name === '') return `${field} is required`
   if (name.length > nameLength) return `${field} has ${name.length} characters; the limit is ${nameLength}`
@@ -50,7 +50,8 @@ export function gatewayApiKeyProblem(field: string, name: string): string | unde
  * datacenter.
  */
 const serviceProblem = (field: string, name: string): string | undefined =>
-  gatewayApiKeyProblem(field, name) ?? (/[?*]/.test(name) ? `${field} ${quoted(name)} contains "?" or "*"` : undefined)
+  findGatewayApiRecordKeyProblem(field, name) ??
+  (/[?*]/.test(name) ? `${field} ${quoted(name)} contains "?" or "*"` : undefined)
 
 const namespaceProblem = (name: string): string | undefined =>
   isNamespaceName(name) ? undefined : `Namespace ${quoted(name)} is not a DNS label`
@@ -68,7 +69,7 @@ function duplicateProblem(field: string, items: readonly { readonly Name: string
 }
 
 /** Returns the first reason why a gateway is invalid, or undefined if it is valid. */
-export function kubernetesGatewayProblem(gateway: KubernetesGateway): string | undefined {
+export function findKubernetesGatewayProblem(gateway: KubernetesGateway): string | undefined {
   return (
     serviceProblem('Service', gateway.Service) ??
     namespaceProblem(gateway.Namespace) ??
@@ -85,11 +86,11 @@ const targetProblem = ({ Service, Port }: GatewayTarget): string | undefined =>
   Service === '' ? undefined : (serviceProblem('Target.Service', Service) ?? portProblem(Port, 0))
 
 /** Returns the first reason why a route is invalid, or undefined if it is valid. */
-export function kubernetesRouteProblem(route: KubernetesRoute): string | undefined {
+export function findKubernetesRouteProblem(route: KubernetesRoute): string | undefined {
   const { ID, Kind, Namespace, Name } = route
   if (!ROUTE_KINDS.includes(Kind)) return `Kind ${quoted(Kind)} is not HTTPRoute, GRPCRoute or TCPRoute`
   return (
-    gatewayApiKeyProblem('ID', ID) ??
+    findGatewayApiRecordKeyProblem('ID', ID) ??
     namespaceProblem(Namespace) ??
     (ID === `${Kind}/${Namespace}/${Name}` ? undefined : 'ID is not <Kind>/<Namespace>/<Name>') ??
     sizeProblem(encode(KubernetesRoute, route).length, GATEWAY_API_LIMITS.routeBytes) ??

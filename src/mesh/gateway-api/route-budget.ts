@@ -2,11 +2,11 @@
  * Bounds the Envoy configuration that the routes of one gateway expand to. A route is repeated for each listener and
  * hostname, so a few small records could otherwise exhaust the memory of the servers and of Envoy.
  */
-import { foldCase, IdentityMemo } from '#base'
+import { foldCase, ObjectIdentityMemo } from '#base'
 import type { KubernetesListener, KubernetesRoute } from '#codec'
-import { hostnameCovers } from '../entries/bind-api-gateways.ts'
+import { hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
 import { estimateRouteBytesPerHost } from './envoy-problems.ts'
-import { byRouteAge } from './route-table.ts'
+import { compareRoutesOldestFirst } from './route-table.ts'
 
 /**
  * Size limit for the Envoy configuration of all of a gateway's routes. It is enough for tens of thousands of ordinary
@@ -14,10 +14,10 @@ import { byRouteAge } from './route-table.ts'
  */
 export const MAX_GATEWAY_ROUTE_BYTES = 32 * 1024 * 1024
 
-const sizes = new IdentityMemo<number>()
+const sizes = new ObjectIdentityMemo<number>()
 
 /** Estimates the size of a route in one virtual host. */
-export const sizeOfRoute = (route: KubernetesRoute): number =>
+export const estimateRouteBytes = (route: KubernetesRoute): number =>
   sizes.get([route], () => estimateRouteBytesPerHost(route))
 
 /** The fields of a KubernetesGateway that determine how many virtual hosts contain a copy of a route. */
@@ -32,9 +32,11 @@ export function createRouteSizeEstimator({ Service, Listeners }: GatewayHostname
   const copiesOf = ({ Gateways, Hostnames }: KubernetesRoute) =>
     (Gateways ?? []).reduce((sum, { Gateway, Listener }) => {
       const own = foldCase(Gateway) === foldCase(Service) ? hostnames.get(Listener) : undefined
-      return own === undefined ? sum : sum + (Hostnames?.filter((name) => hostnameCovers(own, name)).length || 1)
+      return own === undefined
+        ? sum
+        : sum + (Hostnames?.filter((name) => hostnamePatternMatches(own, name)).length || 1)
     }, 0)
-  return (route) => copiesOf(route) * sizeOfRoute(route)
+  return (route) => copiesOf(route) * estimateRouteBytes(route)
 }
 
 /**
@@ -48,7 +50,7 @@ export function selectRoutesWithinSizeLimit(
   limit = MAX_GATEWAY_ROUTE_BYTES,
 ): { readonly kept: readonly KubernetesRoute[]; readonly omitted: readonly KubernetesRoute[] } {
   const sizeOf = createRouteSizeEstimator(gateway)
-  const costs = routes.toSorted(byRouteAge).map((route) => ({ route, bytes: sizeOf(route) }))
+  const costs = routes.toSorted(compareRoutesOldestFirst).map((route) => ({ route, bytes: sizeOf(route) }))
   const namespaces = [...Map.groupBy(costs, ({ route }) => route.Namespace).values()]
     .map((own) => ({ own, total: own.reduce((sum, { bytes }) => sum + bytes, 0) }))
     .sort((a, b) => a.total - b.total)

@@ -6,7 +6,7 @@ import type { GatewayBackendTls, GatewayFilters, GatewayRouteMatch, GatewayRule 
 /** The routes for one virtual host of a gateway, or for one upstream of a sidecar. */
 export interface RouteTable {
   /** The first route that matches wins. A request that matches none gets status 404. */
-  readonly Routes: readonly TableRoute[]
+  readonly Routes: readonly RouteTableEntry[]
   /** The port to redirect to if a redirect filter sets neither a port nor a scheme. 0 keeps the Host header's port. */
   readonly Port: number
   /** Whether clients connect with TLS. If so, 443 is the default port and is omitted from redirect URLs. */
@@ -18,24 +18,24 @@ export interface RouteTable {
 }
 
 /** A route table entry: one match of a Gateway API rule, with the rule's filters and backends. */
-export interface TableRoute extends Pick<GatewayRule, 'RequestTimeoutMs' | 'BackendTimeoutMs' | 'Retry'> {
+export interface RouteTableEntry extends Pick<GatewayRule, 'RequestTimeoutMs' | 'BackendTimeoutMs' | 'Retry'> {
   /** The `ID` of the KubernetesRoute, and the index of the rule in it. */
   readonly Route: string
   readonly Rule: number
   readonly IsGrpc: boolean
   readonly Match: GatewayRouteMatch
-  readonly Filters: TableFilters
+  readonly Filters: RouteTableFilters
   /** The backends whose weight is above 0. */
-  readonly Backends: readonly TableBackend[]
+  readonly Backends: readonly RouteTableBackend[]
 }
 
 /** The filters of a rule or a backend. Mirrors with an invalid target are omitted. */
-export interface TableFilters extends Omit<GatewayFilters, 'Mirrors'> {
-  readonly Mirrors: readonly (TableTarget & { readonly Percent: number })[]
+export interface RouteTableFilters extends Omit<GatewayFilters, 'Mirrors'> {
+  readonly Mirrors: readonly (RouteTableTarget & { readonly Percent: number })[]
 }
 
 /** The destination of a backend or of a request mirror. */
-export interface TableTarget {
+export interface RouteTableTarget {
   /** The `ID` of an upstream; empty for an invalid backend, whose share of the traffic fails. */
   readonly Upstream: string
   /** TLS to the application, inside the mTLS connection to its sidecar. */
@@ -43,7 +43,7 @@ export interface TableTarget {
 }
 
 /** A weighted backend of a rule. */
-export interface TableBackend extends TableTarget {
+export interface RouteTableBackend extends RouteTableTarget {
   readonly Weight: number
-  readonly Filters: TableFilters
+  readonly Filters: RouteTableFilters
 }

@@ -11,12 +11,12 @@ import {
   NodeService,
   ServiceConfigResponse,
 } from '#codec'
-import { entryFromValue } from '../entries/decode.ts'
-import { EntrySet } from '../entries/entry-source.ts'
-import { upstreamChain } from '../proxy-config/upstream-chain.ts'
+import { decodeEntryValue } from '../entries/decode.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { compileUpstreamChain } from '../proxy-config/upstream-chain.ts'
 import { compileRoutes } from './route-table.ts'
-import { routeTargetResolver } from './route-targets.ts'
-import { virtualHosts } from './virtual-hosts.ts'
+import { createRouteTargetResolver } from './route-targets.ts'
+import { buildVirtualHosts } from './virtual-hosts.ts'
 
 const route = (Name: string, CreatedAt: string, ...matches: readonly object[]) =>
   KubernetesRoute.fromJson(
@@ -65,12 +65,12 @@ function called(target: Partial<GatewayTarget>, { kind = 'HTTPRoute', record = {
     ...{ datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of() },
     proxy: NodeService.of({ Kind: 'api-gateway', Service: 'edge' }),
   }
-  const resolve = routeTargetResolver(context, { kubernetesServices: { ofService: () => records } }, (service) =>
+  const resolve = createRouteTargetResolver(context, { kubernetesServices: { ofService: () => records } }, (service) =>
     service === 'api' ? IMPORT : undefined,
   )
   const query = resolve(GatewayTarget.of({ Service: 'api', Record: 'shop/api', ...target }), kind)
-  const source = new EntrySet(entries.map((entry) => entryFromValue(entry as never)))
-  return query && `${query.port || 'main'} ${upstreamChain(source, query).Protocol}`
+  const source = new ConfigEntrySet(entries.map((entry) => decodeEntryValue(entry as never)))
+  return query && `${query.port || 'main'} ${compileUpstreamChain(source, query).Protocol}`
 }
 
 test("a backend's port selects a named port, which is called with the protocol that the route needs", () => {
@@ -110,7 +110,7 @@ function hostsOf(left: number, closesHosts = false) {
     routes: tableOf(route(name, '', path('prefix', `/${name}`))),
   })
   const all = [attached('any', []), attached('wild', ['*.a.test'], closesHosts), attached('x', ['x.a.test', 'b.test'])]
-  const hosts = virtualHosts('*', all, new Set(['*', 'b.test']), { left })
+  const hosts = buildVirtualHosts('*', all, new Set(['*', 'b.test']), { left })
   return hosts.map(({ Name, Routes = [] }) => `${Name}: ${Routes.map(({ Match }) => Match.Path.Value).join(' ')}`)
 }
 

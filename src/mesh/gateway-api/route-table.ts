@@ -6,16 +6,16 @@
  */
 import type { GatewayFilters, GatewayRouteMatch, GatewayTarget, GatewayValueMatch, KubernetesRoute } from '#codec'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
-import type { TableFilters, TableRoute, TableTarget } from './route-table-types.ts'
+import type { RouteTableEntry, RouteTableFilters, RouteTableTarget } from './route-table-types.ts'
 
 export type * from './route-table-types.ts'
 
 /** Returns the upstream query for a target of a route, or undefined if the target is invalid. */
-export type TargetResolver<Q = UpstreamQuery> = (target: GatewayTarget, routeKind: string) => Q | undefined
+export type RouteTargetResolver<Q = UpstreamQuery> = (target: GatewayTarget, routeKind: string) => Q | undefined
 
 /** Routes, and the distinct queries for the upstreams that they refer to. */
 export interface CompiledRoutes<Q = UpstreamQuery> {
-  readonly routes: readonly TableRoute[]
+  readonly routes: readonly RouteTableEntry[]
   readonly queries: readonly Q[]
 }
 
@@ -29,7 +29,7 @@ const ANY_REQUEST: GatewayRouteMatch = {
 const compareText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
 /** Orders routes from the oldest to the newest, and then by namespace and name. */
-export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
+export const compareRoutesOldestFirst = (a: KubernetesRoute, b: KubernetesRoute): number =>
   compareText(a.CreatedAt, b.CreatedAt) || compareText(`${a.Namespace}/${a.Name}`, `${b.Namespace}/${b.Name}`)
 
 /**
@@ -40,18 +40,18 @@ export const byRouteAge = (a: KubernetesRoute, b: KubernetesRoute): number =>
  */
 export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   records: readonly KubernetesRoute[],
-  resolve: TargetResolver<Q>,
+  resolve: RouteTargetResolver<Q>,
   { originatesTls = false } = {},
 ): CompiledRoutes<Q> {
   const queries = new Map<string, Q>()
-  const routes = records.toSorted(byRouteAge).flatMap(({ ID, Kind, Rules }) => {
-    const targetOf = (given: GatewayTarget): TableTarget => {
+  const routes = records.toSorted(compareRoutesOldestFirst).flatMap(({ ID, Kind, Rules }) => {
+    const targetOf = (given: GatewayTarget): RouteTableTarget => {
       const target = originatesTls ? given : { ...given, TLS: null }
       const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, Kind)
       if (query) queries.set(query.id, query)
       return query ? { Upstream: query.id, TLS: target.TLS } : { Upstream: '', TLS: null }
     }
-    const filtersOf = ({ Mirrors, ...filters }: GatewayFilters): TableFilters => ({
+    const filtersOf = ({ Mirrors, ...filters }: GatewayFilters): RouteTableFilters => ({
       ...filters,
       Mirrors: (Mirrors ?? [])
         .flatMap(({ Target, Percent }) => (Percent > 0 ? [{ ...targetOf(Target), Percent }] : []))
@@ -67,7 +67,7 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
       return (Matches?.length ? Matches : [ANY_REQUEST]).map((match) => ({ ...rule, Match: normalized(match) }))
     })
   })
-  return { routes: routes.sort(byPrecedence), queries: [...queries.values()] }
+  return { routes: routes.sort(compareMatchPrecedence), queries: [...queries.values()] }
 }
 
 /** Strips trailing slashes from a path prefix, and keeps only the first condition on each header or query parameter. */
@@ -91,7 +91,7 @@ export function withoutTrailingSlashes(path: string): string {
 const firstOfEach = (matches: readonly GatewayValueMatch[] | null, keyOf: (name: string) => string) =>
   [...Map.groupBy(matches ?? [], ({ Name }) => keyOf(Name)).values()].map((same) => same[0]!)
 
-type Ranked = Pick<TableRoute, 'Match' | 'IsGrpc'>
+type Ranked = Pick<RouteTableEntry, 'Match' | 'IsGrpc'>
 
 /**
  * Ranks a path match; lower ranks win. The Gateway API does not define the precedence of a regex. In an HTTPRoute, a
@@ -108,7 +108,7 @@ function pathRank({ Match: { Path }, IsGrpc }: Ranked): number {
  * Orders matches from the most to the least specific. The sort is stable, so the older route and then the earlier rule
  * wins a tie.
  */
-export const byPrecedence = (a: Ranked, b: Ranked): number =>
+export const compareMatchPrecedence = (a: Ranked, b: Ranked): number =>
   pathRank(a) - pathRank(b) ||
   b.Match.Path.Value.length - a.Match.Path.Value.length ||
   Number(b.Match.Method !== '') - Number(a.Match.Method !== '') ||
@@ -116,7 +116,7 @@ export const byPrecedence = (a: Ranked, b: Ranked): number =>
   (b.Match.Query?.length ?? 0) - (a.Match.Query?.length ?? 0)
 
 /** Returns the targets of a route: its backends and all mirrors. */
-export const routeBackendsAndMirrors = ({ Filters, Backends }: TableRoute): readonly TableTarget[] => [
+export const listBackendsAndMirrors = ({ Filters, Backends }: RouteTableEntry): readonly RouteTableTarget[] => [
   ...Filters.Mirrors,
   ...Backends.flatMap((backend) => [backend, ...backend.Filters.Mirrors]),
 ]

@@ -2,17 +2,17 @@
  * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
  */
 import type { ClusterSetService, GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
-import { serviceNameProblem } from '../entries/envoy/values.ts'
-import { servicePortName } from '../names.ts'
+import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
+import { joinServiceAndPortName } from '../names.ts'
 import { backendUpstreamQuery } from '../proxy-config/build-ingress.ts'
-import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
-import { clusterSetIdSuffix, clusterSetSelection } from '../proxy-config/cluster-set.ts'
+import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
+import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
-import { type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from '../proxy-config/upstreams.ts'
-import { type RouteTable, routeBackendsAndMirrors, type TargetResolver } from './route-table.ts'
+import { buildUpstreamQuery, type UpstreamContext, type UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { listBackendsAndMirrors, type RouteTable, type RouteTargetResolver } from './route-table.ts'
 
 /** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
-export interface RouteTargetSource {
+export interface RouteBackendStateReader {
   readonly kubernetesServices: { ofService(service: string): readonly KubernetesService[] }
 }
 
@@ -20,11 +20,11 @@ export interface RouteTargetSource {
 export type ServiceImportLookup = (service: string) => ClusterSetService | undefined
 
 /** Returns the function that maps a route's targets to the upstream queries of one proxy. */
-export const routeTargetResolver =
-  (context: UpstreamContext, source: RouteTargetSource, importOf: ServiceImportLookup): TargetResolver =>
+export const createRouteTargetResolver =
+  (context: UpstreamContext, source: RouteBackendStateReader, importOf: ServiceImportLookup): RouteTargetResolver =>
   (target, routeKind) => {
     const { Service, Record } = target
-    if (Service === '' || serviceNameProblem(Service, context.datacenter)) return undefined
+    if (Service === '' || findServiceNameForSniProblem(Service, context.datacenter)) return undefined
     if (target.ClusterSet) return importQuery(context, importOf(Service), target, routeProtocolOf(target, routeKind))
     const record = source.kubernetesServices.ofService(Service).find(({ ID }) => ID === Record)
     const port = record && portOf(record, target)
@@ -69,7 +69,7 @@ function targetQuery(
 ): UpstreamQuery {
   const { Name: port, Protocol: protocol, Default: isMain } = found ?? DEFAULT_PORT
   const settings = found ? `?${isMain ? 'main' : 'secondary'}${protocol && `?protocol=${protocol}`}` : ''
-  const id = `?route=${routeProtocol ?? 'tcp'}:${servicePortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
+  const id = `?route=${routeProtocol ?? 'tcp'}:${joinServiceAndPortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
   const servicePort = found && { protocol, isMain, hasAffinity: false }
   return { ...backendQuery(context, name, id), port, routeProtocol, servicePort }
 }
@@ -80,16 +80,16 @@ function importQuery(
   { Service: name, Port }: GatewayTarget,
   routeProtocol: UpstreamQuery['routeProtocol'],
 ): UpstreamQuery | undefined {
-  const clusterSet = imported && clusterSetSelection(imported, Port, context.proxy.Kind === 'connect-proxy')
+  const clusterSet = imported && resolveServiceImportPort(imported, Port, context.proxy.Kind === 'connect-proxy')
   if (!clusterSet) return undefined
-  const id = `?route=${routeProtocol ?? 'tcp'}:${name}${clusterSetIdSuffix(clusterSet)}`
+  const id = `?route=${routeProtocol ?? 'tcp'}:${name}${serviceImportUpstreamIdSuffix(clusterSet)}`
   return { ...backendQuery(context, name, id), routeProtocol, clusterSet }
 }
 
 function backendQuery(context: UpstreamContext, name: string, id: string): UpstreamQuery {
   const query =
     context.proxy.Kind === 'connect-proxy'
-      ? upstreamQueryFor(context, { name, port: '', datacenter: context.datacenter }, undefined)
+      ? buildUpstreamQuery(context, { name, port: '', datacenter: context.datacenter }, undefined)
       : backendUpstreamQuery(context, name, id)
   return { ...query, id, listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' } }
 }
@@ -98,7 +98,7 @@ function backendQuery(context: UpstreamContext, name: string, id: string): Upstr
  * Whether an upstream is a backend that does not exist. A missing Kubernetes Service is not proof enough: the name may
  * still resolve to instances outside Kubernetes or, through a service-resolver, to other services and datacenters.
  */
-export const isMissingBackend = ({ upstream, clusters }: BuiltUpstream): boolean =>
+export const isMissingBackend = ({ upstream, clusters }: UpstreamWithClusters): boolean =>
   upstream.ID.endsWith(NOT_FOUND) &&
   clusters.every(({ Targets }) => Targets.every(({ Endpoints, Pending }) => Endpoints.length === 0 && !Pending))
 
@@ -114,7 +114,7 @@ export function withRouteTable(
   Table: RouteTable,
   built: ReadonlyMap<string, ResolvedUpstream>,
 ): ResolvedUpstream {
-  const ids = new Set(Table.Routes.flatMap(routeBackendsAndMirrors).map(({ Upstream }) => Upstream))
+  const ids = new Set(Table.Routes.flatMap(listBackendsAndMirrors).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
     // The built-in sidecar does not receive `Routing`. Every release of it reports unknown Config keys as unsupported,

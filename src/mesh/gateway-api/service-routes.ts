@@ -5,17 +5,17 @@
  * connections without closing them.
  */
 import { foldCase } from '#base'
-import type { KubernetesRoute, KubernetesService, NodeService, ServiceParent } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
-import { POD_NAMESPACE_META } from '../pod-registration.ts'
-import type { BuiltUpstream } from '../proxy-config/build-upstream.ts'
-import { clusterIpsOf, type ImplicitRoute } from '../proxy-config/implicit-routes.ts'
-import type { TransparentInputs } from '../proxy-config/transparent.ts'
+import type { KubernetesRoute, KubernetesService, NodeService, ServiceParentRef } from '#codec'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { POD_NAMESPACE_META_KEY } from '../pod-registration.ts'
+import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
+import { clusterIpsOf, type ImplicitUpstreamRoute } from '../proxy-config/implicit-routes.ts'
+import type { TransparentProxyInputs } from '../proxy-config/transparent.ts'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
 
 /** One port of a Service or ServiceImport, with the routes that apply to one caller. */
-export interface RoutedPort {
-  readonly parent: ServiceParent
+export interface ServicePortWithRoutes {
+  readonly parent: ServiceParentRef
   /** Never empty. */
   readonly routes: readonly KubernetesRoute[]
 }
@@ -24,7 +24,7 @@ export interface RoutedPort {
  * Returns the Kubernetes namespace of a sidecar's pod. Returns an empty string for a sidecar outside Kubernetes, so no
  * consumer routes (GAMMA) apply to that sidecar.
  */
-export const callerNamespaceOf = ({ Meta }: Pick<NodeService, 'Meta'>): string => Meta?.[POD_NAMESPACE_META] ?? ''
+export const sidecarPodNamespace = ({ Meta }: Pick<NodeService, 'Meta'>): string => Meta?.[POD_NAMESPACE_META_KEY] ?? ''
 
 /** The config entry kinds that override Gateway API routes attached to a Service. */
 export const ROUTE_OVERRIDING_ENTRY_KINDS = ['service-router', 'service-splitter'] as const
@@ -33,18 +33,18 @@ export const ROUTE_OVERRIDING_ENTRY_KINDS = ['service-router', 'service-splitter
  * Returns the kind of config entry that overrides the service's Gateway API routes, or undefined if the service has no
  * such entry.
  */
-export const findOverridingEntryKind = (entries: Pick<EntrySource, 'get'>, service: string): string | undefined =>
+export const findOverridingEntryKind = (entries: Pick<ConfigEntrySource, 'get'>, service: string): string | undefined =>
   ROUTE_OVERRIDING_ENTRY_KINDS.find((kind) => entries.get(kind, service) !== undefined)
 
 /**
  * Returns the ports of a service that have routes for a caller. On each port, the routes of the caller's own namespace
  * replace those of the Service's namespace, and GRPCRoutes replace HTTPRoutes.
  */
-export function routedPorts(
+export function findServicePortsWithRoutes(
   records: readonly KubernetesRoute[],
   service: string,
   callerNamespace: string,
-): readonly RoutedPort[] {
+): readonly ServicePortWithRoutes[] {
   const attached = records.flatMap((route) =>
     (route.Kind === 'TCPRoute' ? [] : (route.Services ?? []))
       .filter(({ Service }) => foldCase(Service) === foldCase(service))
@@ -63,16 +63,16 @@ const preferred = <T>(items: readonly T[], isPreferred: (item: T) => boolean): r
   items.some(isPreferred) ? items.filter(isPreferred) : items
 
 /** A Service port that has Gateway API routes, with a function that applies those routes to an upstream. */
-export interface PortRouting {
-  readonly parent: ServiceParent
+export interface ServicePortRouting {
+  readonly parent: ServiceParentRef
   /** Undefined for a ServiceImport. */
   readonly record: KubernetesService | undefined
   /** @param id - the ID of the resulting upstream */
-  apply(built: BuiltUpstream, id: string): BuiltUpstream
+  apply(built: UpstreamWithClusters, id: string): UpstreamWithClusters
 }
 
 /** Looks up a service in the local datacenter and returns its ports that have Gateway API routes. */
-export type RoutingLookup = (service: string) => readonly PortRouting[]
+export type ServicePortRoutingLookup = (service: string) => readonly ServicePortRouting[]
 
 /**
  * Applies Gateway API routes to an explicit upstream. The routes come from the Kubernetes Service whose name and
@@ -80,10 +80,10 @@ export type RoutingLookup = (service: string) => readonly PortRouting[]
  */
 export function applyRoutesToExplicitUpstream(
   { name, port, datacenter }: UpstreamQuery,
-  built: BuiltUpstream,
-  routingOf: RoutingLookup,
+  built: UpstreamWithClusters,
+  routingOf: ServicePortRoutingLookup,
   here: string,
-): BuiltUpstream {
+): UpstreamWithClusters {
   if (datacenter !== here) return built
   const routing = routingOf(name).find(({ parent, record }) => {
     const called = record?.Ports?.find(({ Name, Default }) => (port === '' ? Default : !Default && Name === port))
@@ -98,13 +98,13 @@ export function applyRoutesToExplicitUpstream(
  * off into a separate upstream.
  */
 export function applyRoutesToImplicitUpstreams(
-  inputs: TransparentInputs,
-  routingOf: RoutingLookup,
+  inputs: TransparentProxyInputs,
+  routingOf: ServicePortRoutingLookup,
   here: string,
-): TransparentInputs {
+): TransparentProxyInputs {
   const routes = [...inputs.routes]
-  const routedIds = new Map<string, PortRouting>()
-  const split: BuiltUpstream[] = []
+  const routedIds = new Map<string, ServicePortRouting>()
+  const split: UpstreamWithClusters[] = []
   for (const [index, route] of inputs.routes.entries()) {
     const { Service, Datacenter } = route.called
     const { clusterSet } = route
@@ -136,13 +136,18 @@ export function applyRoutesToImplicitUpstreams(
   return { routes, upstreams: [...upstreams, ...split] }
 }
 
-type ClusterIp = ImplicitRoute['clusterIps'][number]
+type ClusterIp = ImplicitUpstreamRoute['clusterIps'][number]
 
 const has = (clusterIps: readonly ClusterIp[], address: string, port: number): boolean =>
   clusterIps.some((each) => each.address === address && each.port === port)
 
 /** Whether connections to a ClusterIP and port go to an implicit upstream, possibly as the main port's fallback. */
-function receives({ clusterIps }: ImplicitRoute, record: KubernetesService | undefined, address: string, port: number) {
+function receives(
+  { clusterIps }: ImplicitUpstreamRoute,
+  record: KubernetesService | undefined,
+  address: string,
+  port: number,
+) {
   const isSecondary = record?.Ports?.some(({ Port, Default }) => Port === port && !Default)
   return has(clusterIps, address, port) || (!isSecondary && has(clusterIps, address, 0))
 }

@@ -5,9 +5,9 @@
  * a listener, routes with a more specific hostname are tried first, and unmatched requests fall through to routes with
  * a less specific hostname.
  */
-import { hostnameCovers } from '../entries/bind-api-gateways.ts'
-import type { HostRoute, IngressHost } from '../proxy-config/edge-gateway-types.ts'
-import { byPrecedence } from './route-table.ts'
+import { hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
+import type { IngressVirtualHost, VirtualHostRoute } from '../proxy-config/edge-gateway-types.ts'
+import { compareMatchPrecedence } from './route-table.ts'
 
 /** The wildcard hostname used for a listener or route that specifies no hostname. */
 export const ANY_HOST = '*'
@@ -15,7 +15,7 @@ export const ANY_HOST = '*'
 /** A route that is attached to a listener. */
 export interface AttachedRoute {
   readonly hostnames: readonly string[]
-  readonly routes: readonly HostRoute[]
+  readonly routes: readonly VirtualHostRoute[]
   /**
    * Whether all requests for the route's hostnames must be rejected, because the route requires JWT verification, which
    * gateways do not implement.
@@ -45,7 +45,7 @@ export interface InheritedRouteBudget {
   left: number
 }
 
-const hostOf = (Name: string, Domains: readonly string[], Routes: readonly HostRoute[]): IngressHost => ({
+const hostOf = (Name: string, Domains: readonly string[], Routes: readonly VirtualHostRoute[]): IngressVirtualHost => ({
   ...{ Name, Domains, Routes },
   ...{ Upstream: '', RequestHeaders: null, ResponseHeaders: null },
 })
@@ -56,18 +56,18 @@ const hostOf = (Name: string, Domains: readonly string[], Routes: readonly HostR
  * @param attached - the listener's routes, oldest first
  * @param portHostnames - the hostnames of all listeners on the port
  */
-export function virtualHosts(
+export function buildVirtualHosts(
   listenerHostname: string,
   attached: readonly AttachedRoute[],
   portHostnames: ReadonlySet<string>,
   budget: InheritedRouteBudget,
-): readonly IngressHost[] {
+): readonly IngressVirtualHost[] {
   const byHost = new Map<string, Set<AttachedRoute>>([[listenerHostname, new Set()]])
   for (const route of attached) {
     for (const name of route.hostnames.length > 0 ? route.hostnames : [listenerHostname]) {
-      const host = hostnameCovers(listenerHostname, name)
+      const host = hostnamePatternMatches(listenerHostname, name)
         ? name.toLowerCase()
-        : hostnameCovers(name, listenerHostname)
+        : hostnamePatternMatches(name, listenerHostname)
           ? listenerHostname
           : undefined
       if (host === undefined || coveringNames(host).find((each) => portHostnames.has(each)) !== listenerHostname)
@@ -76,7 +76,7 @@ export function virtualHosts(
     }
   }
   const tables = new Map(
-    [...byHost].map(([host, all]) => [host, [...all].flatMap(({ routes }) => routes).sort(byPrecedence)]),
+    [...byHost].map(([host, all]) => [host, [...all].flatMap(({ routes }) => routes).sort(compareMatchPrecedence)]),
   )
   const weightOf = ({ routes, bytes = 0 }: AttachedRoute) => Math.max(routes.length, bytes / BYTES_PER_MATCH)
   const weights = new Map(
@@ -96,7 +96,7 @@ export function virtualHosts(
   })
 }
 
-const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: HostRoute): boolean =>
+const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: VirtualHostRoute): boolean =>
   Path.Type === 'prefix' && Path.Value === '/' && Method === '' && !Headers?.length && !Query?.length
 
 /**
@@ -108,11 +108,14 @@ const MAX_LISTED_LISTENERS = 64
 /**
  * Returns the virtual host that responds with 421 when a request's Host header and its SNI select different listeners.
  */
-export function misdirectedHosts(listenerHostname: string, portHostnames: ReadonlySet<string>): readonly IngressHost[] {
+export function buildHttp421VirtualHosts(
+  listenerHostname: string,
+  portHostnames: ReadonlySet<string>,
+): readonly IngressVirtualHost[] {
   const others = [...portHostnames].filter((other) => other !== listenerHostname)
   const domains =
     others.length < MAX_LISTED_LISTENERS || listenerHostname === ANY_HOST
       ? others
-      : [...others.filter((other) => hostnameCovers(listenerHostname, other)), ANY_HOST]
+      : [...others.filter((other) => hostnamePatternMatches(listenerHostname, other)), ANY_HOST]
   return domains.length === 0 ? [] : [{ ...hostOf('misdirected_requests', domains, []), IsMisdirected: true }]
 }

@@ -19,8 +19,8 @@ import {
 } from '#codec'
 import {
   authorizeConnection,
+  ConfigEntrySet,
   checkIntention,
-  EntrySet,
   listIntentions,
   matchIntentions,
   normalizeAndHashEntry,
@@ -29,7 +29,7 @@ import {
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
-import { intentionRules } from '../proxy-config/intention-rules.ts'
+import { buildIntentionRules } from '../proxy-config/intention-rules.ts'
 
 const TRUST_DOMAIN = 't.consul'
 const CALLERS = ['web', 'shop'].flatMap((name) => ['dc1', 'dc2', 'dc3'].map((datacenter) => ({ name, datacenter })))
@@ -42,11 +42,14 @@ function entry(Name: string, sources: readonly SourceIntention[]): ServiceIntent
   return stored
 }
 
-const allows = (entries: EntrySet, { name, datacenter }: (typeof CALLERS)[number], defaultAllow = false): boolean =>
-  checkIntention(entries, { source: name, datacenter, destination: 'api', defaultAllow }).allowed
+const allows = (
+  entries: ConfigEntrySet,
+  { name, datacenter }: (typeof CALLERS)[number],
+  defaultAllow = false,
+): boolean => checkIntention(entries, { source: name, datacenter, destination: 'api', defaultAllow }).allowed
 
-function sidecarOf(entries: EntrySet, DefaultAllow: boolean): SidecarConfig {
-  const Rules = intentionRules(TRUST_DOMAIN, matchIntentions(entries, { by: 'destination', name: 'api' }))
+function sidecarOf(entries: ConfigEntrySet, DefaultAllow: boolean): SidecarConfig {
+  const Rules = buildIntentionRules(TRUST_DOMAIN, matchIntentions(entries, { by: 'destination', name: 'api' }))
   const value = SidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
   return { ...value, Public: { ...value.Public, Protocol: 'tcp', DefaultAllow, Rules } }
 }
@@ -65,7 +68,7 @@ function skipped(value: unknown): unknown {
 const asOthersRead = <T>(kind: Kind<T>, value: T): T =>
   decode(kind, encode(any, skipped(decode(any, encode(kind, value))) as MsgpackValue))
 
-function randomEntries(random: Random): EntrySet {
+function randomEntries(random: Random): ConfigEntrySet {
   const pick = <T>(from: readonly T[]): T => from[random.int(from.length)]!
   const sources = () => {
     const made = Array.from({ length: 1 + random.int(4) }, () =>
@@ -73,11 +76,11 @@ function randomEntries(random: Random): EntrySet {
     )
     return [...new Map(made.map((each) => [`${each.Name} ${each.Datacenter}`, each])).values()]
   }
-  return new EntrySet([entry('api', sources()), ...(random.int(2) === 0 ? [] : [entry('*', sources())])])
+  return new ConfigEntrySet([entry('api', sources()), ...(random.int(2) === 0 ? [] : [entry('*', sources())])])
 }
 
 test('an intention with a source datacenter takes precedence over one for the same source in all datacenters', () => {
-  const entries = new EntrySet([
+  const entries = new ConfigEntrySet([
     entry('api', [
       source('web', '', 'deny'),
       source('*', '', 'allow'),
@@ -108,7 +111,9 @@ test('the sidecar agrees with the check API, and software that ignores source da
     const told = JSON.stringify(SidecarConfig.toJson(sidecarOf(entries, defaultAllow)))
     const read = (json: unknown) => SidecarConfig.fromJson(json, '', { unknownKeys: 'skip' })
     const [sidecar, older] = [read(JSON.parse(told)), read(skipped(JSON.parse(told)))]
-    const copied = new EntrySet(entries.all('service-intentions').map((each) => asOthersRead(ServiceIntentions, each)))
+    const copied = new ConfigEntrySet(
+      entries.all('service-intentions').map((each) => asOthersRead(ServiceIntentions, each)),
+    )
     for (const caller of CALLERS) {
       const id = serviceSpiffeId(TRUST_DOMAIN, caller.datacenter, caller.name)
       const allowed = allows(entries, caller, defaultAllow)
@@ -121,7 +126,7 @@ test('the sidecar agrees with the check API, and software that ignores source da
 
 test('source datacenters round-trip through msgpack, and decoders that skip them see a deny', () => {
   const api = entry('api', [source('web', 'dc2', 'allow'), source('web', '', 'allow'), source('shop', '', 'allow')])
-  const entries = new EntrySet([api])
+  const entries = new ConfigEntrySet([api])
   const Intentions = listIntentions(entries)
   const list = IndexedIntentions.of({ Intentions })
   const matches = IndexedIntentionMatches.of({ Matches: [Intentions, null] })

@@ -6,9 +6,9 @@
  * assigns IDs, and cannot edit entries that were written through the current API.
  */
 import { type Intention, ServiceIntentions, SourceIntention } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
-import { type IntentionSource, isSameSource } from './view.ts'
+import { type IntentionSource, isSameIntentionSource } from './view.ts'
 
 /** A client's change to one intention. */
 export interface IntentionEdit {
@@ -24,7 +24,7 @@ export interface IntentionEdit {
  * @throws HanseError INTENTION_INVALID if the intention has Meta, which can only be set on the config entry
  */
 export function upsertIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   { source, destination, intention }: IntentionEdit,
 ): ServiceIntentions {
   if (intention.Meta !== null && Object.keys(intention.Meta).length > 0) fail('Meta must not be specified')
@@ -33,7 +33,7 @@ export function upsertIntention(
   // Match names case-insensitively. Otherwise a new deny intention would be added next to an allow intention whose
   // source differs only in case, and would have no effect.
   return withSource(entries.get('service-intentions', destination), destination, value, (each) =>
-    isSameSource({ ...each, Peer: '' }, callers),
+    isSameIntentionSource({ ...each, Peer: '' }, callers),
   )
 }
 
@@ -80,11 +80,11 @@ function withoutSource(
  * @returns the updated entry; null if the entry must be deleted; undefined if there is no such intention
  */
 export function removeIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   source: IntentionSource,
   destination: string,
 ): ServiceIntentions | null | undefined {
-  return withoutSource(entries.get('service-intentions', destination), (each) => isSameSource(each, source))
+  return withoutSource(entries.get('service-intentions', destination), (each) => isSameIntentionSource(each, source))
 }
 
 /** Whether all of the entry's sources were written through the legacy API. */
@@ -92,7 +92,7 @@ function isLegacy(entry: ServiceIntentions): boolean {
   return (entry.Sources ?? []).every((source) => source !== null && source.LegacyID !== '')
 }
 
-function legacyEntry(entries: EntrySource, destination: string): ServiceIntentions | undefined {
+function legacyEntry(entries: ConfigEntrySource, destination: string): ServiceIntentions | undefined {
   const entry = entries.get('service-intentions', destination)
   if (entry !== undefined && !isLegacy(entry)) {
     fail(
@@ -103,7 +103,7 @@ function legacyEntry(entries: EntrySource, destination: string): ServiceIntentio
 }
 
 /** The ID and timestamp for an intention written through the legacy API. */
-export interface LegacyIntentionStamp {
+export interface LegacyIntentionIdAndTime {
   readonly id: string
   /** The current time as RFC 3339 text. */
   readonly now: string
@@ -115,9 +115,9 @@ export interface LegacyIntentionStamp {
  * @throws HanseError INTENTION_INVALID if the entry was written through the current API
  */
 export function createLegacyIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   intention: Intention,
-  issue: LegacyIntentionStamp,
+  issue: LegacyIntentionIdAndTime,
 ): ServiceIntentions {
   const destination = intention.DestinationName
   return withSource(
@@ -128,7 +128,7 @@ export function createLegacyIntention(
   )
 }
 
-function legacySource(intention: Intention, { id, now }: LegacyIntentionStamp, created: string): SourceIntention {
+function legacySource(intention: Intention, { id, now }: LegacyIntentionIdAndTime, created: string): SourceIntention {
   return SourceIntention.of({
     ...sourceFields(intention),
     LegacyID: id,
@@ -144,9 +144,9 @@ function legacySource(intention: Intention, { id, now }: LegacyIntentionStamp, c
  * @throws HanseError INTENTION_NOT_FOUND; INTENTION_INVALID if the destination would change
  */
 export function updateLegacyIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   intention: Intention,
-  issue: LegacyIntentionStamp,
+  issue: LegacyIntentionIdAndTime,
 ): ServiceIntentions {
   const entry = entryWithId(entries, issue.id)
   if (entry === undefined) throw meshError('INTENTION_NOT_FOUND', {})
@@ -163,7 +163,7 @@ export function updateLegacyIntention(
  * unknown.
  */
 export function removeLegacyIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   id: string,
 ): { readonly destination: string; readonly entry: ServiceIntentions | null } | undefined {
   const entry = entryWithId(entries, id)
@@ -174,7 +174,7 @@ export function removeLegacyIntention(
   }
 }
 
-function entryWithId(entries: EntrySource, id: string): ServiceIntentions | undefined {
+function entryWithId(entries: ConfigEntrySource, id: string): ServiceIntentions | undefined {
   return entries.all('service-intentions').find(({ Sources }) => Sources?.some((source) => source?.LegacyID === id))
 }
 

@@ -9,7 +9,7 @@ import { DEFAULT_NAMESPACE, foldCase, splitQualifiedName } from '#base'
 import type { ConfigEntry, KubernetesRoute } from '#codec'
 
 /** A calling service and its datacenter. */
-export interface Caller {
+export interface CallingService {
   readonly name: string
   readonly datacenter: string
 }
@@ -24,7 +24,7 @@ export interface DatacenterRoutes {
  * A service involved in routing an observed call: either a service that the caller may have dialed, or an alternative
  * target of a split or failover.
  */
-export interface RelatedService {
+export interface RoutingRelatedService {
   readonly name: string
   readonly reason: 'dialed' | 'alternative'
 }
@@ -37,7 +37,7 @@ interface Link {
    * use.
    */
   readonly isConditional: boolean
-  readonly appliesTo?: (caller: Caller) => boolean
+  readonly appliesTo?: (caller: CallingService) => boolean
 }
 
 /**
@@ -79,9 +79,9 @@ const mayBeIn = (name: string, namespace: string): boolean =>
   namespace === '' || [DEFAULT_NAMESPACE, namespace].includes(splitQualifiedName(name).namespace)
 
 function routeLinks({ ID, Services, Gateways, Rules }: KubernetesRoute, datacenter: string): Link[] {
-  const ofParent = (namespace: string) => (caller: Caller) =>
+  const ofParent = (namespace: string) => (caller: CallingService) =>
     caller.datacenter === datacenter && mayBeIn(caller.name, namespace)
-  const usesRoute = (caller: Caller) =>
+  const usesRoute = (caller: CallingService) =>
     (Services ?? []).some(({ CallerNamespace }) => ofParent(CallerNamespace)(caller)) ||
     (caller.datacenter === datacenter && (Gateways ?? []).some(({ Gateway }) => Gateway === caller.name))
   return (Rules ?? []).flatMap(({ Backends, Filters }, index) => {
@@ -112,10 +112,10 @@ function closure(start: Iterable<string>, next: (key: string) => readonly string
  * Returns a function that lists the additional services for which a caller of `callee` needs an intention. A service
  * that is both `dialed` and an `alternative` is listed twice.
  */
-export function relatedServicesLookup(
+export function createRelatedServicesLookup(
   entries: readonly ConfigEntry[],
   routes: readonly DatacenterRoutes[],
-): (caller: Caller, callee: string) => readonly RelatedService[] {
+): (caller: CallingService, callee: string) => readonly RoutingRelatedService[] {
   const links = [
     ...entries.flatMap(entryLinks),
     ...routes.flatMap((each) => each.routes.flatMap((route) => routeLinks(route, each.datacenter))),
@@ -129,7 +129,7 @@ export function relatedServicesLookup(
     const dialed = closure([callee], (key) => usable(incoming.get(key)).map(({ from }) => from))
     const splits = closure([callee], (key) => automatic(incoming.get(key)).map(({ from }) => from))
     const targets = closure(splits.values(), (key) => automatic(outgoing.get(key)).map(({ to }) => to))
-    const listed = (names: Iterable<[string, string]>, reason: RelatedService['reason']) =>
+    const listed = (names: Iterable<[string, string]>, reason: RoutingRelatedService['reason']) =>
       [...names]
         .filter(([key]) => key !== foldCase(callee) && !key.startsWith(RULE_PREFIX))
         .map(([, name]) => ({ name, reason }))

@@ -5,14 +5,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
 import { type ConfigEntry, KubernetesRoute, TrafficCoverage, TrafficEdge, TrafficStats } from '#codec'
-import { entryFromValue } from '../entries/decode.ts'
-import { EntrySet } from '../entries/entry-source.ts'
+import { decodeEntryValue } from '../entries/decode.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { normalizeEntry } from '../entries/normalize.ts'
 import { validateEntry } from '../entries/validate.ts'
-import { type IntentionSuggestion, type SuggestionInputs, suggestIntentions } from './suggest.ts'
+import { type IntentionSuggestion, type IntentionSuggestionInputs, suggestIntentions } from './suggest.ts'
 import { checkIntention } from './view.ts'
 
-const entry = (Kind: string, Name: string, fields: object) => normalizeEntry(entryFromValue({ Kind, Name, ...fields }))
+const entry = (Kind: string, Name: string, fields: object) =>
+  normalizeEntry(decodeEntryValue({ Kind, Name, ...fields }))
 const intentions = (Name: string, ...Sources: object[]) => entry('service-intentions', Name, { Sources })
 const allow = (Name: string, Datacenter = '') => ({ Name, Datacenter, Action: 'allow' })
 const deny = (Name: string, Datacenter = '') => ({ Name, Datacenter, Action: 'deny' })
@@ -25,7 +26,12 @@ function edge(source: string, Destination: string, figures: Partial<TrafficStats
   return TrafficEdge.of({ Source, SourceDatacenter, Destination, DestinationDatacenter: 'dc1', Figures })
 }
 
-function suggest(edges: TrafficEdge[], entries: ConfigEntry[], policy = 'allow', more: Partial<SuggestionInputs> = {}) {
+function suggest(
+  edges: TrafficEdge[],
+  entries: ConfigEntry[],
+  policy = 'allow',
+  more: Partial<IntentionSuggestionInputs> = {},
+) {
   const datacenters = [TrafficCoverage.of({ Datacenter: 'dc1', IsLocal: true, DefaultIntentionPolicy: policy })]
   return suggestIntentions({ edges, entries, datacenters, routes: [], observedOnly: false, ...more })
 }
@@ -178,8 +184,8 @@ test('with random intentions, the switch keeps every working call and overrides 
         : each,
     )
     for (const call of calls) {
-      const was = checkIntention(new EntrySet(before), { ...call, defaultAllow })
-      const is = checkIntention(new EntrySet([...switched, ...changed]), { ...call, defaultAllow: false })
+      const was = checkIntention(new ConfigEntrySet(before), { ...call, defaultAllow })
+      const is = checkIntention(new ConfigEntrySet([...switched, ...changed]), { ...call, defaultAllow: false })
       if (was.allowed && observed.includes(call)) assert.ok(is.allowed, `seed ${seed}: ${JSON.stringify(call)} fails`)
       if (!was.allowed) assert.ok(!is.allowed, `seed ${seed}: ${JSON.stringify(call)} became allowed`)
     }

@@ -2,7 +2,7 @@
  * Computes the intentions that keep observed calls working once the default is deny and no intention allows `*` to call
  * `*`. A call gets a suggestion only if it is allowed now, so a suggestion never overrides a deny.
  */
-import { foldCase, isWildcardName, matchingIntentionPatterns, patternCoversName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName, matchingIntentionPatterns } from '#base'
 import {
   type ConfigEntry,
   HttpPermission,
@@ -14,11 +14,21 @@ import {
   type TrafficEdge,
   type TrafficStats,
 } from '#codec'
-import { ALIAS_SOURCE_DESCRIPTION } from '../proxy-config/intention-rules.ts'
-import { type Caller, type DatacenterRoutes, type RelatedService, relatedServicesLookup } from './routed-calls.ts'
-import { byPrecedence, evaluateIntentions, intentionsOf, isSameSource } from './view.ts'
+import { MIGRATION_ALIAS_DESCRIPTION } from '../proxy-config/intention-rules.ts'
+import {
+  type CallingService,
+  createRelatedServicesLookup,
+  type DatacenterRoutes,
+  type RoutingRelatedService,
+} from './routed-calls.ts'
+import {
+  compareIntentionPrecedence,
+  evaluateIntentions,
+  intentionsFromConfigEntry,
+  isSameIntentionSource,
+} from './view.ts'
 
-export interface SuggestionInputs {
+export interface IntentionSuggestionInputs {
   /** The same edge may appear once for each observed period. */
   readonly edges: readonly TrafficEdge[]
   readonly datacenters: readonly TrafficCoverage[]
@@ -31,32 +41,32 @@ export interface SuggestionInputs {
 
 /** A service-to-service call that was observed in traffic or inferred from routing rules. */
 export interface ServiceCall {
-  readonly caller: Caller
+  readonly caller: CallingService
   readonly destination: string
   /** The datacenter whose default policy applies. */
   readonly datacenter: string
-  readonly reason: 'observed' | RelatedService['reason']
+  readonly reason: 'observed' | RoutingRelatedService['reason']
   /** The destination of the observed call. */
   readonly observed: string
 }
 
 /** A source to add to a service-intentions entry. It replaces any existing source with the same name and datacenter. */
-export interface SuggestedSource {
+export interface SuggestedIntentionSource {
   readonly source: SourceIntention
   readonly call: ServiceCall
 }
 
 /** The change to the intentions of one destination. */
-export interface SuggestedEntry {
+export interface SuggestedIntentionsEntry {
   readonly before: ServiceIntentions | undefined
   /** The whole entry, with its existing sources. */
   readonly entry: ServiceIntentions
-  readonly changes: readonly SuggestedSource[]
+  readonly changes: readonly SuggestedIntentionSource[]
 }
 
 /** The result of `suggestIntentions()`. */
 export interface IntentionSuggestion {
-  readonly entries: readonly SuggestedEntry[]
+  readonly entries: readonly SuggestedIntentionsEntry[]
   /** Observed calls that get no suggestion, because they were denied or are denied now. */
   readonly denied: readonly ServiceCall[]
   /**
@@ -112,22 +122,22 @@ class Policy {
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
   readonly #datacenters: readonly TrafficCoverage[]
 
-  constructor({ entries, datacenters }: SuggestionInputs) {
+  constructor({ entries, datacenters }: IntentionSuggestionInputs) {
     const own = entries.filter((entry) => entry.Kind === 'service-intentions')
     this.entries = new Map(own.map((entry) => [foldCase(entry.Name), entry]))
-    this.#intentions = new Map(own.map((entry) => [foldCase(entry.Name), intentionsOf(entry)]))
+    this.#intentions = new Map(own.map((entry) => [foldCase(entry.Name), intentionsFromConfigEntry(entry)]))
     this.#datacenters = datacenters.filter(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy !== '')
   }
 
   all(): Intention[] {
-    return [...this.#intentions.values()].flat().sort(byPrecedence)
+    return [...this.#intentions.values()].flat().sort(compareIntentionPrecedence)
   }
 
   /** Returns the intentions for this caller's name and this destination, whatever their source datacenter. */
   matching({ caller, destination }: ServiceCall): Intention[] {
     return matchingIntentionPatterns(destination)
       .flatMap((name) => this.#intentions.get(name) ?? [])
-      .filter(({ SourceName }) => patternCoversName(SourceName, caller.name))
+      .filter(({ SourceName }) => intentionPatternCovers(SourceName, caller.name))
   }
 
   /** A datacenter that did not respond is assumed to have the local datacenter's default. */
@@ -198,9 +208,9 @@ function sourceFor(call: ServiceCall, current: Intention | undefined, policy: Po
   })
 }
 
-function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedSource[]) {
-  const replaces = ({ source }: SuggestedSource, other: SourceIntention) =>
-    isSameSource(other, { name: source.Name, datacenter: source.Datacenter })
+function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedIntentionSource[]) {
+  const replaces = ({ source }: SuggestedIntentionSource, other: SourceIntention) =>
+    isSameIntentionSource(other, { name: source.Name, datacenter: source.Datacenter })
   const bySource = Map.groupBy(all, ({ source }) => foldCase(JSON.stringify([source.Name, source.Datacenter])))
   const changes = [...bySource.values()].flatMap((same) => same.slice(0, 1))
   const existing = (before?.Sources ?? []).filter((source) => source !== null)
@@ -223,7 +233,7 @@ function observedCall({ Source, SourceDatacenter, Destination, DestinationDatace
 }
 
 /** Compares observed traffic with the stored intentions. */
-export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion {
+export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionSuggestion {
   const policy = new Policy(inputs)
   // Skip names that contain `*`. The names come from proxy reports, and must not produce wildcard intentions.
   const edges = inputs.edges.filter(({ Source, Destination }) =>
@@ -234,7 +244,7 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
   const workingKeys = new Set(working.map(keyOf))
   const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(keyOf(call)))
 
-  const relatedTo = relatedServicesLookup(inputs.entries, inputs.routes)
+  const relatedTo = createRelatedServicesLookup(inputs.entries, inputs.routes)
   const pairOf = (call: ServiceCall) => keyOf({ ...call, datacenter: '' })
   const seen = new Set([...working, ...denied].map(pairOf))
   const implied = working.flatMap((call) =>
@@ -251,7 +261,7 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
   const used = new Set<Intention | undefined>()
   const jwtChanges: ServiceCall[] = []
   const widened: ServiceCall[] = []
-  const suggested: SuggestedSource[] = []
+  const suggested: SuggestedIntentionSource[] = []
   for (const call of [...working, ...inferred]) {
     const { intention } = policy.now(call)
     used.add(intention)
@@ -269,7 +279,8 @@ export function suggestIntentions(inputs: SuggestionInputs): IntentionSuggestion
     .map(([key, changes]) => changedEntry(changes[0]?.call.destination ?? key, policy.entries.get(key), changes))
   const all = policy.all()
   const unused = all.filter(
-    (each) => !used.has(each) && !allowsAll(each) && onlyGrants(each) && each.Description !== ALIAS_SOURCE_DESCRIPTION,
+    (each) =>
+      !used.has(each) && !allowsAll(each) && onlyGrants(each) && each.Description !== MIGRATION_ALIAS_DESCRIPTION,
   )
   return { entries, denied, jwtChanges, widened, unused, allowAll: all.filter(allowsAll) }
 }

@@ -2,12 +2,12 @@
  * Presents service-intentions entries as individual intentions, and matches them against sources and destinations.
  */
 import { createHash } from 'node:crypto'
-import { foldCase, matchingIntentionPatterns, patternCoversName, wildcardRank } from '#base'
+import { foldCase, intentionPatternCovers, intentionWildcardRank, matchingIntentionPatterns } from '#base'
 import { Intention, type ServiceIntentions, type SourceIntention } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 
 /** Returns a destination's intentions, in the order in which the service-intentions entry lists them. */
-export function intentionsOf(entry: ServiceIntentions): Intention[] {
+export function intentionsFromConfigEntry(entry: ServiceIntentions): Intention[] {
   return (entry.Sources ?? []).flatMap((source) => (source === null ? [] : [intentionOf(entry, source)]))
 }
 
@@ -56,10 +56,10 @@ function legacyHash(intention: Intention): Buffer {
  * Sort order for intentions: highest precedence first, then the most specific source name, then those limited to a
  * source datacenter, then by name.
  */
-export function byPrecedence(a: Intention, b: Intention): number {
+export function compareIntentionPrecedence(a: Intention, b: Intention): number {
   return (
     b.Precedence - a.Precedence ||
-    wildcardRank(a.SourceName) - wildcardRank(b.SourceName) ||
+    intentionWildcardRank(a.SourceName) - intentionWildcardRank(b.SourceName) ||
     Number(a.SourceDatacenter === '') - Number(b.SourceDatacenter === '') ||
     compare(a.SourcePeer, b.SourcePeer) ||
     compare(a.SourceName, b.SourceName) ||
@@ -71,8 +71,8 @@ export function byPrecedence(a: Intention, b: Intention): number {
 const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
 
 /** Returns all intentions in precedence order. */
-export function listIntentions(source: EntrySource): Intention[] {
-  return source.all('service-intentions').flatMap(intentionsOf).sort(byPrecedence)
+export function listIntentions(source: ConfigEntrySource): Intention[] {
+  return source.all('service-intentions').flatMap(intentionsFromConfigEntry).sort(compareIntentionPrecedence)
 }
 
 /** Selects intentions by their source or destination service. */
@@ -82,13 +82,13 @@ export interface IntentionMatch {
 }
 
 /** Returns the intentions that apply to a service as the source or as the destination. */
-export function matchIntentions(source: EntrySource, { by, name }: IntentionMatch): Intention[] {
+export function matchIntentions(source: ConfigEntrySource, { by, name }: IntentionMatch): Intention[] {
   const entries =
     by === 'source'
       ? source.all('service-intentions')
       : matchingIntentionPatterns(name).flatMap((key) => source.get('service-intentions', key) ?? [])
   const matches = (intention: Intention) => by === 'destination' || isOfSource(intention, name)
-  return entries.flatMap(intentionsOf).filter(matches).sort(byPrecedence)
+  return entries.flatMap(intentionsFromConfigEntry).filter(matches).sort(compareIntentionPrecedence)
 }
 
 /**
@@ -96,7 +96,7 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
  * capitalized.
  */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
-  return SourcePeer === '' && patternCoversName(SourceName, source)
+  return SourcePeer === '' && intentionPatternCovers(SourceName, source)
 }
 
 /** A source service in one datacenter, or in all datacenters if `datacenter` is empty. */
@@ -106,7 +106,7 @@ export interface IntentionSource {
 }
 
 /** Whether a source in an entry names exactly this service and datacenter. Names are case-insensitive. */
-export function isSameSource(
+export function isSameIntentionSource(
   { Name, Datacenter, Peer }: SourceIntention,
   { name, datacenter }: IntentionSource,
 ): boolean {
@@ -114,14 +114,18 @@ export function isSameSource(
 }
 
 /** Returns the intention with exactly this source and destination. */
-export function exactIntention(source: EntrySource, from: IntentionSource, to: string): Intention | undefined {
+export function findExactIntention(
+  source: ConfigEntrySource,
+  from: IntentionSource,
+  to: string,
+): Intention | undefined {
   const entry = source.get('service-intentions', to)
-  const found = entry?.Sources?.find((one) => one && isSameSource(one, from))
+  const found = entry?.Sources?.find((one) => one && isSameIntentionSource(one, from))
   return entry && found ? intentionOf(entry, found) : undefined
 }
 
 /** Finds an intention by ID. Only the legacy API assigns IDs. */
-export function intentionById(source: EntrySource, id: string): Intention | undefined {
+export function intentionById(source: ConfigEntrySource, id: string): Intention | undefined {
   for (const entry of source.all('service-intentions')) {
     const found = entry.Sources?.find((one) => one?.LegacyID === id)
     if (found) return intentionOf(entry, found)
@@ -130,7 +134,7 @@ export function intentionById(source: EntrySource, id: string): Intention | unde
 }
 
 /** The fields of a rule that determine which rule wins. */
-export type RankedRule = {
+export type RulePrecedenceFields = {
   readonly Precedence: number
   readonly SourceDatacenter: string
   readonly Action: string
@@ -141,9 +145,10 @@ export type RankedRule = {
  * equal precedence the most restrictive wins, because an entry from an earlier Hanse version may list the same source
  * twice, capitalized differently and with different actions.
  */
-export function winningRule<T extends RankedRule>(fitting: readonly T[]): T | undefined {
+export function pickHighestPrecedenceRule<T extends RulePrecedenceFields>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
-  const breadthOf = (rule: RankedRule) => wildcardRank('Source' in rule ? rule.Source : rule.SourceName)
+  const breadthOf = (rule: RulePrecedenceFields) =>
+    intentionWildcardRank('Source' in rule ? rule.Source : rule.SourceName)
   const equals = fitting.filter(
     (rule) =>
       rule.Precedence === first?.Precedence &&
@@ -182,7 +187,7 @@ export function evaluateIntentions(
 ): IntentionDecision {
   const fits = (each: Intention) =>
     isOfSource(each, source) && (each.SourceDatacenter === '' || each.SourceDatacenter === datacenter.toLowerCase())
-  const intention = winningRule([...intentions].sort(byPrecedence).filter(fits))
+  const intention = pickHighestPrecedenceRule([...intentions].sort(compareIntentionPrecedence).filter(fits))
   if (intention === undefined) return { allowed: defaultAllow, intention }
   if ((intention.Permissions ?? []).length > 0) return { allowed: allowsRequests, intention }
   return { allowed: intention.Action === 'allow', intention }
@@ -190,7 +195,7 @@ export function evaluateIntentions(
 
 /** Intention.Check: whether `source` may connect to `destination`. */
 export function checkIntention(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   question: IntentionQuery & { readonly destination: string },
 ): IntentionDecision {
   return evaluateIntentions(matchIntentions(entries, { by: 'destination', name: question.destination }), question)
@@ -201,12 +206,12 @@ export function checkIntention(
  * many destinations.
  */
 export function allowedDestinationPredicate(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   question: IntentionQuery,
 ): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>
-      one && patternCoversName(one.Name, question.source) ? [intentionOf(entry, one)] : [],
+      one && intentionPatternCovers(one.Name, question.source) ? [intentionOf(entry, one)] : [],
     )
   const byName = new Map(entries.all('service-intentions').map((entry) => [foldCase(entry.Name), ofSource(entry)]))
   // The most specific destination that has an intention for the source decides, so each entry is evaluated on its own.

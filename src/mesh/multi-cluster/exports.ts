@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto'
 import { ipToBytes } from '#base'
-import { type ExportedPort, type ExportedSlice, encode, ServiceExport } from '#codec'
+import { type ExportedEndpointSlice, type ExportedPort, encode, ServiceExport } from '#codec'
 import { isPortName as isLabel } from '../named-ports.ts'
 import { upstreamId } from '../names.ts'
 
@@ -44,11 +44,11 @@ const LABEL_VALUE = /^(?:[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?)?$/
 const IP_FAMILIES: readonly string[] = ['IPv4', 'IPv6']
 
 /** Returns the ID of an export or import. */
-export const exportIdOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
+export const serviceExportId = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
   `${Namespace}/${Name}`
 
 /** Whether a string is the `namespace/name` of a Service. */
-export const isExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
+export const isServiceExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
 
 /** Returns the storage key for the virtual IP of a service's ServiceImport. */
 export const clusterSetVirtualIpKey = (service: string): string => upstreamId(service, CLUSTER_SET_DOMAIN, '')
@@ -57,7 +57,7 @@ export const clusterSetVirtualIpKey = (service: string): string => upstreamId(se
  * Converts a datacenter name to a DNS label. A name that must be changed gets a hash suffix, so that `a_b` and `a-b` do
  * not collide.
  */
-export function clusterIdOf(datacenter: string): string {
+export function datacenterToClusterId(datacenter: string): string {
   if (isLabel(datacenter)) return datacenter
   const readable = datacenter.replace(/[^a-z0-9]+/g, '-').replace(/^-/, '')
   return `${readable.slice(0, 46)}-${hash('sha256', datacenter).slice(0, 16)}`.replace(/^-/, '')
@@ -73,7 +73,7 @@ function isQualifiedKey(key: string): boolean {
 }
 
 /** Whether Kubernetes accepts an address as an endpoint: it is not unspecified, loopback, link-local or multicast. */
-export function isEndpointAddress(address: string, family: string): boolean {
+export function isValidEndpointAddress(address: string, family: string): boolean {
   const bytes = address.includes('%') ? undefined : ipToBytes(address)
   if (bytes === undefined || bytes.length !== (family === 'IPv4' ? 4 : 16)) return false
   const [first = 0, second = 0] = bytes
@@ -109,12 +109,13 @@ function portsProblem(ports: readonly ExportedPort[] | null): string | undefined
   )
 }
 
-function sliceProblem({ AddressType, Ports, Endpoints }: ExportedSlice): string | undefined {
+function sliceProblem({ AddressType, Ports, Endpoints }: ExportedEndpointSlice): string | undefined {
   if (!IP_FAMILIES.includes(AddressType)) return `the address type ${quoted(AddressType)} is not IPv4 or IPv6`
   return (
     portsProblem(Ports) ??
     firstProblem(Endpoints, ({ Address, Hostname, Zone }) => {
-      if (!isEndpointAddress(Address, AddressType)) return `${quoted(Address)} cannot be an ${AddressType} endpoint`
+      if (!isValidEndpointAddress(Address, AddressType))
+        return `${quoted(Address)} cannot be an ${AddressType} endpoint`
       if (Hostname !== '' && !isLabel(Hostname)) return `the host name ${quoted(Hostname)} is not a DNS label`
       return LABEL_VALUE.test(Zone) ? undefined : `the zone ${quoted(Zone)} is not a valid Kubernetes label value`
     })
@@ -150,12 +151,12 @@ function propertiesProblem(record: ServiceExport): string | undefined {
 }
 
 /** Returns the first reason why an export is invalid, or undefined if it is valid. */
-export function serviceExportProblem(record: ServiceExport): string | undefined {
+export function findServiceExportProblem(record: ServiceExport): string | undefined {
   const limits = SERVICE_EXPORT_LIMITS
   const slices = record.Slices ?? []
   const endpoints = slices.reduce((sum, { Endpoints }) => sum + (Endpoints?.length ?? 0), 0)
   return (
-    (isExportId(exportIdOf(record)) ? undefined : 'its namespace or its name is not a valid DNS label') ??
+    (isServiceExportId(serviceExportId(record)) ? undefined : 'its namespace or its name is not a valid DNS label') ??
     propertiesProblem(record) ??
     portsProblem(record.Ports) ??
     metadataProblem(record) ??

@@ -5,7 +5,7 @@
  * Source: KEP-1645, "Constraints and Conflict Resolution".
  */
 import { type ExportConflict, type ExportedPort, type ServiceExport, ServiceImport } from '#codec'
-import { clusterIdOf, SERVICE_EXPORT_LIMITS } from './exports.ts'
+import { datacenterToClusterId, SERVICE_EXPORT_LIMITS } from './exports.ts'
 
 /** An export and the datacenter that it comes from. */
 export interface ExportWithDatacenter {
@@ -68,7 +68,7 @@ function mergePorts(all: readonly ExportWithDatacenter[]): readonly ExportedPort
 }
 
 /** Returns the import of one Service, without its virtual IP; undefined if there is no export. */
-export function mergeExports(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
+export function mergeExportsIntoServiceImport(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   const all = exports.toSorted(
     (a, b) => a.record.CreatedAt - b.record.CreatedAt || (a.datacenter < b.datacenter ? -1 : 1),
   )
@@ -82,7 +82,7 @@ export function mergeExports(exports: readonly ExportWithDatacenter[]): ServiceI
     Conflicts: conflictsOf(oldest, all),
     Sources: all.map(({ datacenter, record }) => ({
       Datacenter: datacenter,
-      Cluster: clusterIdOf(datacenter),
+      Cluster: datacenterToClusterId(datacenter),
       Slices: record.Slices ?? [],
     })),
   })

@@ -4,19 +4,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { ExportedEndpoint, ExportedPort, ExportedSlice, ServiceExport } from '#codec'
+import { ExportedEndpoint, ExportedEndpointSlice, ExportedPort, ServiceExport } from '#codec'
 import { isPortName as isLabel } from '../named-ports.ts'
-import { clusterIdOf, serviceExportProblem } from './exports.ts'
-import { mergeExports } from './merge.ts'
+import { datacenterToClusterId, findServiceExportProblem } from './exports.ts'
+import { mergeExportsIntoServiceImport } from './merge.ts'
 
 const port = (Name: string, Port: number, Protocol = 'TCP') => ExportedPort.of({ Name, Port, Protocol })
 const exported = (fields: Partial<ServiceExport> = {}) =>
   ServiceExport.of({ Namespace: 'shop', Name: 'api', Ports: [port('http', 80)], IPFamilies: ['IPv4'], ...fields })
 const slice = (AddressType: string, ...endpoints: Partial<ExportedEndpoint>[]) =>
-  ExportedSlice.of({ AddressType, Endpoints: endpoints.map((each) => ExportedEndpoint.of(each)) })
+  ExportedEndpointSlice.of({ AddressType, Endpoints: endpoints.map((each) => ExportedEndpoint.of(each)) })
 const times = <T>(length: number, make: (at: number) => T) => Array.from({ length }, (_, at) => make(at))
 const merge = (...all: Partial<ServiceExport>[]) =>
-  mergeExports(all.map((fields, at) => ({ datacenter: `dc${at + 1}`, record: exported(fields) })))
+  mergeExportsIntoServiceImport(all.map((fields, at) => ({ datacenter: `dc${at + 1}`, record: exported(fields) })))
 
 test('an invalid export is rejected with the cause', () => {
   const pods = (count: number, fields = {}) => [
@@ -28,7 +28,9 @@ test('an invalid export is rejected with the cause', () => {
     Ports: times(100, (at) => ({ ...port(`p${at}`, 1), AppProtocol: `${long}/${long}` })),
   }
   const cases: readonly (readonly [Partial<ServiceExport>, RegExp])[] = [
-    ...['', 'Api', 'a_b', 'a/b', 'a.b', 'a?dc=x', 'api\n'].map((Name) => [{ Name }, /its name is not a valid DNS label/] as const),
+    ...['', 'Api', 'a_b', 'a/b', 'a.b', 'a?dc=x', 'api\n'].map(
+      (Name) => [{ Name }, /its name is not a valid DNS label/] as const,
+    ),
     [{ CreatedAt: -1 }, /creation time/],
     [{ IPFamilies: ['IPv4', 'IPv4'] }, /IP families/],
     [{ SessionAffinitySeconds: 86_401 }, /session affinity/],
@@ -52,14 +54,14 @@ test('an invalid export is rejected with the cause', () => {
     [{ Slices: times(9, () => slice('IPv4')) }, /9 groups/],
     [{ Slices: times(8, () => wide) }, /bytes; the limit is 131072/],
   ]
-  for (const [fields, cause] of cases) assert.match(serviceExportProblem(exported(fields)) ?? '', cause)
+  for (const [fields, cause] of cases) assert.match(findServiceExportProblem(exported(fields)) ?? '', cause)
   const largest = exported({ Slices: pods(500, { Hostname: long, Zone: long }), Annotations: { 'a.io/b': 'any text' } })
-  assert.equal(serviceExportProblem(largest), undefined)
+  assert.equal(findServiceExportProblem(largest), undefined)
 })
 
 test('every datacenter has a cluster ID of its own that is a DNS label', () => {
   const names = ['a-b', 'a_b', 'a__b', '_', '-a', 'a-', 'x'.repeat(64), `${'x'.repeat(63)}y`]
-  const ids = names.map(clusterIdOf)
+  const ids = names.map(datacenterToClusterId)
   assert.deepEqual([ids[0], ids.every(isLabel), new Set(ids).size], ['a-b', true, names.length])
 })
 
@@ -102,10 +104,10 @@ test('for random exports, the import is valid, ignores their order, and a newer 
       }),
     })
     const all = times(pick(1, 2, 3, 5), (at) => some(`dc${at}`, pick(1, 2, 3)))
-    const merged = mergeExports(all)!
+    const merged = mergeExportsIntoServiceImport(all)!
     const shuffled = all.map((each) => [pick(1, 2, 3, 4), each] as const).sort(([a], [b]) => a - b)
-    assert.deepEqual(mergeExports(shuffled.map(([, each]) => each).reverse()), merged, `seed ${seed}`)
-    assert.equal(serviceExportProblem(exported({ Ports: merged.Ports, IPFamilies: merged.IPFamilies })), undefined)
+    assert.deepEqual(mergeExportsIntoServiceImport(shuffled.map(([, each]) => each).reverse()), merged, `seed ${seed}`)
+    assert.equal(findServiceExportProblem(exported({ Ports: merged.Ports, IPFamilies: merged.IPFamilies })), undefined)
 
     const ports = merged.Ports ?? []
     const isLike = (a: ExportedPort, b: ExportedPort) =>
@@ -117,11 +119,11 @@ test('for random exports, the import is valid, ignores their order, and a newer 
         `seed ${seed}`,
       )
 
-    const later = mergeExports([some('a', 4), ...all])!
+    const later = mergeExportsIntoServiceImport([some('a', 4), ...all])!
     const unions = { Ports: null, IPFamilies: null, Conflicts: null, Sources: null }
     assert.deepEqual({ ...later, ...unions }, { ...merged, ...unions }, `seed ${seed}`)
     assert.deepEqual(later.Ports?.slice(0, ports.length), ports, `seed ${seed}`)
     const copies = all.map(({ datacenter }) => ({ datacenter, record: all[0]!.record }))
-    assert.deepEqual(mergeExports(copies)?.Conflicts, [], `seed ${seed}`)
+    assert.deepEqual(mergeExportsIntoServiceImport(copies)?.Conflicts, [], `seed ${seed}`)
   }
 })

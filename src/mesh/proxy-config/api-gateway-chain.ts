@@ -20,9 +20,9 @@ import { inheritHeaderModifiers } from '../chains/routes.ts'
 import type { ResolvedUpstream } from './types.ts'
 
 /** One rule of an http-route: request matches and their backend services. */
-export type HostRule = NonNullable<HttpRoute['Rules']>[number]
-type Match = NonNullable<HostRule['Matches']>[number]
-type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
+export type HttpRouteEntryRule = NonNullable<HttpRoute['Rules']>[number]
+type Match = NonNullable<HttpRouteEntryRule['Matches']>[number]
+type Filters = Pick<HttpRouteEntryRule, 'Filters' | 'ResponseFilters'>
 
 /**
  * Builds the synthetic upstream for a host.
@@ -31,7 +31,7 @@ type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
  */
 export function buildVirtualHostUpstream(
   id: string,
-  rules: readonly HostRule[],
+  rules: readonly HttpRouteEntryRule[],
   services: readonly ResolvedUpstream[],
 ): ResolvedUpstream {
   const byName = new Map(services.map((service) => [service.ID, service]))
@@ -67,7 +67,7 @@ export function buildVirtualHostUpstream(
 }
 
 /** Returns the first node of a service's chain after its router. */
-export function backendEntryNode({ Chain }: Pick<ResolvedUpstream, 'Chain'>): string {
+export function firstChainNodeAfterRouter({ Chain }: Pick<ResolvedUpstream, 'Chain'>): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
 }
@@ -78,13 +78,13 @@ export function backendEntryNode({ Chain }: Pick<ResolvedUpstream, 'Chain'>): st
  */
 function nextNode(
   key: string,
-  rule: HostRule,
+  rule: HttpRouteEntryRule,
   services: ReadonlyMap<string, ResolvedUpstream>,
   nodes: Map<string, DiscoveryGraphNode | null>,
 ): { readonly next: string; readonly own?: Filters } {
   const known = (rule.Services ?? []).flatMap((backend) => {
     const service = services.get(backend.Name)
-    return service ? [{ said: backend, node: backendEntryNode(service) }] : []
+    return service ? [{ said: backend, node: firstChainNodeAfterRouter(service) }] : []
   })
   const [only] = known
   if (!only) return { next: '' }

@@ -4,22 +4,24 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Node, NodeService, ServiceConfigResponse } from '#codec'
-import { compileChain } from '../chains/compile.ts'
-import { entryFromValue } from '../entries/decode.ts'
-import { EntrySet } from '../entries/entry-source.ts'
-import { apiGatewayListeners, apiGatewayPlan } from './api-gateway.ts'
+import { compileDiscoveryChain } from '../chains/compile.ts'
+import { decodeEntryValue } from '../entries/decode.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { planApiGateway, readApiGatewayListeners } from './api-gateway.ts'
 import { buildUpstream } from './build-upstream.ts'
 
 /** Returns the gateway's plan for these entries, with its listeners and the upstream of each host. */
 function planned(...entries: readonly object[]) {
-  const source = new EntrySet(entries.map((entry) => entryFromValue(entry as never)))
-  const plan = apiGatewayPlan({
+  const source = new ConfigEntrySet(entries.map((entry) => decodeEntryValue(entry as never)))
+  const plan = planApiGateway({
     ...{ datacenter: 'dc1', trustDomain: 'one.consul', node: Node.of({ Address: '10.0.0.1' }) },
     ...{ proxy: NodeService.of({ Service: 'gw' }), defaults: ServiceConfigResponse.of() },
-    listeners: apiGatewayListeners(source, 'gw'),
+    listeners: readApiGatewayListeners(source, 'gw'),
   })
   const sources = { datacenter: 'dc1', instances: () => [], gateways: () => [] }
-  const built = plan.queries.map((asked) => buildUpstream(asked, compileChain(source, asked.chain), sources).upstream)
+  const built = plan.queries.map(
+    (asked) => buildUpstream(asked, compileDiscoveryChain(source, asked.chain), sources).upstream,
+  )
   return { ...plan, upstreams: plan.compose?.(built) ?? [] }
 }
 

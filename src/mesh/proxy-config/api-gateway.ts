@@ -7,11 +7,11 @@
  */
 import { crc32 } from 'node:zlib'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
-import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
-import type { EntrySource } from '../entries/entry-source.ts'
-import { buildVirtualHostUpstream, type HostRule } from './api-gateway-chain.ts'
+import { bindApiGateway, hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
-import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import type { IngressCertificate, IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
 import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
@@ -26,16 +26,16 @@ export interface BoundListener {
 }
 
 /** Reads an API gateway's listeners and their bindings from the config entries. */
-export function apiGatewayListeners(source: EntrySource, name: string): readonly BoundListener[] {
+export function readApiGatewayListeners(source: ConfigEntrySource, name: string): readonly BoundListener[] {
   const entry = source.get('api-gateway', name)
-  return entry ? boundListeners(source, entry) : []
+  return entry ? resolveListenerBindings(source, entry) : []
 }
 
 /**
  * Binds routes and certificates to the listeners of an `api-gateway` entry. The entry itself does not have to be in
  * `source`.
  */
-export function boundListeners(source: EntrySource, entry: ApiGateway): readonly BoundListener[] {
+export function resolveListenerBindings(source: ConfigEntrySource, entry: ApiGateway): readonly BoundListener[] {
   const bound = bindApiGateway(source, entry)
   return (entry.Listeners ?? []).map((listener, index) => {
     const { Routes, Certificates } = bound.Listeners?.[index] ?? { Routes: null, Certificates: null }
@@ -63,12 +63,12 @@ export interface ApiGatewayInputs extends UpstreamContext {
 }
 
 /** Resolves an API gateway's config entries into its listeners and upstream queries. */
-export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
+export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
   const { proxy, node, listeners } = inputs
   const Address = proxy.Address || wildcardAddress(node.Address)
   const queries = new Map<string, UpstreamQuery>()
   const addQuery = (service: string, id: string) => queries.set(id, backendUpstreamQuery(inputs, service, id))
-  const rules = new Map<string, readonly HostRule[]>()
+  const rules = new Map<string, readonly HttpRouteEntryRule[]>()
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
     ([Port, together]): IngressListenerConfig[] => {
@@ -111,7 +111,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
   }
 }
 
-const hostOf = (Name: string, Domains: readonly string[]): IngressHost => ({
+const hostOf = (Name: string, Domains: readonly string[]): IngressVirtualHost => ({
   ...{ Name, Domains, Upstream: Name, RequestHeaders: null, ResponseHeaders: null },
 })
 
@@ -119,7 +119,7 @@ interface RoutedHost {
   /** Identifies the host within the gateway, in Consul's format. */
   readonly id: string
   readonly host: string
-  readonly all: readonly HostRule[]
+  readonly all: readonly HttpRouteEntryRule[]
   readonly needsToken: boolean
 }
 
@@ -133,14 +133,16 @@ const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname ||
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)
   const others = ofPort.map(hostnameOf)
-  const narrower = others.filter((other) => hostnameCovers(own, other) && !hostnameCovers(other, own))
-  const hosts = hostsOf(gateway, bound).filter(({ host }) => !narrower.some((other) => hostnameCovers(other, host)))
-  const hasBroader = others.some((other) => hostnameCovers(other, own) && !hostnameCovers(own, other))
+  const narrower = others.filter((other) => hostnamePatternMatches(own, other) && !hostnamePatternMatches(other, own))
+  const hosts = hostsOf(gateway, bound).filter(
+    ({ host }) => !narrower.some((other) => hostnamePatternMatches(other, host)),
+  )
+  const hasBroader = others.some((other) => hostnamePatternMatches(other, own) && !hostnamePatternMatches(own, other))
   const isRouted = ofPort.some(
     (each) =>
-      hostnameCovers(hostnameOf(each), own) &&
-      hostnameCovers(own, hostnameOf(each)) &&
-      hostsOf(gateway, each).some(({ host }) => hostnameCovers(host, own)),
+      hostnamePatternMatches(hostnameOf(each), own) &&
+      hostnamePatternMatches(own, hostnameOf(each)) &&
+      hostsOf(gateway, each).some(({ host }) => hostnamePatternMatches(host, own)),
   )
   if (!hasBroader || isRouted) return hosts
   return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [], needsToken: false }]
@@ -154,7 +156,9 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   const own = listener.Hostname || '*'
   const routed = http.flatMap((route) => {
     const named = route.Hostnames?.length ? route.Hostnames : [own]
-    const here = named.flatMap((host) => (hostnameCovers(own, host) ? [host] : hostnameCovers(host, own) ? [own] : []))
+    const here = named.flatMap((host) =>
+      hostnamePatternMatches(own, host) ? [host] : hostnamePatternMatches(host, own) ? [own] : [],
+    )
     return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
   })
   const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)

@@ -1,15 +1,25 @@
 /**
  * Builds the proxy config of an ingress or API gateway, and the upstream queries for its backend services.
  */
-import type { Mesh, MsgpackValue, Node } from '#codec'
-import { frozen } from '../entries/frozen.ts'
+import type { MeshConfigEntry, MsgpackValue, Node } from '#codec'
+import { deepFreeze } from '../entries/deep-freeze.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
-import { plainObject } from '../opaque-config.ts'
-import { accessLogsOf, extensionsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
-import type { BuiltUpstream } from './build-upstream.ts'
-import type { IngressCertificate, IngressConfig, IngressHost, IngressListenerConfig } from './edge-gateway-types.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import {
+  meshTlsParams,
+  resolveAccessLogSettings,
+  resolveEnvoyExtensions,
+  unsupportedExtensions,
+} from './build-sidecar.ts'
+import type { UpstreamWithClusters } from './build-upstream.ts'
+import type {
+  IngressCertificate,
+  IngressConfig,
+  IngressListenerConfig,
+  IngressVirtualHost,
+} from './edge-gateway-types.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
-import type { ProxyLeaf, ResolvedUpstream } from './types.ts'
+import type { ProxyLeafCertificate, ResolvedUpstream } from './types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 /**
@@ -31,10 +41,10 @@ export interface IngressConfigInputs extends UpstreamContext {
   readonly node: Node
   readonly plan: IngressPlan
   /** The upstreams built for the plan's queries, except for missing backends. */
-  readonly upstreams: readonly BuiltUpstream[]
-  readonly leaf: ProxyLeaf
+  readonly upstreams: readonly UpstreamWithClusters[]
+  readonly leaf: ProxyLeafCertificate
   readonly roots: readonly string[]
-  readonly mesh: Mesh | undefined
+  readonly mesh: MeshConfigEntry | undefined
 }
 
 /** Builds the frozen proxy config of an ingress or API gateway. */
@@ -43,7 +53,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
   const own = inputs.upstreams.map(({ upstream }) => upstream)
   const clusters = new Map(inputs.upstreams.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
   const hasExtensions = kind === 'api-gateway'
-  return frozen({
+  return deepFreeze({
     Kind: kind,
     ProxyID: proxy.ID,
     Node: node.Node,
@@ -55,9 +65,9 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpSettings(inputs.mesh),
-    AccessLogs: accessLogsOf(inputs),
-    Extensions: hasExtensions ? extensionsOf(inputs, (each) => appliesToProxyKind(each, kind)) : [],
-    Config: plainObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
+    AccessLogs: resolveAccessLogSettings(inputs),
+    Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
+    Config: msgpackToJsonObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
     Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
     Listeners: plan.listeners,
     Certificates: plan.certificates,
@@ -102,7 +112,7 @@ export function virtualHostDomains(hosts: readonly string[], port: number): read
 }
 
 /** Keeps only the first occurrence of each domain. Envoy rejects all virtual hosts if a domain is duplicated. */
-export function withoutDuplicateDomains(hosts: readonly IngressHost[]): readonly IngressHost[] {
+export function withoutDuplicateDomains(hosts: readonly IngressVirtualHost[]): readonly IngressVirtualHost[] {
   const seen = new Set<string>()
   return hosts.flatMap((host) => {
     const Domains = host.Domains.filter((domain) => !seen.has(domain))

@@ -8,16 +8,16 @@
  * Source: docs/protocol/federation.md §6, §7.
  */
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { frozen } from '../entries/frozen.ts'
-import { servesPort } from '../named-ports.ts'
-import { endpointSelectionSni } from '../names.ts'
-import { plainObject } from '../opaque-config.ts'
-import { accessLogsOf } from './build-sidecar.ts'
-import { instanceEndpoints } from './endpoints.ts'
-import { gatewayBinds } from './gateway-binds.ts'
-import { podInstances } from './pods.ts'
-import type { GatewayService, MeshGatewayProxyConfig } from './types.ts'
-import { configNumber } from './upstreams.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import { sidecarServesNamedPort } from '../named-ports.ts'
+import { sniForEndpointSelector } from '../names.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import { resolveAccessLogSettings } from './build-sidecar.ts'
+import { instancesToEndpoints } from './endpoints.ts'
+import { gatewayBindAddresses } from './gateway-binds.ts'
+import { selectInstancesByPodHostName } from './pods.ts'
+import type { MeshGatewayProxyConfig, MeshGatewayServiceTarget } from './types.ts'
+import { readOpaqueNumber } from './upstreams.ts'
 
 /** The mesh endpoints of a service or subset: sidecars and connect-native instances. */
 export interface MeshGatewayServiceInputs {
@@ -47,8 +47,8 @@ export interface MeshGatewayInputs {
   /** The merged proxy-defaults and service-defaults. */
   readonly defaults: Pick<ServiceConfigResponse, 'ProxyConfig' | 'AccessLogs'>
   readonly servers: readonly CheckServiceNode[]
-  /** The results of buildGatewayService(). Ignored until the datacenter's CA is initialized. */
-  readonly services: readonly GatewayService[]
+  /** The results of buildMeshGatewayService(). Ignored until the datacenter's CA is initialized. */
+  readonly services: readonly MeshGatewayServiceTarget[]
   /** The mesh gateways of every datacenter, including the local one, by datacenter name. */
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
 }
@@ -60,8 +60,8 @@ const carriesServers = (service: NodeService | null) => service?.Meta?.['consul-
 export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayProxyConfig {
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
-  const Config = plainObject(config)
-  return frozen({
+  const Config = msgpackToJsonObject(config)
+  return deepFreeze({
     Kind: 'mesh-gateway',
     ProxyID: proxy.ID,
     Service: proxy.Service,
@@ -70,10 +70,10 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
     TrustDomain: trustDomain,
     Address: proxy.Address,
     Port: proxy.Port,
-    Binds: gatewayBinds(proxy, node.Address, Config),
+    Binds: gatewayBindAddresses(proxy, node.Address, Config),
     ExposesServers: carriesServers(proxy),
-    ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
-    AccessLogs: accessLogsOf(inputs),
+    ConnectTimeoutMs: readOpaqueNumber(config, 'connect_timeout_ms'),
+    AccessLogs: resolveAccessLogSettings(inputs),
     Config,
     Servers: servers.flatMap(({ Node, Service }) => {
       if (!Node || !Service) return []
@@ -87,8 +87,8 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
       return [
         {
           Name,
-          Gateways: instanceEndpoints(instances ?? [], 'wan', false),
-          ServerGateways: instanceEndpoints(forServers, 'wan', false),
+          Gateways: instancesToEndpoints(instances ?? [], 'wan', false),
+          ServerGateways: instancesToEndpoints(forServers, 'wan', false),
         },
       ]
     }),
@@ -96,12 +96,12 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
 }
 
 /** Builds a mesh gateway's frozen config for one service, subset or pod, on one port. */
-export function buildGatewayService(of: MeshGatewayServiceInputs): GatewayService {
-  const instances = of.host === '' ? of.instances : podInstances(of.instances, of.host)
-  return frozen({
-    SNI: endpointSelectionSni(of.trustDomain, of),
-    Endpoints: instanceEndpoints(
-      instances.filter(({ Service }) => servesPort(Service, of.port)),
+export function buildMeshGatewayService(of: MeshGatewayServiceInputs): MeshGatewayServiceTarget {
+  const instances = of.host === '' ? of.instances : selectInstancesByPodHostName(of.instances, of.host)
+  return deepFreeze({
+    SNI: sniForEndpointSelector(of.trustDomain, of),
+    Endpoints: instancesToEndpoints(
+      instances.filter(({ Service }) => sidecarServesNamedPort(Service, of.port)),
       'plain',
       of.onlyPassing,
     ),

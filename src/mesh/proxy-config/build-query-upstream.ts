@@ -9,13 +9,13 @@ import {
   type PreparedQueryExecuteResponse,
   type Upstream,
 } from '#codec'
-import { frozen } from '../entries/frozen.ts'
-import { PREPARED_QUERY_PREFIX, querySni, serviceSni, serviceSpiffeId, upstreamId } from '../names.ts'
-import { plainObject } from '../opaque-config.ts'
-import { POD_UID_META } from '../pod-registration.ts'
-import { type BuiltUpstream, limitsOf } from './build-upstream.ts'
-import { instanceEndpoints } from './endpoints.ts'
-import { configNumber, configString, type UpstreamContext, upstreamListenerOf } from './upstreams.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import { PREPARED_QUERY_PREFIX, preparedQuerySni, serviceSni, serviceSpiffeId, upstreamId } from '../names.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import { POD_UID_META_KEY } from '../pod-registration.ts'
+import { parseUpstreamLimits, type UpstreamWithClusters } from './build-upstream.ts'
+import { instancesToEndpoints } from './endpoints.ts'
+import { readOpaqueNumber, readOpaqueString, toUpstreamListener, type UpstreamContext } from './upstreams.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
@@ -30,23 +30,23 @@ export const preparedQueryUpstreams = ({ proxy }: UpstreamContext): readonly Ret
  * @param found - undefined while the query has no result
  * @param Pending - whether a result is still expected; false for a query that does not exist
  */
-export function buildQueryUpstream(
+export function buildPreparedQueryUpstream(
   { datacenter: here, trustDomain }: UpstreamContext,
   upstream: ReturnType<typeof Upstream.of>,
   found: PreparedQueryExecuteResponse | undefined,
   Pending = false,
-): BuiltUpstream {
+): UpstreamWithClusters {
   const { DestinationName: name, Config: config } = upstream
   const datacenter = upstream.Datacenter || here
   const ID = `${PREPARED_QUERY_PREFIX}${upstreamId(name, datacenter, here)}`
-  const Name = querySni(trustDomain, name, datacenter)
-  const Protocol = configString(config ?? {}, 'protocol') || 'tcp'
-  const ConnectTimeoutMs = configNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
+  const Name = preparedQuerySni(trustDomain, name, datacenter)
+  const Protocol = readOpaqueString(config ?? {}, 'protocol') || 'tcp'
+  const ConnectTimeoutMs = readOpaqueNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
   // The query may have failed over to another datacenter.
   const where = found?.Datacenter || datacenter
   // All endpoints count as healthy: the query has already filtered by health, and may be configured to ignore a failing
   // check. The endpoints are sorted because the query shuffles its results.
-  const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
+  const Endpoints = instancesToEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))
     .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
   // While the query result is pending, make Envoy expect a placeholder SPIFFE ID. Envoy may receive the endpoints
@@ -55,19 +55,19 @@ export function buildQueryUpstream(
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
   // If the results include pods, send the service's SNI instead of the query's. A pod's sidecar may serve several
   // services, and selects the service by SNI.
-  const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META] !== undefined)
+  const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META_KEY] !== undefined)
   const SNI =
     found && hasPods ? serviceSni(trustDomain, { service: found.Service, subset: '', datacenter: where }) : Name
   const target = { Name, TargetID: ID, Datacenter: where, SNI, SpiffeIDs, Gateway: 'none' as const }
   const node = `resolver:${ID}`
   const Resolver = DiscoveryResolver.of({ ConnectTimeout: ConnectTimeoutMs * NS_PER_MS, Default: true, Target: ID })
-  const Config = plainObject(config ?? {})
-  return frozen({
+  const Config = msgpackToJsonObject(config ?? {})
+  return deepFreeze({
     upstream: {
       ID,
       Name: name,
       Datacenter: datacenter,
-      Listener: upstreamListenerOf(ID, upstream),
+      Listener: toUpstreamListener(ID, upstream),
       Protocol,
       Chain: CompiledDiscoveryChain.of({
         ...{ ServiceName: name, Datacenter: datacenter, Default: true, Protocol, StartNode: node },
@@ -75,7 +75,7 @@ export function buildQueryUpstream(
       }),
       ClusterOfNode: { [node]: Name },
       Splits: [{ Weight: 100, Cluster: Name }],
-      Limits: limitsOf(Config),
+      Limits: parseUpstreamLimits(Config),
       Config,
     },
     clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],

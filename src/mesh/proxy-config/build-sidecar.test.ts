@@ -23,17 +23,17 @@ import {
   authorizeConnection,
   buildSidecarConfig,
   buildUpstream,
-  compileChain,
+  buildUpstreamQueries,
+  ConfigEntrySet,
+  compileDiscoveryChain,
+  decodeEntryValue,
   type EndpointSources,
-  EntrySet,
-  entryFromValue,
-  gatewayDatacenters,
   matchIntentions,
   normalizeAndHashEntry,
+  requiredGatewayDatacenters,
   resolveServiceConfig,
   SidecarConfig,
   type SidecarInputs,
-  upstreamQueries,
 } from '../index.ts'
 
 interface RecordedProxy {
@@ -55,7 +55,7 @@ const bodies = vector<{ vectors: { method: string; body_hex: string }[] }>('conf
 
 /** The lab's config entries, as replicated to the secondary. */
 const last = bodies.filter(({ method }) => method === 'ConfigEntry.ListAll').at(-1)!
-const laboratory = new EntrySet(decode(IndexedGenericConfigEntries, Buffer.from(last.body_hex, 'hex')).Entries)
+const laboratory = new ConfigEntrySet(decode(IndexedGenericConfigEntries, Buffer.from(last.body_hex, 'hex')).Entries)
 const TRUST_DOMAIN = '301b3c12-45e6-cd31-e038-69a79960e8a9.consul'
 const MODES = ['passing', 'warning', 'critical'] as const
 
@@ -116,7 +116,9 @@ function rulesetOf(
   return buildSidecarConfig({
     ...context,
     node: Node.of({ Node: 'c2' }),
-    upstreams: upstreamQueries(context).map((each) => buildUpstream(each, compileChain(entries, each.chain), sources)),
+    upstreams: buildUpstreamQueries(context).map((each) =>
+      buildUpstream(each, compileDiscoveryChain(entries, each.chain), sources),
+    ),
     intentions: matchIntentions(entries, { by: 'destination', name: service }),
     defaultAllow: false,
     leaf: { CertPEM: 'leaf', PrivateKeyPEM: 'key', ValidBefore: '2026-11-26T10:14:07Z' },
@@ -165,18 +167,18 @@ test('sidecar listeners have the recorded names and route to weighted clusters t
   )
 })
 
-test('gatewayDatacenters() names the gateways that a chain needs', () => {
+test('requiredGatewayDatacenters() names the gateways that a chain needs', () => {
   const chain = (mode: string) =>
-    compileChain(laboratory, {
+    compileDiscoveryChain(laboratory, {
       service: 'db',
       datacenter: 'dc1',
       trustDomain: TRUST_DOMAIN,
       overrideMeshGatewayMode: mode,
     })
-  assert.deepEqual(gatewayDatacenters(chain('local'), 'dc2'), ['dc2'])
-  assert.deepEqual(gatewayDatacenters(chain('remote'), 'dc2'), ['dc1'])
-  assert.deepEqual(gatewayDatacenters(chain('none'), 'dc2'), [])
-  assert.deepEqual(gatewayDatacenters(chain('remote'), 'dc1'), ['dc2'])
+  assert.deepEqual(requiredGatewayDatacenters(chain('local'), 'dc2'), ['dc2'])
+  assert.deepEqual(requiredGatewayDatacenters(chain('remote'), 'dc2'), ['dc1'])
+  assert.deepEqual(requiredGatewayDatacenters(chain('none'), 'dc2'), [])
+  assert.deepEqual(requiredGatewayDatacenters(chain('remote'), 'dc1'), ['dc2'])
 })
 
 const DB2 = NodeService.of({
@@ -208,7 +210,7 @@ test('an L7 intention denies L4 connections, and an exact allow overrides a wild
     kind: 'service-intentions',
     name: 'db',
     entry: normalizeAndHashEntry(
-      entryFromValue({
+      decodeEntryValue({
         Kind: 'service-intentions',
         Name: 'db',
         Sources: [
@@ -228,7 +230,7 @@ test('an L7 intention denies L4 connections, and an exact allow overrides a wild
 
 test('an intention that requires a JWT denies connections without one', () => {
   const entry = normalizeAndHashEntry(
-    entryFromValue({
+    decodeEntryValue({
       Kind: 'service-intentions',
       Name: 'db',
       JWT: { Providers: [{ Name: 'okta' }] },

@@ -7,25 +7,30 @@ import {
   type AccessLogs,
   EnvoyExtension,
   type HealthCheck,
-  type Mesh,
+  type MeshConfigEntry,
   type NodeService,
   type ServiceConfigResponse,
 } from '#codec'
-import { frozen } from '../entries/frozen.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
 import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
-import { plainObject } from '../opaque-config.ts'
-import type { BuiltUpstream } from './build-upstream.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
-import { headlessIntentions, isHeadless } from './headless-intentions.ts'
-import { isPermissive, mergedConfig, type PublicListenerInputs, publicListener } from './public-listener.ts'
-import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
+import { intentionsForHeadlessService, isHeadlessServiceProxy } from './headless-intentions.ts'
+import {
+  buildPublicListener,
+  isPermissiveMtls,
+  mergeOpaqueProxyConfig,
+  type PublicListenerInputs,
+} from './public-listener.ts'
+import { buildTransparentProxyRules, implicitMeshUpstreams, type TransparentProxyInputs } from './transparent.ts'
 import type {
   InboundService,
   MeshTlsParams,
   ProxyExtension,
-  ProxyLeaf,
+  ProxyLeafCertificate,
   PublicListener,
   ResolvedCluster,
   SidecarConfig,
@@ -33,18 +38,18 @@ import type {
 
 /** Inputs to a sidecar's proxy config. */
 export interface SidecarInputs extends PublicListenerInputs {
-  /** The result of buildUpstream() for each of upstreamQueries(), in the same order. */
-  readonly upstreams: readonly BuiltUpstream[]
+  /** The result of buildUpstream() for each of buildUpstreamQueries(), in the same order. */
+  readonly upstreams: readonly UpstreamWithClusters[]
   /** The additional registrations that the sidecar serves. */
   readonly additional?: readonly AdditionalServiceInputs[]
-  readonly leaf: ProxyLeaf
+  readonly leaf: ProxyLeafCertificate
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
   /** The telemetry collector upstream: the result of buildUpstream() for telemetryCollectorQuery(). */
-  readonly collector?: BuiltUpstream | undefined
+  readonly collector?: UpstreamWithClusters | undefined
   /** Set in transparent proxy mode. */
-  readonly transparent?: TransparentInputs | undefined
+  readonly transparent?: TransparentProxyInputs | undefined
 }
 
 /** Inputs to the inbound config of an additional service, for a sidecar that serves several services. */
@@ -59,7 +64,7 @@ export type AdditionalServiceInputs = Pick<
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
 export const buildSidecarConfig = (inputs: SidecarInputs): SidecarConfig =>
-  frozen({ ...sidecarConfigWithoutClusters(inputs), Clusters: sidecarClusters(inputs) })
+  deepFreeze({ ...sidecarConfigWithoutClusters(inputs), Clusters: sidecarClusters(inputs) })
 
 /** Returns the deduplicated clusters of a sidecar's upstreams. */
 export function sidecarClusters({
@@ -69,7 +74,7 @@ export function sidecarClusters({
 }: Pick<SidecarInputs, 'transparent' | 'upstreams' | 'collector'>): readonly ResolvedCluster[] {
   const built = [...implicitMeshUpstreams(transparent), ...upstreams, ...(collector ? [collector] : [])]
   const clusters = new Map(built.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
-  return frozen([...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)))
+  return deepFreeze([...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)))
 }
 
 /**
@@ -82,12 +87,12 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
   if (service === '') incomplete(proxy, 'the registration has no destination service')
-  const Public = publicListener(
+  const Public = buildPublicListener(
     { ...inputs, intentions: intentionsOf(inputs, inputs) },
     inputs.transparent !== undefined,
   )
   const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
-  return frozen({
+  return deepFreeze({
     Kind: 'connect-proxy',
     ProxyID: proxy.ID,
     Node: node.Node,
@@ -98,14 +103,14 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     Roots: inputs.roots,
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
-    AccessLogs: accessLogsOf(inputs),
-    Extensions: extensionsOf(inputs),
+    AccessLogs: resolveAccessLogSettings(inputs),
+    Extensions: resolveEnvoyExtensions(inputs),
     Public,
     Additional: additionalServices(inputs, Public),
     ExposedPaths: exposedPaths(inputs),
     ExposedChecks: exposedChecks(inputs),
-    Config: plainObject(mergedConfig(inputs)),
-    Transparent: transparentRules(inputs, inputs.transparent, meshOnly),
+    Config: msgpackToJsonObject(mergeOpaqueProxyConfig(inputs)),
+    Transparent: buildTransparentProxyRules(inputs, inputs.transparent, meshOnly),
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
     Upstreams: inputs.upstreams.map(({ upstream }) => upstream),
@@ -117,7 +122,7 @@ function incomplete(proxy: NodeService, what: string): never {
 }
 
 /** Returns the access log settings from the registration, or else from the config entries. */
-export const accessLogsOf = ({
+export const resolveAccessLogSettings = ({
   proxy: { Proxy: own },
   defaults,
 }: {
@@ -125,7 +130,7 @@ export const accessLogsOf = ({
   readonly defaults: Pick<ServiceConfigResponse, 'AccessLogs'>
 }): AccessLogs => (own.AccessLogs.Enabled ? own.AccessLogs : defaults.AccessLogs)
 
-export function meshTlsParams(mesh: Mesh | undefined, direction: 'Incoming' | 'Outgoing'): MeshTlsParams {
+export function meshTlsParams(mesh: MeshConfigEntry | undefined, direction: 'Incoming' | 'Outgoing'): MeshTlsParams {
   const { TLSMinVersion = '', TLSMaxVersion = '', CipherSuites = null } = mesh?.TLS?.[direction] ?? {}
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
@@ -145,7 +150,7 @@ export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: Service
  *
  * @param applies - whether an extension applies to this kind of proxy
  */
-export function extensionsOf(
+export function resolveEnvoyExtensions(
   { proxy, defaults }: Pick<SidecarInputs, 'proxy' | 'defaults'>,
   applies: (extension: EnvoyExtension) => boolean = isForSidecars,
 ): ProxyExtension[] {
@@ -155,7 +160,7 @@ export function extensionsOf(
   return extensions.filter(applies).map(({ Name, Required, Arguments, EnvoyVersion }) => ({
     Name,
     Required,
-    Arguments: plainObject(Arguments ?? {}),
+    Arguments: msgpackToJsonObject(Arguments ?? {}),
     EnvoyVersion,
   }))
 }
@@ -165,10 +170,10 @@ export function extensionsOf(
  * the sidecar's other services (see headless-intentions.ts).
  */
 function intentionsOf(own: AdditionalServiceInputs, inputs: SidecarInputs): AdditionalServiceInputs['intentions'] {
-  if (!isHeadless(own.proxy)) return own.intentions
-  const podService = (each: AdditionalServiceInputs) => ({ ...each, extensions: extensionsOf(each) })
+  if (!isHeadlessServiceProxy(own.proxy)) return own.intentions
+  const podService = (each: AdditionalServiceInputs) => ({ ...each, extensions: resolveEnvoyExtensions(each) })
   const others = [inputs, ...(inputs.additional ?? [])].filter((each) => each !== own)
-  return headlessIntentions(podService(own), others.map(podService), inputs.defaultAllow)
+  return intentionsForHeadlessService(podService(own), others.map(podService), inputs.defaultAllow)
 }
 
 /**
@@ -183,9 +188,9 @@ function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: Publ
       ProxyID: own.proxy.ID,
       Service: own.proxy.Proxy.DestinationServiceName,
       Leaf: own.leaf,
-      Extensions: extensionsOf(own),
-      Public: { ...publicListener(all, inputs.transparent !== undefined), Name, Address, Port, Shared: true },
-      Config: plainObject(mergedConfig(all)),
+      Extensions: resolveEnvoyExtensions(own),
+      Public: { ...buildPublicListener(all, inputs.transparent !== undefined), Name, Address, Port, Shared: true },
+      Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
     }
   })
   return services.sort((a, b) => (a.Service < b.Service ? -1 : 1))
@@ -195,7 +200,7 @@ function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: Publ
 function unsupported(inputs: SidecarInputs): string[] {
   const { Proxy: proxy } = inputs.proxy
   const settings: Readonly<Record<string, boolean>> = {
-    'MutualTLSMode permissive without Mode transparent': inputs.transparent === undefined && isPermissive(inputs),
+    'MutualTLSMode permissive without Mode transparent': inputs.transparent === undefined && isPermissiveMtls(inputs),
   }
   const upstreams = (proxy.Upstreams ?? []).filter(({ DestinationPeer }) => DestinationPeer !== '')
   return [

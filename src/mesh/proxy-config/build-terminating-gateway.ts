@@ -9,25 +9,25 @@ import type {
   GatewayService,
   Intention,
   JwtProvider,
-  Mesh,
+  MeshConfigEntry,
   Node,
   NodeService,
   ServiceConfigResponse,
   ServiceDefaults,
   ServiceResolver,
 } from '#codec'
-import { frozen } from '../entries/frozen.ts'
-import { destinationSni, serviceSni } from '../names.ts'
-import { plainObject } from '../opaque-config.ts'
-import { accessLogsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import { externalDestinationSni, serviceSni } from '../names.ts'
+import { msgpackToJsonObject } from '../opaque-config.ts'
+import { meshTlsParams, resolveAccessLogSettings, unsupportedExtensions } from './build-sidecar.ts'
 import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
-import { instanceEndpoints, isDialable } from './endpoints.ts'
-import { gatewayBinds } from './gateway-binds.ts'
+import { instancesToEndpoints, isAddressAcceptedByEnvoy } from './endpoints.ts'
+import { gatewayBindAddresses } from './gateway-binds.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
-import { intentionRules } from './intention-rules.ts'
-import { withDistinctServerNames } from './server-names.ts'
-import type { ProxyLeaf } from './types.ts'
-import { configNumber } from './upstreams.ts'
+import { buildIntentionRules } from './intention-rules.ts'
+import { filterToUniqueValidSnis } from './server-names.ts'
+import type { ProxyLeafCertificate } from './types.ts'
+import { readOpaqueNumber } from './upstreams.ts'
 
 const NS_PER_MS = 1e6
 
@@ -37,7 +37,7 @@ export interface LinkedServiceInputs {
   readonly trustDomain: string
   readonly link: GatewayService
   readonly protocol: string
-  readonly leaf: ProxyLeaf
+  readonly leaf: ProxyLeafCertificate
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
   readonly defaultAllow: boolean
@@ -51,12 +51,12 @@ export interface LinkedServiceInputs {
 /** Builds the frozen config for one linked service. */
 export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
   const { link, trustDomain, intentions, destination, resolver } = inputs
-  return frozen({
+  return deepFreeze({
     Name: link.Service.Name,
     Leaf: inputs.leaf,
     Protocol: inputs.protocol,
     DefaultAllow: inputs.defaultAllow,
-    Rules: intentionRules(trustDomain, intentions),
+    Rules: buildIntentionRules(trustDomain, intentions),
     JwtProviders: inputs.jwtProviders,
     Targets: destination ? addresses(inputs, destination) : instances(inputs),
     CAFile: link.CAFile,
@@ -75,15 +75,15 @@ const instances = ({ datacenter, trustDomain, link, instances: all }: LinkedServ
   all.map(({ subset, onlyPassing, nodes }) => ({
     SNI: serviceSni(trustDomain, { service: link.Service.Name, subset, datacenter }),
     IsAddress: false,
-    Endpoints: instanceEndpoints(nodes, 'plain', onlyPassing),
+    Endpoints: instancesToEndpoints(nodes, 'plain', onlyPassing),
   }))
 
 const addresses = (
   { datacenter, trustDomain, link }: LinkedServiceInputs,
   { Addresses, Port }: NonNullable<ServiceDefaults['Destination']>,
 ): LinkedServiceTarget[] =>
-  [...new Set(Addresses)].filter(isDialable).map((Address) => ({
-    SNI: destinationSni(trustDomain, link.Service.Name, datacenter, Address),
+  [...new Set(Addresses)].filter(isAddressAcceptedByEnvoy).map((Address) => ({
+    SNI: externalDestinationSni(trustDomain, link.Service.Name, datacenter, Address),
     IsAddress: true,
     Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
   }))
@@ -96,7 +96,7 @@ export interface TerminatingGatewayInputs {
   readonly node: Node
   readonly defaults: ServiceConfigResponse
   readonly roots: readonly string[]
-  readonly mesh: Mesh | undefined
+  readonly mesh: MeshConfigEntry | undefined
   /** The results of buildLinkedService(). */
   readonly services: readonly LinkedServiceConfig[]
   readonly unsupported: readonly string[]
@@ -106,21 +106,21 @@ export interface TerminatingGatewayInputs {
 export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs): TerminatingGatewayConfig {
   const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
-  const Config = plainObject(config)
-  return frozen({
+  const Config = msgpackToJsonObject(config)
+  return deepFreeze({
     Kind: 'terminating-gateway',
     ProxyID: proxy.ID,
     Node: node.Node,
     Service: proxy.Service,
     Datacenter: datacenter,
     TrustDomain: trustDomain,
-    Binds: gatewayBinds(proxy, node.Address, Config),
-    ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
+    Binds: gatewayBindAddresses(proxy, node.Address, Config),
+    ConnectTimeoutMs: readOpaqueNumber(config, 'connect_timeout_ms'),
     Roots: roots,
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpSettings(inputs.mesh),
-    AccessLogs: accessLogsOf(inputs),
+    AccessLogs: resolveAccessLogSettings(inputs),
     Config,
     Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],
     Services: withoutConflictingTargets(services),
@@ -130,7 +130,7 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
 /** Drops targets whose SNI is invalid or belongs to another target. Unaffected services keep their object identity. */
 function withoutConflictingTargets(services: readonly LinkedServiceConfig[]): readonly LinkedServiceConfig[] {
   const all = services.flatMap(({ Name, Targets }) => Targets.map((target) => ({ SNI: target.SNI, Name, target })))
-  const kept = new Set(withDistinctServerNames(all, ({ Name }) => Name).map(({ target }) => target))
+  const kept = new Set(filterToUniqueValidSnis(all, ({ Name }) => Name).map(({ target }) => target))
   return services.flatMap((service) => {
     const Targets = service.Targets.filter((target) => kept.has(target))
     if (Targets.length === service.Targets.length) return [service]

@@ -6,28 +6,33 @@
  * instance changes.
  */
 import type { CompiledDiscoveryChain } from '#codec'
-import { frozen } from '../entries/frozen.ts'
-import { servesPort } from '../named-ports.ts'
-import { plainObject, withNormalizedKeys } from '../opaque-config.ts'
-import { buildResolverClusters, clusterNames, defaultRouteSplits, type TargetSources } from './clusters.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import { sidecarServesNamedPort } from '../named-ports.ts'
+import { msgpackToJsonObject, withNormalizedKeys } from '../opaque-config.ts'
+import {
+  buildResolverClusters,
+  clusterNamesByResolverNode,
+  defaultRouteSplits,
+  type TargetEndpointSources,
+} from './clusters.ts'
 import {
   allInstancesTarget,
   dialableServiceAddresses,
   type EndpointSources,
   type InstanceAddresses,
 } from './endpoints.ts'
-import { type PodPort, podInstances, podPortsOf } from './pods.ts'
+import { type PodPort, podPortsOf, selectInstancesByPodHostName } from './pods.ts'
 import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './types.ts'
-import { portAtTarget } from './upstream-chain.ts'
+import { portNameForTarget } from './upstream-chain.ts'
 import type { UpstreamQuery } from './upstreams.ts'
 
 /** An upstream and the clusters of its chain. */
-export interface BuiltUpstream extends ChainClusters {
+export interface UpstreamWithClusters extends DiscoveryChainClusters {
   readonly upstream: ResolvedUpstream
 }
 
 /** The clusters of a chain and the addresses of its service. */
-export interface ChainClusters {
+export interface DiscoveryChainClusters {
   readonly clusters: readonly ResolvedCluster[]
   /** Returns the addresses at which an application may dial the service. Computed lazily. */
   readonly addresses: () => InstanceAddresses
@@ -44,10 +49,10 @@ export const buildUpstream = (
   question: UpstreamQuery,
   chain: CompiledDiscoveryChain,
   sources: EndpointSources,
-): BuiltUpstream =>
-  frozen({
+): UpstreamWithClusters =>
+  deepFreeze({
     upstream: buildUpstreamWithoutClusters(question, chain),
-    ...buildChainClusters(chainQuery(question), chain, sources),
+    ...buildChainClusters(toDiscoveryChainQuery(question), chain, sources),
   })
 
 /** Builds the frozen upstream without its clusters. */
@@ -55,9 +60,9 @@ export function buildUpstreamWithoutClusters(
   { id, name, datacenter, listener, config }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
 ): ResolvedUpstream {
-  const clusters = clusterNames(chain)
-  const Config = plainObject(config)
-  return frozen({
+  const clusters = clusterNamesByResolverNode(chain)
+  const Config = msgpackToJsonObject(config)
+  return deepFreeze({
     ID: id,
     Name: name,
     Datacenter: datacenter,
@@ -66,19 +71,19 @@ export function buildUpstreamWithoutClusters(
     Chain: chain,
     ClusterOfNode: Object.fromEntries(clusters),
     Splits: defaultRouteSplits(chain, clusters),
-    Limits: limitsOf(Config),
+    Limits: parseUpstreamLimits(Config),
     Config,
   })
 }
 
 /** The fields of an upstream query that determine its chain and clusters. */
-export type ChainQuery = Pick<
+export type DiscoveryChainQuery = Pick<
   UpstreamQuery,
   'name' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'datacenter' | 'chain' | 'isOptional'
 >
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
-export const chainQuery = ({
+export const toDiscoveryChainQuery = ({
   name,
   port,
   host,
@@ -88,50 +93,50 @@ export const chainQuery = ({
   datacenter,
   chain,
   isOptional,
-}: UpstreamQuery): ChainQuery => ({
+}: UpstreamQuery): DiscoveryChainQuery => ({
   ...{ name, port, host, servicePort, clusterSet, routeProtocol, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
 /** Builds the frozen clusters of an upstream's chain. */
 export function buildChainClusters(
-  query: ChainQuery,
+  query: DiscoveryChainQuery,
   chain: CompiledDiscoveryChain,
-  sources: TargetSources,
-): ChainClusters {
+  sources: TargetEndpointSources,
+): DiscoveryChainClusters {
   const { name, host = '', datacenter } = query
   const instances: EndpointSources['instances'] = (target) => {
-    const all = host === '' ? sources.instances(target) : podInstances(sources.instances(target), host)
-    const port = portAtTarget(query, target)
-    return port === '' ? all : all.filter(({ Service }) => servesPort(Service, port))
+    const all = host === '' ? sources.instances(target) : selectInstancesByPodHostName(sources.instances(target), host)
+    const port = portNameForTarget(query, target)
+    return port === '' ? all : all.filter(({ Service }) => sidecarServesNamedPort(Service, port))
   }
   const clusters = buildResolverClusters(chain, query.chain.trustDomain, { ...sources, instances })
   let known: InstanceAddresses | undefined
   const addresses = () => {
-    known ??= isWholeService(query) ? dialableServiceAddresses(name, datacenter, sources) : { shared: [], own: [] }
+    known ??= targetsWholeService(query) ? dialableServiceAddresses(name, datacenter, sources) : { shared: [], own: [] }
     return known
   }
   let knownPods: readonly PodPort[] | undefined
   const podPorts = () => {
-    const isListed = isWholeService(query) && datacenter === sources.datacenter
+    const isListed = targetsWholeService(query) && datacenter === sources.datacenter
     knownPods ??= isListed ? podPortsOf(sources.instances(allInstancesTarget(name, datacenter))) : []
     return knownPods
   }
-  return frozen({ clusters: [...clusters.values()], addresses, podPorts })
+  return deepFreeze({ clusters: [...clusters.values()], addresses, podPorts })
 }
 
 /**
  * Whether an upstream represents the whole service, rather than one pod, a secondary port or a ServiceImport. Only such
  * an upstream captures traffic to the instances' addresses.
  */
-export const isWholeService = ({ port, host, servicePort, clusterSet }: ChainQuery): boolean =>
+export const targetsWholeService = ({ port, host, servicePort, clusterSet }: DiscoveryChainQuery): boolean =>
   !host && !clusterSet && (port === '' || servicePort?.isMain === true)
 
 /**
  * Reads an upstream's circuit breaker limits. Config entries use keys like `MaxConnections`, registrations
  * `max_connections`.
  */
-export function limitsOf(config: Readonly<Record<string, unknown>>): UpstreamLimits {
+export function parseUpstreamLimits(config: Readonly<Record<string, unknown>>): UpstreamLimits {
   const limits = withNormalizedKeys(config['limits'])
   const limit = (key: string) => Math.max(0, Number(limits[key]) || 0)
   return {

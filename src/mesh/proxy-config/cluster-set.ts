@@ -13,13 +13,13 @@ import {
   type DiscoveryTarget,
   MeshGatewayMode,
 } from '#codec'
-import type { EntrySource } from '../entries/entry-source.ts'
-import { serverNameProblem } from '../entries/envoy/values.ts'
-import { endpointSelectionSni, serviceSni, targetId } from '../names.ts'
-import type { ClusterSetPolicy } from './types.ts'
-import type { ClusterSetSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { findSniProblem } from '../entries/envoy/values.ts'
+import { discoveryTargetId, serviceSni, sniForEndpointSelector } from '../names.ts'
+import type { ClusterSetLbPolicy } from './types.ts'
+import type { ServiceImportPortSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
-type Exporter = ClusterSetSelection['exporters'][number]
+type Exporter = ServiceImportPortSelection['exporters'][number]
 
 const LOCAL_DISTRIBUTIONS: ReadonlySet<string> = new Set(['PreferClose', 'PreferSameZone', 'PreferSameNode'])
 
@@ -29,11 +29,11 @@ const LOCAL_DISTRIBUTIONS: ReadonlySet<string> = new Set(['PreferClose', 'Prefer
  *
  * @param identifiesCaller - whether the proxy's source IP identifies a single client, as session affinity requires
  */
-export function clusterSetSelection(
+export function resolveServiceImportPort(
   { Ports, Exporters, TrafficDistribution: distribution, SessionAffinity }: ClusterSetService,
   port: number,
   identifiesCaller: boolean,
-): ClusterSetSelection | undefined {
+): ServiceImportPortSelection | undefined {
   if (!Ports?.includes(port)) return undefined
   const exporters = (Exporters ?? []).flatMap(({ Datacenter, Ports: own }) => {
     const found = own?.find(({ Port }) => Port === port)
@@ -46,7 +46,7 @@ export function clusterSetSelection(
  * Returns the upstream ID suffix for a ServiceImport port. The suffix does not depend on which datacenters export the
  * port.
  */
-export const clusterSetIdSuffix = ({ port, hasAffinity }: ClusterSetSelection): string =>
+export const serviceImportUpstreamIdSuffix = ({ port, hasAffinity }: ServiceImportPortSelection): string =>
   `?clusterset=${port}${hasAffinity ? '?affinity' : ''}`
 
 /**
@@ -55,20 +55,20 @@ export const clusterSetIdSuffix = ({ port, hasAffinity }: ClusterSetSelection): 
 const NOT_EXPORTED = '-'
 
 /** Returns the name under which the sidecars in an exporting datacenter serve a ServiceImport's port. */
-export const exportedPortName = ({ exporters }: ClusterSetSelection, datacenter: string): string =>
+export const exportedPortName = ({ exporters }: ServiceImportPortSelection, datacenter: string): string =>
   exporters.find(({ Datacenter }) => Datacenter === datacenter)?.Name ?? NOT_EXPORTED
 
 const POLICY_PREFIX = 'clusterset-'
-const POLICIES: readonly ClusterSetPolicy[] = ['balanced', 'local-first', 'sticky']
+const POLICIES: readonly ClusterSetLbPolicy[] = ['balanced', 'local-first', 'sticky']
 
-const policyFor = ({ distribution, hasAffinity }: ClusterSetSelection): ClusterSetPolicy =>
+const policyFor = ({ distribution, hasAffinity }: ServiceImportPortSelection): ClusterSetLbPolicy =>
   hasAffinity ? 'sticky' : LOCAL_DISTRIBUTIONS.has(distribution) ? 'local-first' : 'balanced'
 
 /**
  * Returns the policy for choosing among the datacenters that export a service; undefined if the node is not a
  * ServiceImport's resolver node.
  */
-export const clusterSetPolicyOf = ({ Resolver }: DiscoveryGraphNode): ClusterSetPolicy | undefined =>
+export const getClusterSetLbPolicy = ({ Resolver }: DiscoveryGraphNode): ClusterSetLbPolicy | undefined =>
   POLICIES.find((policy) => Resolver?.Failover?.Policy?.Mode === `${POLICY_PREFIX}${policy}`)
 
 /**
@@ -82,11 +82,11 @@ const FAILOVER_CONNECT_TIMEOUT_NS = 2_000_000_000
  *
  * @param compile - compiles the chain of the service's default port in this datacenter
  */
-export function clusterSetChain(
-  entries: EntrySource,
+export function compileServiceImportChain(
+  entries: ConfigEntrySource,
   { chain: request }: Pick<UpstreamQuery, 'chain'>,
-  selection: ClusterSetSelection,
-  compile: (source: EntrySource, settings: ServicePortSettings) => CompiledDiscoveryChain,
+  selection: ServiceImportPortSelection,
+  compile: (source: ConfigEntrySource, settings: ServicePortSettings) => CompiledDiscoveryChain,
 ): CompiledDiscoveryChain {
   const { service, datacenter: here, trustDomain } = request
   const { port, exporters, hasAffinity } = selection
@@ -104,7 +104,7 @@ export function clusterSetChain(
   const usable = exporters
     .toSorted((a, b) => isLocal(b) - isLocal(a))
     .map((exporter) => exporterTarget(local, exporter, trustDomain))
-    .filter(({ SNI }) => !serverNameProblem(SNI))
+    .filter(({ SNI }) => !findSniProblem(SNI))
   // A chain needs at least one target, so fall back to the local target. That target has no endpoints unless this
   // datacenter exports the port.
   const targets = usable.length > 0 ? usable : [local]
@@ -138,17 +138,17 @@ function exporterTarget(
   const name = { service: local.Service, subset: local.ServiceSubset, datacenter }
   return {
     ...local,
-    ID: targetId({ ...name, peer: '' }),
+    ID: discoveryTargetId({ ...name, peer: '' }),
     Datacenter: datacenter,
     MeshGateway: MeshGatewayMode.of({ Mode: local.MeshGateway.Mode === 'remote' ? 'remote' : 'local' }),
-    SNI: endpointSelectionSni(trustDomain, { ...name, host: '', port }),
+    SNI: sniForEndpointSelector(trustDomain, { ...name, host: '', port }),
     Name: serviceSni(trustDomain, name),
   }
 }
 
 /** Hides every setting that sends a service's traffic somewhere else. */
-function withoutRerouting(source: EntrySource): EntrySource {
-  const get: EntrySource['get'] = (kind, name) => {
+function withoutRerouting(source: ConfigEntrySource): ConfigEntrySource {
+  const get: ConfigEntrySource['get'] = (kind, name) => {
     if (kind === 'service-router' || kind === 'service-splitter') return undefined
     const entry = source.get(kind, name)
     if (entry && kind === 'service-resolver') return { ...entry, Redirect: null, Failover: null }

@@ -7,8 +7,8 @@
  */
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { serviceSpiffeId } from '../names.ts'
-import { clusterSetPolicyOf } from './cluster-set.ts'
-import { type EndpointSources, endpointsOf, meshGatewayModeOf } from './endpoints.ts'
+import { getClusterSetLbPolicy } from './cluster-set.ts'
+import { buildTargetEndpoints, type EndpointSources, effectiveMeshGatewayMode } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
@@ -17,7 +17,7 @@ const NS_PER_MS = 1e6
 type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 
 /** Endpoint sources, some of which may still be waiting for their first result. */
-export interface TargetSources extends EndpointSources {
+export interface TargetEndpointSources extends EndpointSources {
   readonly isPending?: (target: DiscoveryTarget) => boolean
 }
 
@@ -25,7 +25,7 @@ export interface TargetSources extends EndpointSources {
 export function buildResolverClusters(
   chain: CompiledDiscoveryChain,
   trustDomain: string,
-  sources: TargetSources,
+  sources: TargetEndpointSources,
 ): Map<string, ResolvedCluster> {
   const clusters = new Map<string, ResolvedCluster>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
@@ -36,11 +36,11 @@ export function buildResolverClusters(
 }
 
 /** Cluster names by resolver node. */
-export function clusterNames(chain: CompiledDiscoveryChain): Map<string, string> {
+export function clusterNamesByResolverNode(chain: CompiledDiscoveryChain): Map<string, string> {
   const names = new Map<string, string>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
     const primary = node?.Resolver && targetsOf(chain, node.Resolver)[0]
-    if (primary) names.set(key, clusterName(chain, clusterSetPolicyOf(node) ? node : primary))
+    if (primary) names.set(key, clusterName(chain, getClusterSetLbPolicy(node) ? node : primary))
   }
   return names
 }
@@ -56,7 +56,7 @@ function clusterOf(
   chain: CompiledDiscoveryChain,
   node: DiscoveryGraphNode,
   trustDomain: string,
-  sources: TargetSources,
+  sources: TargetEndpointSources,
 ): ResolvedCluster | undefined {
   const { Resolver } = node
   if (Resolver === null) return undefined
@@ -64,7 +64,7 @@ function clusterOf(
   const primary = targets[0]
   if (primary === undefined) return undefined
   const ConnectTimeoutMs = Number(Resolver.ConnectTimeout) / NS_PER_MS
-  const ClusterSet = clusterSetPolicyOf(node)
+  const ClusterSet = getClusterSetLbPolicy(node)
   if (ClusterSet) {
     const Targets = targets.map((target) => {
       // Disable locality priorities when calls are balanced across exporters. Otherwise Envoy would give each priority
@@ -90,7 +90,7 @@ function resolveTarget(
   Name: string,
   target: DiscoveryTarget,
   trustDomain: string,
-  sources: TargetSources,
+  sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
   const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
@@ -100,8 +100,8 @@ function resolveTarget(
     SNI: target.SNI,
     // An external service is reached through a terminating gateway, which presents a certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
-    Gateway: meshGatewayModeOf(target, sources.datacenter),
-    Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],
+    Gateway: effectiveMeshGatewayMode(target, sources.datacenter),
+    Endpoints: target.Peer === '' ? buildTargetEndpoints(target, sources) : [],
     Pending: sources.isPending?.(target) ?? false,
     ...(Prefers && { Prefers }),
   }

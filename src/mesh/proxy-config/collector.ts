@@ -4,8 +4,8 @@
  * upstream.
  */
 import { createHash } from 'node:crypto'
-import type { BuiltUpstream } from './build-upstream.ts'
-import { configString, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
+import type { UpstreamWithClusters } from './build-upstream.ts'
+import { buildUpstreamQuery, readOpaqueString, type UpstreamContext, type UpstreamQuery } from './upstreams.ts'
 
 const COLLECTOR_SERVICE = 'consul-telemetry-collector'
 
@@ -18,12 +18,12 @@ export function telemetryCollectorSocketPath(folder: string, proxyId: string): s
 /** Returns the upstream query for the collector, or undefined if the proxy does not use one. */
 export function telemetryCollectorQuery(context: UpstreamContext): UpstreamQuery | undefined {
   const { proxy, defaults, datacenter } = context
-  const folder = configString(
+  const folder = readOpaqueString(
     { ...defaults.ProxyConfig, ...proxy.Proxy.Config },
     'envoy_telemetry_collector_bind_socket_dir',
   )
   if (folder === '') return undefined
-  const question = upstreamQueryFor(context, { name: COLLECTOR_SERVICE, port: '', datacenter }, undefined)
+  const question = buildUpstreamQuery(context, { name: COLLECTOR_SERVICE, port: '', datacenter }, undefined)
   const SocketPath = telemetryCollectorSocketPath(folder, proxy.ID)
   const listener = { Name: `${question.id}:${SocketPath}`, Address: '', Port: 0, SocketPath, SocketMode: '' }
   return { ...question, listener, isOptional: true }
@@ -33,4 +33,4 @@ export function telemetryCollectorQuery(context: UpstreamContext): UpstreamQuery
  * Returns the collector's upstream with its protocol set to gRPC. Envoy sends metrics over gRPC regardless of the
  * protocol in the service's config entries.
  */
-export const telemetryCollectorUpstream = ({ upstream }: BuiltUpstream) => ({ ...upstream, Protocol: 'grpc' })
+export const telemetryCollectorUpstream = ({ upstream }: UpstreamWithClusters) => ({ ...upstream, Protocol: 'grpc' })

@@ -5,14 +5,14 @@
  * These values include private keys and must be treated as secrets.
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
-import type { TableRoute } from '../gateway-api/route-table-types.ts'
-import type { InboundHttp } from './inbound-http.ts'
+import type { RouteTableEntry } from '../gateway-api/route-table-types.ts'
+import type { InboundHttpSettings } from './inbound-http.ts'
 import type {
-  GatewayBind,
+  GatewayBindAddress,
   IntentionRule,
   MeshTlsParams,
   ProxyExtension,
-  ProxyLeaf,
+  ProxyLeafCertificate,
   ResolvedCluster,
   ResolvedEndpoint,
   ResolvedUpstream,
@@ -28,13 +28,13 @@ export interface IngressConfig {
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Leaf: ProxyLeaf
+  readonly Leaf: ProxyLeafCertificate
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: SidecarConfig['TLS']
-  readonly HTTP: InboundHttp
+  readonly HTTP: InboundHttpSettings
   readonly AccessLogs: SidecarConfig['AccessLogs']
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
@@ -61,19 +61,19 @@ export interface IngressListenerConfig {
   readonly Protocol: string
   readonly TLS: IngressTls
   /** Virtual hosts. An L4 listener has a single virtual host for all connections. */
-  readonly Hosts: readonly IngressHost[]
+  readonly Hosts: readonly IngressVirtualHost[]
   /**
    * TLS settings and virtual hosts per SNI hostname. If a client's SNI matches none, the listener's `TLS` and `Hosts`
    * apply.
    */
-  readonly Servers?: readonly IngressServer[]
+  readonly Servers?: readonly IngressSniListener[]
 }
 
 /**
  * A Gateway HTTPS listener that shares its port with other listeners and is selected by SNI. If the listener has no
  * certificate, connections to it are closed.
  */
-export interface IngressServer extends Pick<IngressListenerConfig, 'TLS' | 'Hosts'> {
+export interface IngressSniListener extends Pick<IngressListenerConfig, 'TLS' | 'Hosts'> {
   /** The SNI to match. It may start with `*.`, and `*` alone matches any SNI. The most specific hostname wins. */
   readonly Hostname: string
 }
@@ -102,7 +102,7 @@ export interface IngressCertificate {
 }
 
 /** A virtual host: its domains and the upstream that receives their requests. */
-export interface IngressHost {
+export interface IngressVirtualHost {
   readonly Name: string
   /** Listed with and without the port. A leading or trailing `*` is a wildcard. */
   readonly Domains: readonly string[]
@@ -111,7 +111,7 @@ export interface IngressHost {
   readonly RequestHeaders: HeaderModifiers | null
   readonly ResponseHeaders: HeaderModifiers | null
   /** The routes of a gateway with a KubernetesGateway record, in match order. They replace `Upstream`. */
-  readonly Routes?: readonly HostRoute[]
+  readonly Routes?: readonly VirtualHostRoute[]
   /** Whether the domains belong to another listener on the port, so that their requests get status 421. */
   readonly IsMisdirected?: boolean
 }
@@ -120,7 +120,9 @@ export interface IngressHost {
  * A route of a virtual host: either a Gateway API route table entry, or one match of an `http-route` config entry with
  * its upstream ID.
  */
-export type HostRoute = TableRoute | (Pick<TableRoute, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
+export type VirtualHostRoute =
+  | RouteTableEntry
+  | (Pick<RouteTableEntry, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
 
 /** The complete configuration of one terminating gateway. */
 export interface TerminatingGatewayConfig {
@@ -130,13 +132,13 @@ export interface TerminatingGatewayConfig {
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Binds: readonly GatewayBind[]
+  readonly Binds: readonly GatewayBindAddress[]
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   readonly Roots: readonly string[]
   readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
   readonly TLS: SidecarConfig['TLS']
-  readonly HTTP: InboundHttp
+  readonly HTTP: InboundHttpSettings
   readonly AccessLogs: SidecarConfig['AccessLogs']
   readonly Config: Readonly<Record<string, unknown>>
   readonly Unsupported: readonly string[]
@@ -147,7 +149,7 @@ export interface TerminatingGatewayConfig {
 /** An external service linked to a terminating gateway, with the leaf certificate that identifies it in the mesh. */
 export interface LinkedServiceConfig {
   readonly Name: string
-  readonly Leaf: ProxyLeaf
+  readonly Leaf: ProxyLeafCertificate
   readonly Protocol: string
   readonly DefaultAllow: boolean
   /** The service's intention rules. The first rule that matches the downstream service wins. */

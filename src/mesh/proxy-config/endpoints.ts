@@ -4,9 +4,9 @@
  * Source: docs/protocol/federation.md §8.
  */
 import { isIP } from 'node:net'
-import { ChunkedMemo, canonicalHost } from '#base'
+import { ChunkedListMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
-import { portProblem } from '../entries/field-checks.ts'
+import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
@@ -14,7 +14,7 @@ import type { ResolvedEndpoint } from './types.ts'
  * Returns the effective mesh gateway mode for a proxy in `datacenter`. Returns `none` if the target is local or no mode
  * is set.
  */
-export function meshGatewayModeOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
+export function effectiveMeshGatewayMode(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
   if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
   const mode = target.MeshGateway.Mode
   return mode === 'local' || mode === 'remote' ? mode : 'none'
@@ -30,13 +30,13 @@ export interface EndpointSources {
 }
 
 /** The endpoints of a target, in the order of its instances. */
-export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
-  const gateway = meshGatewayModeOf(target, sources.datacenter)
+export function buildTargetEndpoints(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
+  const gateway = effectiveMeshGatewayMode(target, sources.datacenter)
   const away = target.Datacenter !== sources.datacenter
-  if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
-  if (gateway === 'remote') return instanceEndpoints(sources.gateways(target.Datacenter), 'wan', false)
+  if (gateway === 'local') return instancesToEndpoints(sources.gateways(sources.datacenter), 'lan', false)
+  if (gateway === 'remote') return instancesToEndpoints(sources.gateways(target.Datacenter), 'wan', false)
   const side = away ? 'wan' : localityPreferenceOf(target, sources.datacenter) ? 'placed' : 'plain'
-  return instanceEndpoints(sources.instances(target), side, target.Subset.OnlyPassing)
+  return instancesToEndpoints(sources.instances(target), side, target.Subset.OnlyPassing)
 }
 
 /**
@@ -49,10 +49,10 @@ type AddressKind = 'plain' | 'placed' | 'lan' | 'wan'
  * Memoizes the conversion of instances to endpoints. Instances are immutable, and an update typically replaces one
  * among thousands.
  */
-function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<CheckServiceNode, ResolvedEndpoint> {
+function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedListMemo<CheckServiceNode, ResolvedEndpoint> {
   /** Null for an instance without a usable address. */
   const known = new WeakMap<CheckServiceNode, ResolvedEndpoint | null>()
-  return new ChunkedMemo((instances) =>
+  return new ChunkedListMemo((instances) =>
     instances.flatMap((instance) => {
       let endpoint = known.get(instance)
       if (endpoint === undefined) {
@@ -82,7 +82,7 @@ const endpointCaches = { strict: bySide(true), usual: bySide(false) }
  *
  * @param onlyPassing - whether an instance with a warning counts as unhealthy
  */
-export const instanceEndpoints = (
+export const instancesToEndpoints = (
   nodes: readonly CheckServiceNode[],
   side: AddressKind,
   onlyPassing: boolean,
@@ -96,14 +96,16 @@ function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): Serv
   const chosen = tagged?.Address
     ? { Address: tagged.Address, Port: tagged.Port || own.Port }
     : { ...own, Address: nodes || own.Address }
-  return isDialable(chosen.Address) && portProblem(chosen.Port) === undefined ? chosen : undefined
+  return isAddressAcceptedByEnvoy(chosen.Address) && findPortNumberProblem(chosen.Port) === undefined
+    ? chosen
+    : undefined
 }
 
 /**
  * Whether Envoy accepts an address. A single address with an unknown IPv6 zone makes Envoy reject all endpoints of the
  * cluster.
  */
-export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
+export const isAddressAcceptedByEnvoy = (address: string): boolean => /^[!-$&-~]+$/.test(address)
 
 /**
  * The maximum instance weight that agents accept. Envoy rejects a cluster if the sum of its endpoint weights does not
@@ -170,6 +172,8 @@ export const instanceIps = ({ Node, Service }: CheckServiceNode): readonly strin
 const distinctIps = (addresses: readonly (string | undefined)[]): string[] =>
   [
     ...new Set(
-      addresses.flatMap((address) => (address && isIP(address) && isDialable(address) ? [canonicalHost(address)] : [])),
+      addresses.flatMap((address) =>
+        address && isIP(address) && isAddressAcceptedByEnvoy(address) ? [canonicalHost(address)] : [],
+      ),
     ),
   ].sort()

@@ -3,8 +3,14 @@
  * agent's health checks.
  */
 import { isIP } from 'node:net'
-import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
-import { POD_LISTENERS_CONFIG, parsePodListeners } from '../pod-listeners.ts'
+import {
+  GRPC_HEALTH_CHECK_PATH,
+  type HealthCheck,
+  type Node,
+  type NodeService,
+  type ServiceConfigResponse,
+} from '#codec'
+import { POD_LISTENERS_CONFIG_KEY, parsePodListeners } from '../pod-listeners.ts'
 import type { ExposedCheck, ExposedPath, SidecarConfig } from './types.ts'
 
 /** Inputs to a sidecar's exposed paths. */
@@ -24,15 +30,16 @@ export const exposesChecks = ({ proxy, defaults }: Pick<ExposedPathInputs, 'prox
   proxy.Proxy.Expose.Checks || defaults.Expose.Checks
 
 /** Returns the service ID of a sidecar's application. */
-export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServiceName } }: NodeService): string =>
-  DestinationServiceID || DestinationServiceName
+export const destinationServiceId = ({
+  Proxy: { DestinationServiceID, DestinationServiceName },
+}: NodeService): string => DestinationServiceID || DestinationServiceName
 
 /** Returns the exposed paths, which are open to any client. */
 export function exposedPaths({ proxy, defaults }: ExposedPathInputs): ExposedPath[] {
   const own = proxy.Proxy.Expose.Paths ?? []
   // Paths in the registration override the defaults, unless they all belong to TCP probes. A TCP probe's path is
   // registered only for compatibility with servers of earlier releases.
-  const listeners = parsePodListeners(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG])
+  const listeners = parsePodListeners(proxy.Proxy.Config?.[POD_LISTENERS_CONFIG_KEY])
   const tcpProbes = new Set(listeners.flatMap(({ kind, listenerPort }) => (kind === 'connect' ? [listenerPort] : [])))
   const paths = own.some(({ ListenerPort }) => !tcpProbes.has(ListenerPort)) ? own : (defaults.Expose.Paths ?? [])
   return paths.map(({ Path, ListenerPort, LocalPathPort, Protocol }) => ({
@@ -54,7 +61,8 @@ export function exposedChecks({ node, proxy, checks = [] }: ExposedPathInputs): 
     const url = HTTP || `http://${GRPC}`
     if (ListenerPort === 0 || (HTTP || GRPC) === '' || !URL.canParse(url)) return []
     const { pathname, port } = new URL(url)
-    const asked = HTTP === '' ? { Path: GRPC_HEALTH_CHECK, Protocol: 'http2' } : { Path: pathname, Protocol: 'http' }
+    const asked =
+      HTTP === '' ? { Path: GRPC_HEALTH_CHECK_PATH, Protocol: 'http2' } : { Path: pathname, Protocol: 'http' }
     return [{ ...asked, ListenerPort, LocalPathPort: Number(port) || HTTP_PORT, Callers }]
   })
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService } from '#codec'
-import { FREEBIND_WAN_CONFIG_KEY, gatewayBinds } from './gateway-binds.ts'
+import { FREEBIND_WAN_CONFIG_KEY, gatewayBindAddresses } from './gateway-binds.ts'
 
 const lan = { Address: '10.0.0.1', Port: 443 }
 const wan = { Address: '192.0.2.1', Port: 8443 }
@@ -13,7 +13,7 @@ const proxy = NodeService.of({
   TaggedAddresses: { wan, lan, name: { Address: 'gw.example.com', Port: 443 }, 'consul-virtual': wan },
 })
 const binds = (config: Readonly<Record<string, unknown>>, of = proxy, node = '10.0.0.9') =>
-  gatewayBinds(of, node, config).map(({ Name, Address, Port }) => `${Name} ${Address} ${Port}`)
+  gatewayBindAddresses(of, node, config).map(({ Name, Address, Port }) => `${Name} ${Address} ${Port}`)
 
 test('a gateway binds its registered address, or the wildcard address', () => {
   assert.deepEqual(binds({}), ['default 10.0.0.1 443'])

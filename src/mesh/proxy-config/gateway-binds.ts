@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import type { NodeService, ServiceAddress } from '#codec'
 import { withNormalizedKeys } from '../opaque-config.ts'
 import { wildcardAddress } from './public-listener.ts'
-import type { GatewayBind } from './types.ts'
+import type { GatewayBindAddress } from './types.ts'
 
 /** A gateway's opaque configuration, as JSON values. */
 type Config = Readonly<Record<string, unknown>>
@@ -22,36 +22,41 @@ const VIRTUAL_IP_TAG_PREFIX = 'consul-virtual'
 export const FREEBIND_WAN_CONFIG_KEY = 'envoy_gateway_freebind_wan_address'
 
 /** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */
-export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
+export const usesIpFreebind = ({ Name }: GatewayBindAddress, config: Config): boolean =>
   Name === 'wan' && isTrue(config[FREEBIND_WAN_CONFIG_KEY])
 
 /** Returns a gateway's deduplicated bind addresses. */
-export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
+export function gatewayBindAddresses(
+  proxy: NodeService,
+  nodeAddress: string,
+  config: Config,
+): readonly GatewayBindAddress[] {
   const own = { Name: 'default', Address: proxy.Address || wildcardAddress(nodeAddress), Port: proxy.Port }
   const all = [
     ...(isTrue(config['envoy_gateway_no_default_bind']) ? [] : [own]),
     ...(isTrue(config['envoy_gateway_bind_tagged_addresses']) ? tagged(proxy.TaggedAddresses ?? {}) : []),
     ...(proxy.Kind === 'mesh-gateway'
-      ? tagged(proxy.TaggedAddresses ?? {}).filter((bind) => isFreebind(bind, config))
+      ? tagged(proxy.TaggedAddresses ?? {}).filter((bind) => usesIpFreebind(bind, config))
       : []),
     ...named(config['envoy_gateway_bind_addresses']),
   ]
   // A listener cannot bind to a host name or to port 0, and one such listener would make Envoy reject the other
   // listeners too.
   const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
-  const isAt = (one: GatewayBind) => (other: GatewayBind) => one.Address === other.Address && one.Port === other.Port
+  const isAt = (one: GatewayBindAddress) => (other: GatewayBindAddress) =>
+    one.Address === other.Address && one.Port === other.Port
   return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)
 }
 
 const isTrue = (value: unknown) => value === true || value === 'true'
 
-const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBind[] =>
+const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBindAddress[] =>
   Object.entries(addresses)
     .filter(([Name]) => !Name.startsWith(VIRTUAL_IP_TAG_PREFIX))
     .map(([Name, { Address, Port }]) => ({ Name, Address, Port }))
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 
-const named = (configured: unknown): GatewayBind[] =>
+const named = (configured: unknown): GatewayBindAddress[] =>
   typeof configured !== 'object' || configured === null
     ? []
     : Object.entries(configured).map(([Name, place]) => {

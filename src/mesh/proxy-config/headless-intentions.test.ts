@@ -7,8 +7,8 @@ import { isWildcardName, seededRandom } from '#base'
 import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
-import { headlessIntentions, type PodService } from './headless-intentions.ts'
-import { ALIAS_SOURCE_DESCRIPTION, intentionRules } from './intention-rules.ts'
+import { intentionsForHeadlessService, type PodService } from './headless-intentions.ts'
+import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 
 const EFFECTS = {
   allow: { Action: 'allow' },
@@ -28,7 +28,7 @@ function service(name: string, intentions: readonly Intention[] = [], LocalServi
 }
 
 function admitted(own: PodService, ...others: readonly PodService[]): readonly string[] {
-  const intentions = headlessIntentions(own, others, true)
+  const intentions = intentionsForHeadlessService(own, others, true)
   return ['a_etcd', 'a_web', 'b_web'].filter(
     (source) => evaluateIntentions(intentions, { source, datacenter: 'dc1', defaultAllow: true }).allowed,
   )
@@ -47,9 +47,9 @@ test('a headless Service denies the callers that a service on the same port rest
 })
 
 test("a caller's alias during a migration stays an alias", () => {
-  const alias = { ...intention('web', 'a_etcd', 'allow'), Description: ALIAS_SOURCE_DESCRIPTION }
+  const alias = { ...intention('web', 'a_etcd', 'allow'), Description: MIGRATION_ALIAS_DESCRIPTION }
   const etcd = service('a_etcd', [alias, intention('a_web', 'a_etcd', 'allow'), intention('*', 'a_etcd', 'deny')])
-  const rules = intentionRules('t', headlessIntentions(service('a_etcd-headless'), [etcd], true))
+  const rules = buildIntentionRules('t', intentionsForHeadlessService(service('a_etcd-headless'), [etcd], true))
   const aliases = Object.fromEntries(rules.map(({ Source, IsAlias = false }) => [Source, IsAlias]))
   assert.deepEqual(aliases, { a_web: false, web: true, '*': false })
 })
@@ -83,7 +83,7 @@ test('the enforced intentions decide as the rule does, for any intentions', () =
     const exact = [some('a_one'), some('a_two')]
     const own = service('a_db-headless', [...some('a_db-headless'), ...broad])
     const siblings = exact.map((each) => service('a_sibling', [...each, ...broad]))
-    const enforced = headlessIntentions(own, siblings, defaultAllow)
+    const enforced = intentionsForHeadlessService(own, siblings, defaultAllow)
     for (const source of ['a_web', 'A_API', 'a_new', 'b_web', 'c_new', 'flat', 'new']) {
       for (const datacenter of ['dc1', 'dc2']) {
         const winner = (all: readonly Intention[]) =>

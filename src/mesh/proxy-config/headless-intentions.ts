@@ -6,14 +6,14 @@
  * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, isWildcardName, matchingIntentionPatterns, wildcardRank } from '#base'
+import { foldCase, intentionWildcardRank, isWildcardName, matchingIntentionPatterns } from '#base'
 import { Intention, type NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
-import { byPrecedence, winningRule } from '../intentions/view.ts'
+import { compareIntentionPrecedence, pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
-import { HEADLESS_SERVICE_CONFIG } from '../pod-registration.ts'
-import { ALIAS_SOURCE_DESCRIPTION } from './intention-rules.ts'
+import { HEADLESS_SERVICE_CONFIG_KEY } from '../pod-registration.ts'
+import { MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import type { ProxyExtension } from './types.ts'
 
 /** One of the services that a sidecar serves. */
@@ -28,14 +28,15 @@ const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
 const ALLOW = Intention.of({ Action: 'allow' })
 const DENY = Intention.of({ Action: 'deny' })
 
-export const isHeadless = (proxy: NodeService): boolean => proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG] === true
+export const isHeadlessServiceProxy = (proxy: NodeService): boolean =>
+  proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG_KEY] === true
 
 /**
  * Returns the intentions that a sidecar enforces for a headless Service. An intention whose destination is the headless
  * Service itself takes precedence. A caller without such an intention is denied if any of the pod's other services on
  * the same port restricts that caller.
  */
-export function headlessIntentions(
+export function intentionsForHeadlessService(
   own: PodService,
   others: readonly PodService[],
   defaultAllow: boolean,
@@ -68,11 +69,11 @@ export function headlessIntentions(
   ])
   const DestinationName = own.proxy.Proxy.DestinationServiceName
   const result = new BySource([])
-  for (const SourceName of [...names.values()].sort((a, b) => wildcardRank(b) - wildcardRank(a))) {
+  for (const SourceName of [...names.values()].sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
     const Precedence = intentionPrecedence(SourceName, DestinationName)
     // Preserve the description that marks a source as an alias, so that removing the alias after a name migration does
     // not close connections.
-    const Description = mainNames.has(foldCase(SourceName)) ? '' : ALIAS_SOURCE_DESCRIPTION
+    const Description = mainNames.has(foldCase(SourceName)) ? '' : MIGRATION_ALIAS_DESCRIPTION
     for (const SourceDatacenter of datacenters) {
       const effect = effectOf(decide(SourceName, SourceDatacenter))
       if (isDeepStrictEqual(effect, effectOf(result.winner(SourceName, SourceDatacenter) ?? byDefault))) continue
@@ -88,7 +89,7 @@ const portsOf = ({ proxy }: PodService): readonly number[] =>
 const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
   Required && GUARDS.includes(Name) && !targetsOutboundListeners({ Name, Arguments })
 
-const isAlias = ({ Description }: Intention): boolean => Description === ALIAS_SOURCE_DESCRIPTION
+const isAlias = ({ Description }: Intention): boolean => Description === MIGRATION_ALIAS_DESCRIPTION
 
 const hasExactDestination = ({ DestinationName }: Intention): boolean => !isWildcardName(DestinationName)
 
@@ -124,6 +125,6 @@ class BySource {
     const fitting = matchingIntentionPatterns(source)
       .flatMap((name) => this.#intentions.get(name) ?? [])
       .filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter)
-    return winningRule(fitting.sort(byPrecedence))
+    return pickHighestPrecedenceRule(fitting.sort(compareIntentionPrecedence))
   }
 }

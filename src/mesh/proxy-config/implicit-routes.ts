@@ -5,18 +5,18 @@
  */
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
-import { type ClusterSetService, type KubernetesService, type KubernetesServicePort, VirtualUpstream } from '#codec'
-import { serviceHostName, servicePortName, upstreamId } from '../names.ts'
-import { clusterSetIdSuffix, clusterSetSelection } from './cluster-set.ts'
-import { isDialable } from './endpoints.ts'
+import { type ClusterSetService, ImplicitUpstream, type KubernetesService, type KubernetesServicePort } from '#codec'
+import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
+import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
+import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 /** The named port that an upstream selects, and the settings of the corresponding Kubernetes Service port. */
 type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
 
 /** One implicit upstream, and the traffic that it receives. */
-export interface ImplicitRoute extends PortSelection {
-  readonly called: VirtualUpstream
+export interface ImplicitUpstreamRoute extends PortSelection {
+  readonly called: ImplicitUpstream
   /** The upstream ID. Routes with the same ID have the same upstream. */
   readonly id: string
   /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */
@@ -29,7 +29,7 @@ export interface ImplicitRoute extends PortSelection {
 
 /** Returns the ClusterIPs of a Service in canonical form. */
 export const clusterIpsOf = ({ ClusterIPs }: KubernetesService): readonly string[] =>
-  (ClusterIPs ?? []).filter((address) => isIP(address) && isDialable(address)).map(canonicalHost)
+  (ClusterIPs ?? []).filter((address) => isIP(address) && isAddressAcceptedByEnvoy(address)).map(canonicalHost)
 
 /**
  * Returns the settings of the Service port that an explicit upstream or a gateway calls. These callers get no session
@@ -46,8 +46,11 @@ export function explicitUpstreamPortSettings(
 }
 
 /** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
-export function implicitRoutes(called: VirtualUpstream, here: string): readonly ImplicitRoute[] {
-  type Draft = ImplicitRoute & { virtualPorts: number[]; clusterIps: ImplicitRoute['clusterIps'][number][] }
+export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: string): readonly ImplicitUpstreamRoute[] {
+  type Draft = ImplicitUpstreamRoute & {
+    virtualPorts: number[]
+    clusterIps: ImplicitUpstreamRoute['clusterIps'][number][]
+  }
   const routes = new Map<string, Draft>()
   const routeTo = (selection: PortSelection): Draft => {
     const id = idOf(called, selection, here)
@@ -88,12 +91,12 @@ export function implicitRoutes(called: VirtualUpstream, here: string): readonly 
  * Returns one route for each TCP port of a ServiceImport. There is no fallback, and `called.Datacenter` is empty because
  * an import belongs to no single datacenter.
  */
-export function clusterSetRoutes(imported: ClusterSetService): readonly ImplicitRoute[] {
+export function buildServiceImportRoutes(imported: ClusterSetService): readonly ImplicitUpstreamRoute[] {
   const { Service, Address, Ports } = imported
-  const called = VirtualUpstream.of({ Service, Address })
+  const called = ImplicitUpstream.of({ Service, Address })
   return (Ports ?? []).map((Port) => {
-    const clusterSet = clusterSetSelection(imported, Port, true)!
-    const id = `${Service}${clusterSetIdSuffix(clusterSet)}`
+    const clusterSet = resolveServiceImportPort(imported, Port, true)!
+    const id = `${Service}${serviceImportUpstreamIdSuffix(clusterSet)}`
     return { called, id, port: '', clusterSet, isFallback: false, virtualPorts: [Port], clusterIps: [] }
   })
 }
@@ -101,7 +104,7 @@ export function clusterSetRoutes(imported: ClusterSetService): readonly Implicit
 const mainPortOf = ({ Ports }: KubernetesService) => Ports?.find(({ Default }) => Default)
 
 function selectionOf(
-  { Host, Datacenter }: VirtualUpstream,
+  { Host, Datacenter }: ImplicitUpstream,
   { SessionAffinity }: KubernetesService,
   { Name: port, Protocol: protocol, Default: isMain }: KubernetesServicePort,
   here: string,
@@ -117,9 +120,9 @@ function selectionOf(
  * port number, so changing either does not close connections. An unnamed main port without special settings has the
  * same ID as the service itself.
  */
-function idOf({ Service, Host, Datacenter }: VirtualUpstream, selection: PortSelection, here: string): string {
+function idOf({ Service, Host, Datacenter }: ImplicitUpstream, selection: PortSelection, here: string): string {
   const { port, servicePort } = selection
-  const id = upstreamId(servicePortName(serviceHostName(Service, Host), port), Datacenter, here)
+  const id = upstreamId(joinServiceAndPortName(joinServiceAndPodHostName(Service, Host), port), Datacenter, here)
   if (!servicePort) return id
   const { protocol, isMain, hasAffinity } = servicePort
   const role = isMain ? (port === '' ? '' : '?main') : '?secondary'

@@ -1,7 +1,7 @@
 /**
  * The ports that a sidecar serves, and the SNIs that select them. Envoy and the built-in sidecar use the same rules.
  *
- * An SNI has the form of endpointSelectionSni(). Subsets are chosen by the caller, so the sidecar accepts any subset name.
+ * An SNI has the form of sniForEndpointSelector(). Subsets are chosen by the caller, so the sidecar accepts any subset name.
  */
 import { serviceSni } from '../names.ts'
 import type { InboundService, SidecarConfig } from './types.ts'
@@ -56,7 +56,7 @@ const quoted = (text: string) => text.toLowerCase().replace(/[.*+?^${}()|[\]\\]/
  * Returns the rules that map an inbound SNI to one of `ports`, which may be a subset of the sidecar's ports. An SNI
  * without a service name, such as a prepared query's SNI, selects the main port of the sidecar's primary service.
  */
-export function sniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): readonly SniRule[] {
+export function buildInboundSniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): readonly SniRule[] {
   const { TrustDomain, Datacenter: datacenter, Public } = proxyConfig
   const instancesOf = ({ Service: service, Public: { Host } }: InboundService) => {
     // A shared listener accepts only this pod's host name. A caller with stale endpoints may reach the wrong pod, and

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { GatewayService, IngressGateway, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { ingressPlan } from './ingress-gateway.ts'
+import { planIngressGateway } from './ingress-gateway.ts'
 
 test('a service in a namespace is served under its qualified name and its namespaced DNS name', () => {
   const Listeners = [{ Port: 80, Protocol: 'http', Services: [{ Name: '*' }] }]
-  const { listeners } = ingressPlan({
+  const { listeners } = planIngressGateway({
     ...{
       proxy: NodeService.zero(),
       node: Node.zero(),

@@ -4,11 +4,11 @@
  * Source: docs/protocol/xds.md §4.
  */
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
-import { serviceNameProblem } from '../entries/envoy/values.ts'
+import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
 import { splitQualifiedName } from '../namespaces.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
-import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
 import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
@@ -16,7 +16,7 @@ type Service = NonNullable<IngressListener['Services']>[number]
 type Config = Readonly<Record<string, MsgpackValue>>
 
 /** Inputs for resolving an ingress gateway's listeners and upstream queries. */
-export interface IngressInputs extends UpstreamContext {
+export interface IngressGatewayPlanInputs extends UpstreamContext {
   readonly node: Node
   /**
    * The `ingress-gateway` config entry. Undefined if the entry does not exist, in which case the gateway has no
@@ -28,7 +28,7 @@ export interface IngressInputs extends UpstreamContext {
 }
 
 /** Resolves an ingress gateway's config entry into its listeners and upstream queries. */
-export function ingressPlan(inputs: IngressInputs): IngressPlan {
+export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPlan {
   const { entry, proxy, node } = inputs
   const Address = proxy.Address || wildcardAddress(node.Address)
   const queries = new Map<string, UpstreamQuery>()
@@ -38,7 +38,9 @@ export function ingressPlan(inputs: IngressInputs): IngressPlan {
   }
   const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {
     const { Port, Protocol } = listener
-    const behind = servicesOf(inputs.links, listener).filter(({ name }) => !serviceNameProblem(name, inputs.datacenter))
+    const behind = servicesOf(inputs.links, listener).filter(
+      ({ name }) => !findServiceNameForSniProblem(name, inputs.datacenter),
+    )
     const common = { Address, Port, Protocol, TLS: tlsOf(entry?.TLS, listener.TLS) }
     if (!isL7Protocol(Protocol)) {
       return behind.slice(0, 1).map(({ name, said: settings }) => {
@@ -83,7 +85,12 @@ function defaultHosts(service: string): readonly string[] {
   return [`${service}.ingress.*`, ...(name === service ? [] : [`${name}.ingress.${namespace}.ns.*`])]
 }
 
-const hostOf = (Name: string, Domains: readonly string[], Upstream: string, settings: Service | null): IngressHost => ({
+const hostOf = (
+  Name: string,
+  Domains: readonly string[],
+  Upstream: string,
+  settings: Service | null,
+): IngressVirtualHost => ({
   ...{ Name, Domains, Upstream },
   RequestHeaders: settings?.RequestHeaders ?? null,
   ResponseHeaders: settings?.ResponseHeaders ?? null,

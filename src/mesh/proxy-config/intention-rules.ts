@@ -3,27 +3,27 @@
  */
 import { DEFAULT_NAMESPACE, parseNamespaceWildcard } from '#base'
 import type { Intention, IntentionPermission } from '#codec'
-import { byPrecedence } from '../intentions/view.ts'
+import { compareIntentionPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
 
 /**
  * The `Description` that marks an intention source as an alias. During a migration to qualified names, the Kubernetes
  * controller adds aliases so that an intention matches both the old and the new name of a caller.
  */
-export const ALIAS_SOURCE_DESCRIPTION = 'Alias during the migration to qualified names'
+export const MIGRATION_ALIAS_DESCRIPTION = 'Alias during the migration to qualified names'
 
 /**
  * Builds the rules. Intentions whose source is in a peered cluster are omitted, because traffic from cluster peers is
  * not supported.
  */
-export function intentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
-  return [...intentions].sort(byPrecedence).flatMap((intention) => {
+export function buildIntentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
+  return [...intentions].sort(compareIntentionPrecedence).flatMap((intention) => {
     const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
     if (SourcePeer !== '') return []
     const Principal = principal(trustDomain, intention)
     const Permissions = permissionsOf(intention)
     const Action = Permissions.length > 0 ? '' : intention.Action
-    const alias = intention.Description === ALIAS_SOURCE_DESCRIPTION ? { IsAlias: true } : {}
+    const alias = intention.Description === MIGRATION_ALIAS_DESCRIPTION ? { IsAlias: true } : {}
     return [{ Source, SourceDatacenter, Precedence, Principal, Action, JWT: intention.JWT, Permissions, ...alias }]
   })
 }
@@ -35,14 +35,14 @@ const ANY_NAME = '[^/]+'
  * Matches service names that contain `_` but are not qualified names, because the part before the first `_` is not a
  * valid namespace. Mirrors `intentionNamespace()`. The invalid forms are listed one by one because RE2 has no negation.
  */
-export const MALFORMED_QUALIFIED_NAME = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
+export const MALFORMED_QUALIFIED_NAME_REGEX = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
 
 /** Returns the regex for the services of a namespace wildcard, or undefined for any other source. */
 function namespaceRegex(source: string): string | undefined {
   const namespace = parseNamespaceWildcard(source)
   if (namespace === undefined) return undefined
   const qualified = `${namespace}_[^/]*`
-  return `(?i:${namespace === DEFAULT_NAMESPACE ? `[^/_]+|${qualified}|${MALFORMED_QUALIFIED_NAME}` : qualified})`
+  return `(?i:${namespace === DEFAULT_NAMESPACE ? `[^/_]+|${qualified}|${MALFORMED_QUALIFIED_NAME_REGEX}` : qualified})`
 }
 
 function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intention): string {

@@ -5,10 +5,10 @@
  * support in the data plane, and a new deny rule also closes open connections. A built-in sidecar that predates
  * `Sources[].Datacenter` gets the rule without its datacenter (schema.ts), and so denies every caller.
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import { Intention } from '#codec'
-import { frozen } from '../entries/frozen.ts'
-import { intentionRules } from './intention-rules.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
+import { buildIntentionRules } from './intention-rules.ts'
 import type { ProxyConfig } from './proxy-config.ts'
 import type { InboundService, IntentionRule, ProxyIssuerPolicy, ResolvedCluster, ResolvedTarget } from './types.ts'
 
@@ -21,10 +21,10 @@ const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boo
   (!policy.Enforced || policy.Issuers.some(({ Datacenter }) => Datacenter === datacenter.toLowerCase()))
 
 // The results are memoized, because the xDS server recognizes the unchanged parts of a config by their identity.
-const withRules = new IdentityMemo<unknown>()
-const services = new IdentityMemo<readonly InboundService[]>()
-const clusterLists = new IdentityMemo<readonly ResolvedCluster[]>()
-const clusters = new IdentityMemo<ResolvedCluster>()
+const withRules = new ObjectIdentityMemo<unknown>()
+const services = new ObjectIdentityMemo<readonly InboundService[]>()
+const clusterLists = new ObjectIdentityMemo<readonly ResolvedCluster[]>()
+const clusters = new ObjectIdentityMemo<ResolvedCluster>()
 
 /** Applies the issuer policy to a proxy config. Returns the config unchanged if there is no policy. */
 export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerPolicy | null): ProxyConfig {
@@ -59,7 +59,7 @@ function withRevocationRules<T extends HasRules>(inbound: T, trustDomain: string
     const denials = policy.RevokedDatacenters.map((SourceDatacenter) =>
       Intention.of({ SourceName: '*', SourceDatacenter, Action: 'deny', Precedence: REVOCATION_PRECEDENCE }),
     )
-    return frozen({ ...inbound, Rules: [...intentionRules(trustDomain, denials), ...inbound.Rules] })
+    return deepFreeze({ ...inbound, Rules: [...buildIntentionRules(trustDomain, denials), ...inbound.Rules] })
   }) as T
 }
 
@@ -73,6 +73,6 @@ function withTrustedEndpoints(cluster: ResolvedCluster, policy: ProxyIssuerPolic
   return clusters.get([cluster, policy], () => {
     const emptied = ({ Tiers: _, ...target }: ResolvedTarget) => ({ ...target, Endpoints: [], Pending: false })
     const Targets = cluster.Targets.map((each) => (isTrusted(each) ? each : emptied(each)))
-    return frozen({ ...cluster, Targets })
+    return deepFreeze({ ...cluster, Targets })
   })
 }

@@ -5,7 +5,7 @@
  * step, and its result is shared by the proxies in the same zone.
  */
 import type { CompiledDiscoveryChain, DiscoveryTarget, KubernetesService, Node, NodeService } from '#codec'
-import { frozen } from '../entries/frozen.ts'
+import { deepFreeze } from '../entries/deep-freeze.ts'
 import type {
   InstanceLocality,
   LocalityPreference,
@@ -104,7 +104,7 @@ class PerLocalityCache<T extends object> {
     const { prefers, made } = this.#entryOf(value)
     if (prefers.size === 0) return value
     const key = JSON.stringify([caller.Region, caller.Zone, prefers.has('node') ? caller.Node : ''])
-    if (!made.has(key)) made.set(key, frozen(this.#rank(value, caller)))
+    if (!made.has(key)) made.set(key, deepFreeze(this.#rank(value, caller)))
     return made.get(key)!
   }
 }

@@ -3,14 +3,14 @@
  * because replicas must be able to reach each other before they are ready.
  */
 import type { CheckServiceNode } from '#codec'
-import { portProblem } from '../entries/field-checks.ts'
+import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { isPortName, namedPorts } from '../named-ports.ts'
-import { POD_HOSTNAME_META } from '../pod-registration.ts'
+import { POD_HOSTNAME_META_KEY } from '../pod-registration.ts'
 import { instanceIps } from './endpoints.ts'
 
 /** Returns the host name of an instance's pod; empty if the host name is missing or is not a DNS label. */
 export function podHostName({ Service }: CheckServiceNode): string {
-  const host = Service?.Meta?.[POD_HOSTNAME_META] ?? ''
+  const host = Service?.Meta?.[POD_HOSTNAME_META_KEY] ?? ''
   return isPortName(host) ? host : ''
 }
 
@@ -19,7 +19,10 @@ export function podHostName({ Service }: CheckServiceNode): string {
  * ready, only the ready instances are returned, because a deleted pod may still be registered alongside its
  * replacement.
  */
-export function podInstances(instances: readonly CheckServiceNode[], host: string): readonly CheckServiceNode[] {
+export function selectInstancesByPodHostName(
+  instances: readonly CheckServiceNode[],
+  host: string,
+): readonly CheckServiceNode[] {
   const named = instances.filter((instance) => podHostName(instance) === host)
   const ready = named.filter(({ Checks }) => !Checks?.some(({ Status }) => Status === 'critical'))
   return ready.length > 0 ? ready : named.map((instance) => ({ ...instance, Checks: [] }))
@@ -47,4 +50,4 @@ export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly Pod
     )
   })
 
-const isPort = (port: number): boolean => port > 0 && portProblem(port) === undefined
+const isPort = (port: number): boolean => port > 0 && findPortNumberProblem(port) === undefined

@@ -9,7 +9,7 @@ import { MeshGatewayProxyConfig, SidecarConfig } from './schema.ts'
 export type ProxyConfig = SidecarConfig | MeshGatewayProxyConfig | IngressConfig | TerminatingGatewayConfig
 
 /** Converts a proxy config of any kind to JSON. The built-in proxies consume the sidecar and mesh gateway forms. */
-export function proxyConfigJson(config: ProxyConfig): unknown {
+export function proxyConfigToJson(config: ProxyConfig): unknown {
   if (config.Kind === 'connect-proxy') {
     return SidecarConfig.toJson({ ...config, Clusters: config.Clusters.map(localityTiersToFailoverTargets) })
   }

@@ -2,19 +2,19 @@
  * Builds the inbound side of one sidecar registration: its ports and their protocols, its intentions and its limits.
  */
 import { isIP } from 'node:net'
-import type { Intention, JwtProvider, Mesh, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
+import type { Intention, JwtProvider, MeshConfigEntry, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
 import { namedPorts } from '../named-ports.ts'
-import { isL7Protocol, portSni } from '../names.ts'
+import { isL7Protocol, namedPortSni } from '../names.ts'
 import {
-  ADDITIONAL_PROXIES_CONFIG,
-  LOCAL_FALLBACK_ADDRESS_CONFIG,
-  POD_HOSTNAME_META,
-  POD_UID_META,
+  ADDITIONAL_PROXIES_CONFIG_KEY,
+  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
+  POD_HOSTNAME_META_KEY,
+  POD_UID_META_KEY,
 } from '../pod-registration.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
-import { intentionRules } from './intention-rules.ts'
+import { buildIntentionRules } from './intention-rules.ts'
 import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
-import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
+import { readOpaqueNumber, readOpaqueString, type UpstreamContext } from './upstreams.ts'
 
 /** Inputs to the inbound side of a sidecar registration. */
 export interface PublicListenerInputs extends UpstreamContext {
@@ -24,7 +24,7 @@ export interface PublicListenerInputs extends UpstreamContext {
   /** The JWT providers that the intentions reference. */
   readonly jwtProviders?: readonly JwtProvider[]
   /** The `mesh` config entry. */
-  readonly mesh?: Mesh | undefined
+  readonly mesh?: MeshConfigEntry | undefined
   readonly defaultAllow: boolean
   /** The protocol in the service's own service-defaults entry. Unlike `defaults`, it excludes proxy-defaults. */
   readonly serviceProtocol?: string
@@ -42,7 +42,7 @@ const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
  * never comes from proxy-defaults, which would apply it to every sidecar.
  */
 export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService): readonly string[] | undefined {
-  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG]
+  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG_KEY]
   if (Kind !== 'connect-proxy' || ids === undefined) return undefined
   const listed: readonly unknown[] = Array.isArray(ids) ? ids : []
   return [...new Set(listed.filter((id) => typeof id === 'string'))].filter((id) => id !== ID)
@@ -55,30 +55,30 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
 export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 
 /** Merges the opaque proxy configuration from the config entries and the registration. The registration wins. */
-export const mergedConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
+export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
   ...defaults.ProxyConfig,
   ...proxy.Proxy.Config,
 })
 
-export const isPermissive = ({ proxy, defaults }: UpstreamContext): boolean =>
+export const isPermissiveMtls = ({ proxy, defaults }: UpstreamContext): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
 /**
  * Builds the inbound listener config of a sidecar registration.
  * @param isTransparent - whether connections to the application's own ports are redirected to the sidecar
  */
-export function publicListener(inputs: PublicListenerInputs, isTransparent: boolean): PublicListener {
+export function buildPublicListener(inputs: PublicListenerInputs, isTransparent: boolean): PublicListener {
   const { proxy } = inputs
-  const config = mergedConfig(inputs)
-  const Address = configString(config, 'bind_address') || proxy.Address || wildcardAddress(inputs.node.Address)
-  const Port = configNumber(config, 'bind_port') || proxy.Port
+  const config = mergeOpaqueProxyConfig(inputs)
+  const Address = readOpaqueString(config, 'bind_address') || proxy.Address || wildcardAddress(inputs.node.Address)
+  const Port = readOpaqueNumber(config, 'bind_port') || proxy.Port
   const ports = namedPorts(proxy)
-  const isPod = proxy.Meta?.[POD_UID_META] !== undefined
+  const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
   const mainPort = proxy.Proxy.LocalServicePort
   const declared = declaredProtocol(ports.find((each) => each.Default && each.Port === mainPort))
-  const own = configString(proxy.Proxy.Config ?? {}, 'protocol') || inputs.serviceProtocol
+  const own = readOpaqueString(proxy.Proxy.Config ?? {}, 'protocol') || inputs.serviceProtocol
   const main = {
-    Protocol: own || declared || configString(config, 'protocol') || 'tcp',
+    Protocol: own || declared || readOpaqueString(config, 'protocol') || 'tcp',
     Untimed: isL7Protocol(declared),
   }
   return {
@@ -91,16 +91,16 @@ export function publicListener(inputs: PublicListenerInputs, isTransparent: bool
       const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
       // On a pod, `Default` marks the main port of each Kubernetes Service that maps to this service.
       const isMain = port.Port === mainPort ? port.Default || declaredProtocol(port) === '' : port.Default && isPod
-      const SNI = portSni(inputs.trustDomain, port.Name, called)
+      const SNI = namedPortSni(inputs.trustDomain, port.Name, called)
       return { Name: port.Name, SNI, Port: port.Port, ...(isMain ? main : protocolOf(port, ports)) }
     }),
     Shared: additionalProxyIds(proxy) !== undefined,
-    Host: proxy.Meta?.[POD_HOSTNAME_META] ?? '',
-    MaxInboundConnections: Math.max(0, configNumber(config, 'max_inbound_connections')),
+    Host: proxy.Meta?.[POD_HOSTNAME_META_KEY] ?? '',
+    MaxInboundConnections: Math.max(0, readOpaqueNumber(config, 'max_inbound_connections')),
     RateLimits: rateLimits(inputs),
-    Permissive: isTransparent && isPermissive(inputs),
+    Permissive: isTransparent && isPermissiveMtls(inputs),
     DefaultAllow: inputs.defaultAllow,
-    Rules: intentionRules(inputs.trustDomain, inputs.intentions),
+    Rules: buildIntentionRules(inputs.trustDomain, inputs.intentions),
     JwtProviders: inputs.jwtProviders ?? [],
     ...inboundHttpSettings(inputs.mesh),
   }
@@ -135,15 +135,15 @@ function rateLimits({ defaults }: UpstreamContext): RateLimit[] {
 
 function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
   const Address = sidecar.LocalServiceAddress || LOCAL_ADDRESS_DEFAULT
-  const fallback = configString(sidecar.Config ?? {}, LOCAL_FALLBACK_ADDRESS_CONFIG)
+  const fallback = readOpaqueString(sidecar.Config ?? {}, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY)
   return {
     Address,
     // Envoy would reject the whole cluster for an address that is not an IP address.
     FallbackAddress: isIP(fallback) === 0 || fallback.includes('%') || fallback === Address ? '' : fallback,
     Port: sidecar.LocalServicePort,
     SocketPath: sidecar.LocalServiceSocketPath,
-    ConnectTimeoutMs: configNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
-    RequestTimeoutMs: Math.max(0, configNumber(config, 'local_request_timeout_ms')),
-    IdleTimeoutMs: Math.max(0, configNumber(config, 'local_idle_timeout_ms')),
+    ConnectTimeoutMs: readOpaqueNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
+    RequestTimeoutMs: Math.max(0, readOpaqueNumber(config, 'local_request_timeout_ms')),
+    IdleTimeoutMs: Math.max(0, readOpaqueNumber(config, 'local_idle_timeout_ms')),
   }
 }

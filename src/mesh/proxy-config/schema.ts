@@ -234,7 +234,7 @@ const exposed = { Path: string, ListenerPort: number, LocalPathPort: number, Pro
 const ExposedPath: Struct<ruleset.ExposedPath> = struct('ExposedPath', exposed)
 const ExposedCheck: Struct<ruleset.ExposedCheck> = struct('ExposedCheck', { ...exposed, Callers: items(string) })
 const AddressPort: Struct<ruleset.AddressPort> = struct('AddressPort', { Address: string, Port: number })
-const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules', {
+const Transparent: Struct<ruleset.TransparentProxyRules> = struct('TransparentRules', {
   Port: number,
   MeshOnly: bool,
   RoutesPorts: bool,
@@ -266,7 +266,7 @@ const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules',
     }),
   ),
 })
-const Leaf: Struct<ruleset.ProxyLeaf> = struct('RulesetLeaf', {
+const Leaf: Struct<ruleset.ProxyLeafCertificate> = struct('RulesetLeaf', {
   CertPEM: string,
   PrivateKeyPEM: string,
   ValidBefore: string,
@@ -313,17 +313,21 @@ export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRules
 })
 export type SidecarConfig = ruleset.SidecarConfig
 
-const GatewayBind: Struct<ruleset.GatewayBind> = struct('GatewayBind', { Name: string, Address: string, Port: number })
-const GatewayServer: Struct<ruleset.GatewayServer> = struct('GatewayServer', {
+const GatewayBind: Struct<ruleset.GatewayBindAddress> = struct('GatewayBind', {
+  Name: string,
+  Address: string,
+  Port: number,
+})
+const GatewayServer: Struct<ruleset.MeshGatewayServerTarget> = struct('GatewayServer', {
   Node: string,
   Address: string,
   Port: number,
 })
-const GatewayService: Struct<ruleset.GatewayService> = struct('GatewayService', {
+const GatewayService: Struct<ruleset.MeshGatewayServiceTarget> = struct('GatewayService', {
   SNI: string,
   Endpoints: items(Endpoint),
 })
-const GatewayDatacenter: Struct<ruleset.GatewayDatacenter> = struct('GatewayDatacenter', {
+const GatewayDatacenter: Struct<ruleset.RemoteDatacenterGateways> = struct('GatewayDatacenter', {
   Name: string,
   Gateways: items(Endpoint),
   ServerGateways: items(Endpoint),

@@ -3,7 +3,7 @@
  * service `v1.wiki` and the subset `v1` of `wiki`. A duplicate would make Envoy reject the listener or the clusters of
  * all services.
  */
-import { serverNameProblem } from '../entries/envoy/values.ts'
+import { findSniProblem } from '../entries/envoy/values.ts'
 
 /**
  * Returns the targets with valid, unique TLS server names (SNI). In a collision, the service with the shorter name
@@ -13,13 +13,13 @@ import { serverNameProblem } from '../entries/envoy/values.ts'
  *
  * @param targets - if the service names have equal length, the first target wins
  */
-export function withDistinctServerNames<T extends { readonly SNI: string }>(
+export function filterToUniqueValidSnis<T extends { readonly SNI: string }>(
   targets: readonly T[],
   serviceOf: (target: T) => string,
 ): readonly T[] {
   const owners = new Map<string, T>()
   for (const target of targets) {
-    if (serverNameProblem(target.SNI) !== undefined) continue
+    if (findSniProblem(target.SNI) !== undefined) continue
     const name = target.SNI.toLowerCase()
     const owner = owners.get(name)
     if (owner === undefined || serviceOf(target).length < serviceOf(owner).length) owners.set(name, target)

@@ -6,49 +6,54 @@
  * operator come first, then the ClusterIPs of Kubernetes Services, so that a service cannot hijack the traffic of another
  * service by claiming that service's address. If two services claim the same address, the older service keeps it.
  */
-import { canonicalHost, foldCase, IdentityMemo } from '#base'
-import type { VirtualUpstream } from '#codec'
-import { serverNameProblem } from '../entries/envoy/values.ts'
-import { destinationSni, endpointSelectionSni } from '../names.ts'
-import { BYPASS_OWN_SERVICE_CONFIG, POD_UID_META } from '../pod-registration.ts'
-import type { BuiltUpstream } from './build-upstream.ts'
-import { instanceIps, isDialable } from './endpoints.ts'
-import { clusterIpsOf, type ImplicitRoute } from './implicit-routes.ts'
-import type { TransparentDestination, TransparentPods, TransparentRules, TransparentUpstream } from './types.ts'
-import { hasChain, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
+import { canonicalHost, foldCase, ObjectIdentityMemo } from '#base'
+import type { ImplicitUpstream } from '#codec'
+import { findSniProblem } from '../entries/envoy/values.ts'
+import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
+import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
+import type { UpstreamWithClusters } from './build-upstream.ts'
+import { instanceIps, isAddressAcceptedByEnvoy } from './endpoints.ts'
+import { clusterIpsOf, type ImplicitUpstreamRoute } from './implicit-routes.ts'
+import type {
+  DirectlyDialedPods,
+  TransparentProxyDestination,
+  TransparentProxyRules,
+  TransparentProxyUpstream,
+} from './types.ts'
+import { buildUpstreamQuery, hasDiscoveryChain, type UpstreamContext, type UpstreamQuery } from './upstreams.ts'
 
 /** The default port that outbound connections are redirected to. */
 const OUTBOUND_PORT_DEFAULT = 15_001
 const NS_PER_MS = 1e6
 
 /** A sidecar's implicit upstreams. */
-export interface TransparentInputs {
-  readonly routes: readonly ImplicitRoute[]
+export interface TransparentProxyInputs {
+  readonly routes: readonly ImplicitUpstreamRoute[]
   /** The result of buildUpstream() for the implicitUpstreamQuery() of each route, in the same order. */
-  readonly upstreams: readonly BuiltUpstream[]
+  readonly upstreams: readonly UpstreamWithClusters[]
 }
 
 /** Whether the sidecar is in transparent proxy mode. */
-export const isTransparent = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy' | 'defaults'>): boolean =>
+export const isTransparentProxy = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy' | 'defaults'>): boolean =>
   (proxy.Proxy.Mode || defaults.Mode) === 'transparent'
 
 /**
  * Returns the upstream query for a service that is reachable by virtual IP. Settings of a matching explicit upstream
  * apply too.
  */
-export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitRoute): UpstreamQuery {
+export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitUpstreamRoute): UpstreamQuery {
   const { id, port, servicePort, clusterSet } = route
   const { Service, Host, MeshGateway } = route.called
   const Datacenter = route.called.Datacenter || context.datacenter
   const named = context.proxy.Proxy.Upstreams?.find(
     (upstream) =>
       !clusterSet &&
-      hasChain(upstream) &&
+      hasDiscoveryChain(upstream) &&
       upstream.DestinationName === Service &&
       upstream.DestinationPort === (servicePort?.isMain ? '' : port) &&
       (upstream.Datacenter || context.datacenter) === Datacenter,
   )
-  const question = upstreamQueryFor(context, { name: Service, port, datacenter: Datacenter }, named)
+  const question = buildUpstreamQuery(context, { name: Service, port, datacenter: Datacenter }, named)
   const { overrideMeshGatewayMode } = question.chain
   const isAway = Datacenter !== context.datacenter
   return {
@@ -60,7 +65,7 @@ export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitR
   }
 }
 
-const NONE: TransparentRules = {
+const NONE: TransparentProxyRules = {
   Port: 0,
   MeshOnly: false,
   RoutesPorts: false,
@@ -72,14 +77,14 @@ const NONE: TransparentRules = {
 }
 
 /** Builds the routing rules for connections that use no explicit upstream. */
-export function transparentRules(
+export function buildTransparentProxyRules(
   context: UpstreamContext,
-  inputs: TransparentInputs | undefined,
+  inputs: TransparentProxyInputs | undefined,
   meshOnly: boolean,
-): TransparentRules {
+): TransparentProxyRules {
   if (!inputs) return NONE
   const { TransparentProxy: own } = context.proxy.Proxy
-  const bypassesItself = context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG] === true
+  const bypassesItself = context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true
   const pairs = pairsOf(inputs).filter(({ called }) => !(bypassesItself && isItself(context, called)))
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
@@ -92,7 +97,7 @@ export function transparentRules(
 }
 
 /** Returns the implicit upstreams that are inside the mesh. The transparent proxy rules route to their clusters. */
-export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): readonly BuiltUpstream[] =>
+export const implicitMeshUpstreams = (inputs: TransparentProxyInputs | undefined): readonly UpstreamWithClusters[] =>
   inputs
     ? pairsOf(inputs)
         .filter(isInMesh)
@@ -103,7 +108,7 @@ export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): re
  * Returns the memoization key for the transparent proxy rules: the list of values that the rules depend on. An
  * unchanged value is always the same object, so keys can be compared by object identity.
  */
-export const transparentMemoKey = ({ routes, upstreams }: TransparentInputs): readonly unknown[] =>
+export const transparentProxyRulesCacheKey = ({ routes, upstreams }: TransparentProxyInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses, podPorts }, index) => {
     const route = routes[index]!
     const { Destination, DialedDirectly } = route.called
@@ -115,31 +120,29 @@ export const transparentMemoKey = ({ routes, upstreams }: TransparentInputs): re
   })
 
 /** Memoized, because the key is computed for all upstreams whenever one endpoint changes. */
-const contents = new IdentityMemo<string>()
+const contents = new ObjectIdentityMemo<string>()
 const contentOf = (value: object): string => contents.get([value], () => JSON.stringify(value))
 
 interface Pair {
-  readonly route: ImplicitRoute
-  readonly called: VirtualUpstream
-  readonly built: BuiltUpstream
+  readonly route: ImplicitUpstreamRoute
+  readonly called: ImplicitUpstream
+  readonly built: UpstreamWithClusters
 }
 
 /** Returns the upstreams that have a cluster and whose names Envoy accepts. */
-const pairsOf = ({ routes, upstreams }: TransparentInputs): Pair[] =>
+const pairsOf = ({ routes, upstreams }: TransparentProxyInputs): Pair[] =>
   routes.flatMap((route, index) => {
     const built = upstreams[index]
     if (built === undefined || built.upstream.Splits.length === 0) return []
     const targets = Object.values(built.upstream.Chain.Targets ?? {})
-    return targets.some((target) => serverNameProblem(target?.SNI ?? ''))
-      ? []
-      : [{ route, called: route.called, built }]
+    return targets.some((target) => findSniProblem(target?.SNI ?? '')) ? [] : [{ route, called: route.called, built }]
   })
 
 const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 
-const isPod = ({ proxy }: UpstreamContext): boolean => proxy.Meta?.[POD_UID_META] !== undefined
+const isPod = ({ proxy }: UpstreamContext): boolean => proxy.Meta?.[POD_UID_META_KEY] !== undefined
 
-const isItself = ({ proxy, datacenter }: UpstreamContext, { Service, Datacenter }: VirtualUpstream): boolean =>
+const isItself = ({ proxy, datacenter }: UpstreamContext, { Service, Datacenter }: ImplicitUpstream): boolean =>
   Datacenter === datacenter && foldCase(Service) === foldCase(proxy.Proxy.DestinationServiceName)
 
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
@@ -147,27 +150,27 @@ const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
 
 /** Returns the virtual IPs assigned to a service, as opposed to the addresses that the service's instances declare. */
 const assignedTo = ({ called }: Pair): readonly string[] =>
-  [called.Address, ...(called.Manual ?? [])].filter(isDialable).map(canonicalHost)
+  [called.Address, ...(called.Manual ?? [])].filter(isAddressAcceptedByEnvoy).map(canonicalHost)
 
 const clusterIpsOfService = ({ called }: Pair): readonly string[] => (called.Kubernetes ?? []).flatMap(clusterIpsOf)
 
 /** Whether the application may dial the service's pods at their own IPs and target ports. */
-const hasDialablePods = ({ Kubernetes }: VirtualUpstream, byDefaults: boolean): boolean =>
+const hasDialablePods = ({ Kubernetes }: ImplicitUpstream, byDefaults: boolean): boolean =>
   (Kubernetes ?? []).some((record) => byDefaults || record.DialedDirectly)
 
 /**
  * Whether config entries enable `DialedDirectly` for a service. Always false for the proxy's own service, because its
  * instances may call each other on ports that bypass the sidecar, where nothing would terminate mTLS.
  */
-const isDialedByDefaults = (context: UpstreamContext, called: VirtualUpstream): boolean =>
+const isDialedByDefaults = (context: UpstreamContext, called: ImplicitUpstream): boolean =>
   called.DialedDirectly && !isItself(context, called)
 
 function meshRules(
   context: UpstreamContext,
-  routes: readonly ImplicitRoute[],
+  routes: readonly ImplicitUpstreamRoute[],
   pairs: readonly Pair[],
   meshOnly: boolean,
-): Pick<TransparentRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods'> {
+): Pick<TransparentProxyRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods'> {
   const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
   const imported = new Set(routes.flatMap(({ clusterSet, called }) => (clusterSet ? called.Address : [])))
   const taken = new Set([...byAge.map(({ called }) => called.Address), ...imported])
@@ -182,7 +185,7 @@ function meshRules(
   const Pods = podRules(context, byAge, meshOnly ? taken : new Set([...taken, ...local]))
   for (const address of local) taken.add(address)
   const own = claim(({ called, built }) => (isDialedByDefaults(context, called) ? built.addresses().own : []))
-  const claimedBy = (route: ImplicitRoute) => {
+  const claimedBy = (route: ImplicitUpstreamRoute) => {
     const { called } = route
     const virtual = manual.has(called) || route.clusterSet ? [called.Address, ...(manual.get(called) ?? [])] : []
     const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
@@ -199,7 +202,7 @@ function meshRules(
     }
   }
   const rules = pairs.map(
-    ({ route, built }): TransparentUpstream => ({ Upstream: built.upstream, ...claimedBy(route) }),
+    ({ route, built }): TransparentProxyUpstream => ({ Upstream: built.upstream, ...claimedBy(route) }),
   )
   const usable = new Set(pairs.map(({ route }) => route))
   const RefusedPorts = routes.flatMap((route) => (usable.has(route) ? [] : claimedBy(route).AddressPorts))
@@ -219,7 +222,7 @@ function meshRules(
  * headless Services: if a caller has L7 permissions on the ClusterIP Service, the headless Service denies that caller
  * (see headless-intentions.ts).
  */
-function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): TransparentPods[] {
+function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): DirectlyDialedPods[] {
   const { trustDomain, datacenter } = context
   const claimed = new Set<string>()
   const isHeadless = ({ called }: Pair) => Number(!called.Kubernetes?.some(({ ClusterIPs }) => ClusterIPs?.length))
@@ -228,8 +231,7 @@ function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: Reado
     if (!hasDialablePods(called, isDialedByDefaults(context, called))) return []
     const selection = { service: called.Service, datacenter, subset: '', host: '' }
     const free = built.podPorts().filter(({ address, port, name }) => {
-      if (name !== '' && serverNameProblem(endpointSelectionSni(trustDomain, { ...selection, port: name })))
-        return false
+      if (name !== '' && findSniProblem(sniForEndpointSelector(trustDomain, { ...selection, port: name }))) return false
       const key = `${address} ${port}`
       return !taken.has(address) && !claimed.has(key) && claimed.add(key)
     })
@@ -245,8 +247,8 @@ function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: Reado
 function destinationsOf(
   { datacenter, trustDomain }: UpstreamContext,
   pairs: readonly Pair[],
-): TransparentDestination[] {
-  const found = new Map<string, TransparentDestination>()
+): TransparentProxyDestination[] {
+  const found = new Map<string, TransparentProxyDestination>()
   const assigned = new Set(
     pairs.filter(isInMesh).flatMap((pair) => [...assignedTo(pair), ...clusterIpsOfService(pair)]),
   )
@@ -259,13 +261,13 @@ function destinationsOf(
     )?.Resolver
     const RequestTimeoutMs = Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS
     const names = new Set<string>()
-    for (const written of (Destination.Addresses ?? []).filter(isDialable)) {
+    for (const written of (Destination.Addresses ?? []).filter(isAddressAcceptedByEnvoy)) {
       const Address = canonicalHost(written)
       const key = `${Address} ${Destination.Port}`
       // The terminating gateway derives the SNI from the address as written in the config entry, not from the address's
       // canonical form.
-      const SNI = destinationSni(trustDomain, Service, Datacenter, written)
-      if (serverNameProblem(SNI) || names.has(SNI.toLowerCase())) continue
+      const SNI = externalDestinationSni(trustDomain, Service, Datacenter, written)
+      if (findSniProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())
       if (assigned.has(Address)) continue
       const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol, RequestTimeoutMs }

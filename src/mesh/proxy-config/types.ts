@@ -24,7 +24,7 @@ export interface SidecarConfig {
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Leaf: ProxyLeaf
+  readonly Leaf: ProxyLeafCertificate
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   /** Null until the federation restricts issuers (issuer-policy.ts). */
@@ -45,7 +45,7 @@ export interface SidecarConfig {
   readonly ExposedChecks: readonly ExposedCheck[]
   /** The opaque, user-supplied proxy configuration, including Envoy escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
-  readonly Transparent: TransparentRules
+  readonly Transparent: TransparentProxyRules
   /** The telemetry collector upstream that receives Envoy's metrics, if configured. */
   readonly Collector: ResolvedUpstream | null
   /** Configured settings that a proxy config cannot express, and that no data plane implements. */
@@ -60,7 +60,7 @@ export interface SidecarConfig {
 export type InboundService = Pick<SidecarConfig, 'ProxyID' | 'Service' | 'Leaf' | 'Extensions' | 'Public' | 'Config'>
 
 /** A proxy's leaf certificate and private key, as PEM. */
-export interface ProxyLeaf {
+export interface ProxyLeafCertificate {
   /** The certificate, then its intermediates. */
   readonly CertPEM: string
   readonly PrivateKeyPEM: string
@@ -69,7 +69,7 @@ export interface ProxyLeaf {
 }
 
 /** An intermediate CA that signs the leaf certificates of one datacenter. */
-export interface ProxyIssuer {
+export interface DatacenterIssuerCa {
   readonly Datacenter: string
   readonly Subject: string
   readonly CertPEM: string
@@ -82,7 +82,7 @@ export interface ProxyIssuerPolicy {
    * SPIFFE ID.
    */
   readonly Enforced: boolean
-  readonly Issuers: readonly ProxyIssuer[]
+  readonly Issuers: readonly DatacenterIssuerCa[]
   readonly RevokedSubjects: readonly string[]
   readonly RevokedDatacenters: readonly string[]
 }
@@ -242,7 +242,7 @@ export interface ResolvedUpstream {
 }
 
 /** Transparent proxy: routes the application's redirected connections by their original destination. */
-export interface TransparentRules {
+export interface TransparentProxyRules {
   /** The local port that connections are redirected to; 0 if transparent proxy is off. */
   readonly Port: number
   /**
@@ -255,7 +255,7 @@ export interface TransparentRules {
    * Kubernetes Service. Otherwise `AddressPorts`, `ClusterIPs`, `RefusedPorts` and `Pods` are empty.
    */
   readonly RoutesPorts: boolean
-  readonly Upstreams: readonly TransparentUpstream[]
+  readonly Upstreams: readonly TransparentProxyUpstream[]
   /** Known ClusterIPs and ServiceImport IPs. A connection to one of these is refused if it matches no upstream. */
   readonly ClusterIPs: readonly string[]
   /**
@@ -263,12 +263,12 @@ export interface TransparentRules {
    * the main port.
    */
   readonly RefusedPorts: readonly AddressPort[]
-  readonly Pods: readonly TransparentPods[]
-  readonly Destinations: readonly TransparentDestination[]
+  readonly Pods: readonly DirectlyDialedPods[]
+  readonly Destinations: readonly TransparentProxyDestination[]
 }
 
 /** A service that the application can reach by virtual IP. Each address and port routes to only one upstream. */
-export interface TransparentUpstream {
+export interface TransparentProxyUpstream {
   /** The implicit upstream, which has no listener of its own. */
   readonly Upstream: ResolvedUpstream
   /** Addresses that route to the upstream on any port. A match in any upstream's `AddressPorts` takes precedence. */
@@ -285,7 +285,7 @@ export interface AddressPort {
 }
 
 /** One port of a service's pods, which the application dials at their own IPs. */
-export interface TransparentPods {
+export interface DirectlyDialedPods {
   readonly Service: string
   /** The named port; empty for the default port. */
   readonly PortName: string
@@ -296,7 +296,7 @@ export interface TransparentPods {
 }
 
 /** An external address that is reached through terminating gateways. */
-export interface TransparentDestination {
+export interface TransparentProxyDestination {
   /** An IP address or a host name. */
   readonly Address: string
   readonly Port: number
@@ -334,7 +334,7 @@ export interface WeightedCluster {
  * - `local-first`: to the local datacenter if possible, and otherwise evenly.
  * - `sticky`: each proxy uses one datacenter.
  */
-export type ClusterSetPolicy = 'balanced' | 'local-first' | 'sticky'
+export type ClusterSetLbPolicy = 'balanced' | 'local-first' | 'sticky'
 
 /** A primary target and its failover targets, or the exporters of a ServiceImport. */
 export interface ResolvedCluster {
@@ -345,7 +345,7 @@ export interface ResolvedCluster {
   /**
    * For a ServiceImport, the policy for choosing among `Targets`, which then list only healthy endpoints. Envoy only.
    */
-  readonly ClusterSet?: ClusterSetPolicy
+  readonly ClusterSet?: ClusterSetLbPolicy
 }
 
 /** A service or subset in one datacenter, with its endpoints. */
@@ -408,7 +408,7 @@ export interface MeshGatewayProxyConfig {
   readonly Address: string
   readonly Port: number
   /** All bind addresses, for a gateway that is configured only by its registration. */
-  readonly Binds: readonly GatewayBind[]
+  readonly Binds: readonly GatewayBindAddress[]
   /**
    * Whether the registration enables server-to-server traffic (WAN federation). The built-in gateway carries that
    * traffic regardless.
@@ -420,10 +420,10 @@ export interface MeshGatewayProxyConfig {
   /** The opaque, user-supplied proxy configuration. */
   readonly Config: Readonly<Record<string, unknown>>
   /** All servers in the local datacenter. */
-  readonly Servers: readonly GatewayServer[]
+  readonly Servers: readonly MeshGatewayServerTarget[]
   /** All services and subsets in the local datacenter. */
-  readonly Services: readonly GatewayService[]
-  readonly OtherDatacenters: readonly GatewayDatacenter[]
+  readonly Services: readonly MeshGatewayServiceTarget[]
+  readonly OtherDatacenters: readonly RemoteDatacenterGateways[]
   /**
    * The datacenters that left the federation or were evicted from it. The built-in gateway closes its open connections
    * to them.
@@ -432,27 +432,27 @@ export interface MeshGatewayProxyConfig {
 }
 
 /** One bind address of a gateway. */
-export interface GatewayBind {
+export interface GatewayBindAddress {
   readonly Name: string
   readonly Address: string
   readonly Port: number
 }
 
 /** A server, identified by its node name. */
-export interface GatewayServer {
+export interface MeshGatewayServerTarget {
   readonly Node: string
   readonly Address: string
   readonly Port: number
 }
 
 /** The sidecars of a service or subset, and the SNI that selects them. */
-export interface GatewayService {
+export interface MeshGatewayServiceTarget {
   readonly SNI: string
   readonly Endpoints: readonly ResolvedEndpoint[]
 }
 
 /** The mesh gateways of another datacenter, with their WAN addresses. */
-export interface GatewayDatacenter {
+export interface RemoteDatacenterGateways {
   readonly Name: string
   readonly Gateways: readonly ResolvedEndpoint[]
   /** The gateways that also carry server-to-server traffic. */

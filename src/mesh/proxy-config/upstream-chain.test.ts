@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { entryFromValue } from '../entries/decode.ts'
-import { EntrySet } from '../entries/entry-source.ts'
-import { clusterNames } from './clusters.ts'
-import { hasSessionAffinity, upstreamChain } from './upstream-chain.ts'
+import { decodeEntryValue } from '../entries/decode.ts'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { clusterNamesByResolverNode } from './clusters.ts'
+import { compileUpstreamChain, hasSessionAffinity } from './upstream-chain.ts'
 
 interface Call {
   readonly port?: string
@@ -22,11 +22,17 @@ function chainOf(call: Call, ...entries: readonly object[]) {
   const { port = '', host, protocol, isMain = port === '', hasAffinity = false, overrides } = call
   const chain = { service: 'api', datacenter: 'dc1', trustDomain: 't', ...overrides }
   const servicePort = protocol === undefined ? undefined : { protocol, isMain, hasAffinity }
-  return upstreamChain(new EntrySet(entries.map((each) => entryFromValue(each))), { chain, port, host, servicePort })
+  return compileUpstreamChain(new ConfigEntrySet(entries.map((each) => decodeEntryValue(each))), {
+    chain,
+    port,
+    host,
+    servicePort,
+  })
 }
 
 const short = (name: string) => name.replace('.default.', '.').replace('.internal.t', '')
-const namesOf = (...args: Parameters<typeof chainOf>) => [...clusterNames(chainOf(...args)).values()].map(short)
+const namesOf = (...args: Parameters<typeof chainOf>) =>
+  [...clusterNamesByResolverNode(chainOf(...args)).values()].map(short)
 const snisOf = (...args: Parameters<typeof chainOf>) =>
   Object.values(chainOf(...args).Targets ?? {}).map((target) => short(target?.SNI ?? ''))
 

@@ -16,11 +16,11 @@ import {
   ServiceDefaults,
   ServiceRoute,
 } from '#codec'
-import { compileChain } from '../chains/compile.ts'
+import { compileDiscoveryChain } from '../chains/compile.ts'
 import { serviceProtocol } from '../chains/context.ts'
-import type { EntrySource } from '../entries/entry-source.ts'
-import { endpointSelectionSni, isL7Protocol } from '../names.ts'
-import { clusterSetChain, exportedPortName } from './cluster-set.ts'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { isL7Protocol, sniForEndpointSelector } from '../names.ts'
+import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol'>
@@ -28,7 +28,7 @@ type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'cl
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
 
-const defaultsOf = (source: EntrySource): EntrySource => ({
+const defaultsOf = (source: ConfigEntrySource): ConfigEntrySource => ({
   get: (kind, name) => (DEFAULTS_KINDS.has(kind) ? source.get(kind, name) : undefined),
   all: (kind) => (DEFAULTS_KINDS.has(kind) ? source.all(kind) : []),
 })
@@ -41,8 +41,8 @@ const PLACEHOLDER_CLUSTER_PREFIX = 'invalid'
  * without endpoints. A chain with no cluster at all would get no route, and a gateway would then send the service's
  * requests to the next matching route.
  */
-export const placeholderChain = (source: EntrySource, question: Query): CompiledDiscoveryChain => ({
-  ...upstreamChain(defaultsOf(source), question),
+export const placeholderChain = (source: ConfigEntrySource, question: Query): CompiledDiscoveryChain => ({
+  ...compileUpstreamChain(defaultsOf(source), question),
   CustomizationHash: PLACEHOLDER_CLUSTER_PREFIX,
 })
 
@@ -55,11 +55,13 @@ export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
  *
  * @throws CHAIN_INVALID, CHAIN_TOO_LARGE
  */
-export function upstreamChain(source: EntrySource, query: Query): CompiledDiscoveryChain {
+export function compileUpstreamChain(source: ConfigEntrySource, query: Query): CompiledDiscoveryChain {
   const { chain, port, host = '', servicePort, clusterSet } = query
   if (clusterSet) {
     const local = { ...query, port: '', clusterSet: undefined }
-    return clusterSetChain(source, query, clusterSet, (entries, settings) => servicePortChain(entries, local, settings))
+    return compileServiceImportChain(source, query, clusterSet, (entries, settings) =>
+      servicePortChain(entries, local, settings),
+    )
   }
   if (host !== '') {
     const pod = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
@@ -67,7 +69,7 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
   }
   if (servicePort) return servicePortChain(source, query, servicePort)
   if (query.routeProtocol) return servicePortChain(source, query, { protocol: '', isMain: true, hasAffinity: false })
-  if (port === '') return compileChain(source, chain)
+  if (port === '') return compileDiscoveryChain(source, chain)
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
   // Drop the hash prefix. The cluster of a named port is named after its SNI alone, and dashboards depend on that name.
@@ -78,18 +80,25 @@ export function upstreamChain(source: EntrySource, query: Query): CompiledDiscov
  * Returns the named port that an upstream reaches on one target of its chain. If a Kubernetes Service's main port is
  * routed to another service or datacenter, the result is empty, which selects that target's default port.
  */
-export function portAtTarget(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
+export function portNameForTarget(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
   const { chain, port, servicePort, clusterSet } = query
   if (clusterSet) return exportedPortName(clusterSet, Datacenter)
   const isOwn = Service === chain.service && Datacenter === chain.datacenter
   return servicePort?.isMain && !isOwn ? '' : port
 }
 
-function servicePortChain(source: EntrySource, query: Query, settings: ServicePortSettings): CompiledDiscoveryChain {
+function servicePortChain(
+  source: ConfigEntrySource,
+  query: Query,
+  settings: ServicePortSettings,
+): CompiledDiscoveryChain {
   const { chain, port } = query
   const ofEntries = serviceProtocol(source, chain.service)
   const protocol = withRouteProtocol(portProtocol(source, query, settings), ofEntries, query)
-  let compiled = withSelectionSnis(protocol ? compileAs(protocol, source, query) : compileChain(source, chain), query)
+  let compiled = withSelectionSnis(
+    protocol ? compileAs(protocol, source, query) : compileDiscoveryChain(source, chain),
+    query,
+  )
   // A port with an L7 `appProtocol` has no default timeouts, even if a config entry also sets the protocol. Routers and
   // splitters require such an entry, and adding it must not make long-lived streams time out.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
@@ -110,7 +119,7 @@ function servicePortChain(source: EntrySource, query: Query, settings: ServicePo
  * endpoints.
  */
 const leavesNamedPort = ({ Targets }: CompiledDiscoveryChain, query: Query): boolean =>
-  Object.values(Targets ?? {}).some((target) => target && portAtTarget(query, target) !== query.port)
+  Object.values(Targets ?? {}).some((target) => target && portNameForTarget(query, target) !== query.port)
 
 const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacenter}/${chain.service}`).slice(0, 16)
 
@@ -128,7 +137,7 @@ export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
  * Returns the protocol declared by a Service port; empty if the protocol comes from config entries or the upstream's
  * config instead.
  */
-function portProtocol(source: EntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
+function portProtocol(source: ConfigEntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
   if (!isMain) return protocol || 'tcp'
   if (source.get('service-defaults', chain.service)?.Protocol) return ''
   const { overrideProtocol: override = '' } = chain
@@ -153,15 +162,15 @@ const upstreamCodec = (protocol: string): string => (protocol === 'http2' || pro
  * Compiles a chain as if all its services had the given protocol. Unlike a protocol override, this leaves the
  * customization hash, and so the cluster names, unchanged.
  */
-function compileAs(Protocol: string, source: EntrySource, { chain }: Query): CompiledDiscoveryChain {
-  const get: EntrySource['get'] = (kind, name) => {
+function compileAs(Protocol: string, source: ConfigEntrySource, { chain }: Query): CompiledDiscoveryChain {
+  const get: ConfigEntrySource['get'] = (kind, name) => {
     if (L7_KINDS.has(kind) && !isL7Protocol(Protocol)) return undefined
     if (kind !== 'service-defaults') return source.get(kind, name)
     const defaults = source.get('service-defaults', name) ?? ServiceDefaults.of({ Name: name })
     // The cast is safe: the kind is service-defaults.
     return { ...defaults, Protocol } as never
   }
-  return compileChain({ get, all: (kind) => source.all(kind) }, { ...chain, overrideProtocol: '' })
+  return compileDiscoveryChain({ get, all: (kind) => source.all(kind) }, { ...chain, overrideProtocol: '' })
 }
 
 const mapValues = <T>(record: Readonly<Record<string, T | null>> | null, change: (value: T) => T) =>
@@ -170,10 +179,10 @@ const mapValues = <T>(record: Readonly<Record<string, T | null>> | null, change:
 function withSelectionSnis(compiled: CompiledDiscoveryChain, query: Query): CompiledDiscoveryChain {
   const { host = '', chain } = query
   const Targets = mapValues(compiled.Targets, (target) => {
-    const port = portAtTarget(query, target)
+    const port = portNameForTarget(query, target)
     if (target.Peer !== '' || (port === '' && host === '')) return target
     const { Service: service, ServiceSubset: subset, Datacenter: datacenter } = target
-    return { ...target, SNI: endpointSelectionSni(chain.trustDomain, { service, subset, datacenter, host, port }) }
+    return { ...target, SNI: sniForEndpointSelector(chain.trustDomain, { service, subset, datacenter, host, port }) }
   })
   return { ...compiled, Targets }
 }

@@ -10,9 +10,9 @@ import type {
   ServiceConfigResponse,
   Upstream,
 } from '#codec'
-import type { ChainRequest } from '../chains/context.ts'
-import { servicePortName, upstreamId } from '../names.ts'
-import { meshGatewayModeOf } from './endpoints.ts'
+import type { ChainCompileRequest } from '../chains/context.ts'
+import { joinServiceAndPortName, upstreamId } from '../names.ts'
+import { effectiveMeshGatewayMode } from './endpoints.ts'
 import type { UpstreamListener } from './types.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
@@ -27,7 +27,7 @@ export interface ServicePortSettings {
 }
 
 /** The port of a ServiceImport that an upstream calls. */
-export interface ClusterSetSelection {
+export interface ServiceImportPortSelection {
   readonly port: number
   /** The datacenters that export the port, each with its own settings for the port. */
   readonly exporters: readonly (KubernetesServicePort & { readonly Datacenter: string })[]
@@ -47,7 +47,7 @@ export interface UpstreamQuery {
   readonly host?: string | undefined
   readonly servicePort?: ServicePortSettings | undefined
   /** Set for a ServiceImport. It replaces `port` and `servicePort`. */
-  readonly clusterSet?: ClusterSetSelection | undefined
+  readonly clusterSet?: ServiceImportPortSelection | undefined
   /**
    * Set for the backend of a Gateway API route: the protocol to speak even if the port's protocol is `tcp`. The value
    * `http` does not downgrade an HTTP/2 port.
@@ -55,7 +55,7 @@ export interface UpstreamQuery {
   readonly routeProtocol?: 'http' | 'http2' | undefined
   /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
-  readonly chain: ChainRequest
+  readonly chain: ChainCompileRequest
   readonly listener: UpstreamListener
   readonly config: Config
   /**
@@ -80,17 +80,17 @@ const BIND_ADDRESS_DEFAULT = '127.0.0.1'
  * Returns the queries for a registration's upstreams. Skips prepared queries and peered services, which have no chain
  * here.
  */
-export function upstreamQueries(context: UpstreamContext): UpstreamQuery[] {
-  return (context.proxy.Proxy.Upstreams ?? []).filter(hasChain).map((upstream) => {
+export function buildUpstreamQueries(context: UpstreamContext): UpstreamQuery[] {
+  return (context.proxy.Proxy.Upstreams ?? []).filter(hasDiscoveryChain).map((upstream) => {
     const datacenter = upstream.Datacenter || context.datacenter
     const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter }
-    const query = upstreamQueryFor(context, called, upstream)
-    return { ...query, listener: upstreamListenerOf(query.id, upstream) }
+    const query = buildUpstreamQuery(context, called, upstream)
+    return { ...query, listener: toUpstreamListener(query.id, upstream) }
   })
 }
 
 /** Returns the local listener of a registered upstream. */
-export function upstreamListenerOf(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
+export function toUpstreamListener(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
   const { LocalBindPort: Port, LocalBindSocketPath: SocketPath, LocalBindSocketMode: SocketMode } = upstream
   const Address = upstream.LocalBindAddress || BIND_ADDRESS_DEFAULT
   return { Name: `${id}:${SocketPath || `${Address}:${Port}`}`, Address, Port, SocketPath, SocketMode }
@@ -101,7 +101,7 @@ export function upstreamListenerOf(id: string, upstream: ReturnType<typeof Upstr
  *
  * @param own - the upstream's settings in the registration, if any
  */
-export function upstreamQueryFor(
+export function buildUpstreamQuery(
   context: UpstreamContext,
   { name, port, datacenter }: Pick<UpstreamQuery, 'name' | 'port' | 'datacenter'>,
   own: Pick<ReturnType<typeof Upstream.of>, 'Config' | 'MeshGateway'> | undefined,
@@ -109,7 +109,7 @@ export function upstreamQueryFor(
   const { proxy, defaults, trustDomain } = context
   const config: Config = { ...centralConfig(context, name), ...own?.Config }
   return {
-    id: upstreamId(servicePortName(name, port), datacenter, context.datacenter),
+    id: upstreamId(joinServiceAndPortName(name, port), datacenter, context.datacenter),
     name,
     port,
     datacenter,
@@ -119,15 +119,15 @@ export function upstreamQueryFor(
       trustDomain,
       overrideMeshGatewayMode:
         own?.MeshGateway.Mode || gatewayMode(config) || proxy.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode,
-      overrideProtocol: configString(config, 'protocol'),
-      overrideConnectTimeoutNs: configNumber(config, 'connect_timeout_ms') * 1e6,
+      overrideProtocol: readOpaqueString(config, 'protocol'),
+      overrideConnectTimeoutNs: readOpaqueNumber(config, 'connect_timeout_ms') * 1e6,
     },
     config,
   }
 }
 
 /** Whether an upstream has a discovery chain. Prepared queries and peered services do not. */
-export function hasChain({ DestinationType, DestinationPeer }: ReturnType<typeof Upstream.of>): boolean {
+export function hasDiscoveryChain({ DestinationType, DestinationPeer }: ReturnType<typeof Upstream.of>): boolean {
   return DestinationType !== 'prepared_query' && DestinationPeer === ''
 }
 
@@ -138,13 +138,13 @@ function centralConfig({ defaults }: UpstreamContext, service: string): Config {
 }
 
 /** Reads a string from an opaque configuration; empty if there is none. */
-export function configString(config: Config, key: string): string {
+export function readOpaqueString(config: Config, key: string): string {
   const value = config[key]
   return typeof value === 'string' ? value : ''
 }
 
 /** Reads a number or numeric string from an opaque configuration; 0 if there is none. */
-export function configNumber(config: Config, key: string): number {
+export function readOpaqueNumber(config: Config, key: string): number {
   const value = config[key]
   const number = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint' ? Number(value) : 0
   return Number.isFinite(number) ? number : 0
@@ -158,11 +158,11 @@ function gatewayMode(config: Config): string {
 }
 
 /** Returns the datacenters whose mesh gateways a proxy in `datacenter` needs for a chain. */
-export function gatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
+export function requiredGatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
   const needed = new Set<string>()
   for (const target of Object.values(chain.Targets ?? {})) {
     if (target === null) continue
-    const gateway = meshGatewayModeOf(target, datacenter)
+    const gateway = effectiveMeshGatewayMode(target, datacenter)
     if (gateway === 'local') needed.add(datacenter)
     if (gateway === 'remote') needed.add(target.Datacenter)
   }

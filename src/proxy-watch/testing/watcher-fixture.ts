@@ -3,7 +3,7 @@
  */
 import { type Clock, seededRandom, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, HealthCheck, IssuedCert, Node, NodeService, Upstream } from '#codec'
-import type { Endpoints } from '#endpoints'
+import type { RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 import { ProxyConfigWatcher } from '../proxy-config-watcher.ts'
 
@@ -14,7 +14,7 @@ export const KEY = 'the key of the service'
 interface Datacenter {
   readonly name: string
   readonly state: State
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
 }
 
 /** Creates a datacenter's proxy config watcher, and records its calls to dependencies. */

@@ -9,9 +9,9 @@
  * were once in a collection. When those objects are sockets, the extra work costs a gateway a tenth of its CPU.
  */
 import { connect, type Socket } from 'node:net'
-import { type Clock, clientNetworkKey, type HostPort, messageOf } from '#base'
+import { type Clock, clientNetworkKey, errorMessageOf, type HostPort } from '#base'
 import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpDialTimeoutError, toTcpDialError } from '#net'
-import { type Drainable, Relay } from '../relay.ts'
+import { ConnectionRelay, type Drainable } from '../relay.ts'
 
 /** Timeouts for the steps of a new connection. */
 export interface ConnectionSetupTimeouts {
@@ -83,7 +83,7 @@ export class GatewayConnection<T> implements Drainable {
   /** The client's data, buffered until it is forwarded. */
   #first: Buffer = NO_BYTES
   #attempts: Attempts | undefined
-  #relay: Relay | undefined
+  #relay: ConnectionRelay | undefined
 
   constructor(client: Socket, gateway: GatewayConnectionCallbacks<GatewayConnection<T>>) {
     this.network = clientNetworkKey(client.remoteAddress ?? '')
@@ -175,7 +175,7 @@ export class GatewayConnection<T> implements Drainable {
     try {
       hello = parseClientHello(this.#first)
     } catch (error) {
-      this.#host.onFault(this, 'no client hello', messageOf(error))
+      this.#host.onFault(this, 'no client hello', errorMessageOf(error))
       return
     }
     if (hello.complete) this.#host.onHello(this, hello.sni, this.#first)
@@ -211,7 +211,7 @@ export class GatewayConnection<T> implements Drainable {
       })
     } catch (error) {
       // The address is invalid.
-      this.#tryNext(attempts, messageOf(error))
+      this.#tryNext(attempts, errorMessageOf(error))
     }
   }
 
@@ -222,7 +222,7 @@ export class GatewayConnection<T> implements Drainable {
     this.#step = 'handshake'
     this.#attempts = undefined
     this.#host.onConnected(this, upstream)
-    this.#relay = new Relay(client, upstream, this.#host.clock, this.#first)
+    this.#relay = new ConnectionRelay(client, upstream, this.#host.clock, this.#first)
     this.#first = NO_BYTES
     void this.#relay.closed.then(() => this.#ended(upstream))
   }

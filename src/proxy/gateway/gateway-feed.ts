@@ -2,7 +2,7 @@
  * Watches a mesh gateway's proxy config with blocking queries on the HTTP API of a local server.
  */
 import { type Clock, sleep } from '#base'
-import { encodePathSegment, type HttpClient, watchValues } from '#client'
+import { encodePathSegment, type HttpClient, watchApiResource } from '#client'
 import { MeshGatewayProxyConfig } from '#mesh'
 import { gatewayConfigFromCatalog, isLegacyServer } from './legacy-server.ts'
 import type { GatewayConfigSource } from './mesh-gateway.ts'
@@ -30,7 +30,7 @@ export function createGatewayConfigSource(
   return async function* routes(signal) {
     for (;;) {
       try {
-        yield* watchValues(client, request, how, { clock, signal })
+        yield* watchApiResource(client, request, how, { clock, signal })
         return
       } catch (error) {
         if (!(await isLegacyServer(error, client, signal))) throw error

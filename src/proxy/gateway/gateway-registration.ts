@@ -6,10 +6,10 @@ import {
   Backoff,
   type BackoffLimits,
   type Clock,
+  errorMessageOf,
   formatHostPort,
   type HostPort,
   type Logger,
-  messageOf,
   type Random,
   sleep,
 } from '#base'
@@ -20,7 +20,7 @@ const CHECK_INTERVAL_MS = 5_000
 const RETRY: BackoffLimits = { minMs: 50, maxMs: 5_000 }
 
 /** The name, ID and addresses that a gateway is registered with. */
-export interface RegistrationOptions {
+export interface GatewayRegistrationOptions {
   readonly service: string
   readonly id: string
   /** The gateway's address within its own datacenter. */
@@ -41,8 +41,8 @@ export interface GatewayDefinitionOptions {
 }
 
 /** Returns the service definition that registers a gateway with an agent. */
-export function gatewayDefinition(
-  { service, id, lan, wan, exposeServers }: RegistrationOptions,
+export function buildGatewayServiceDefinition(
+  { service, id, lan, wan, exposeServers }: GatewayRegistrationOptions,
   { kind = 'mesh-gateway', deregisterAfter = '6h', config }: GatewayDefinitionOptions = {},
 ): object {
   const title = kind.replace(/(^|-)([a-z])/g, (_, dash, letter) => `${dash && ' '}${letter.toUpperCase()}`)
@@ -67,7 +67,7 @@ export function gatewayDefinition(
 
 /** Keeps a gateway registered in the catalog while it runs. */
 export class GatewayRegistration {
-  readonly #options: RegistrationOptions
+  readonly #options: GatewayRegistrationOptions
   readonly #dependencies: {
     readonly client: HttpClient
     readonly clock: Clock
@@ -79,7 +79,7 @@ export class GatewayRegistration {
   #registered = false
 
   constructor(
-    options: RegistrationOptions,
+    options: GatewayRegistrationOptions,
     dependencies: { client: HttpClient; clock: Clock; random: Random; log: Logger },
   ) {
     this.#options = options
@@ -101,7 +101,7 @@ export class GatewayRegistration {
         timeoutMs: 2_000,
       })
     } catch (error) {
-      log.warn('failed to deregister the gateway', { error: messageOf(error) })
+      log.warn('failed to deregister the gateway', { error: errorMessageOf(error) })
     }
   }
 
@@ -123,7 +123,7 @@ export class GatewayRegistration {
       } catch (error) {
         if (signal.aborted) return
         if (backoff.failures === 0) {
-          log.warn('failed to register the gateway, retrying', { error: messageOf(error) })
+          log.warn('failed to register the gateway, retrying', { error: errorMessageOf(error) })
         }
         await backoff.pause(signal)
       }
@@ -144,7 +144,7 @@ export class GatewayRegistration {
   }
 
   async #register(signal: AbortSignal): Promise<void> {
-    const body = gatewayDefinition(this.#options)
+    const body = buildGatewayServiceDefinition(this.#options)
     await this.#dependencies.client.expect('PUT', '/v1/agent/service/register', { signal, body })
     this.#registered = true
   }

@@ -3,7 +3,7 @@
  * set IP_FREEBIND, so binding is retried. Once bound, the socket survives the address being removed and added again.
  */
 import type { Server } from 'node:net'
-import { type Clock, codeOf, formatHostPort, type HostPort, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, formatHostPort, type HostPort, type Logger, sleep } from '#base'
 import { listenOn } from '#net'
 
 const RETRY_MS = 1_000
@@ -15,7 +15,7 @@ interface Dependencies {
 }
 
 /** Resolves when the server is listening or the signal aborts. Logs each distinct failure once. */
-export async function listenWhenAvailable(
+export async function listenWithRetry(
   server: Server,
   at: HostPort & { readonly setting: string },
   { clock, log, signal }: Dependencies,
@@ -29,9 +29,9 @@ export async function listenWhenAvailable(
       else log.info('mesh gateway listening', { address })
       return
     } catch (error) {
-      const reason = messageOf(error)
+      const reason = errorMessageOf(error)
       // The host does not have the address, which is usual behind a load balancer or NAT.
-      const isAbsent = error instanceof Error && codeOf(error.cause) === 'EADDRNOTAVAIL'
+      const isAbsent = error instanceof Error && errorCodeOf(error.cause) === 'EADDRNOTAVAIL'
       if (reason !== logged) {
         if (isAbsent)
           log.info(

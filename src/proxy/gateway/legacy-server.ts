@@ -5,10 +5,10 @@
  * During an upgrade a gateway may be restarted before its server. The gateway then builds its routes itself from the
  * server's catalog. Subsets are not supported in this mode, just as gateways of the first release did not support them.
  */
-import { messageOf } from '#base'
-import { clientError, FEDERATION_STATUS, type HttpClient, serviceHealthResource } from '#client'
+import { errorMessageOf } from '#base'
+import { clientError, FEDERATION_STATUS_RESOURCE, type HttpClient, serviceHealthResource } from '#client'
 import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayProxyConfig } from '#mesh'
+import { buildMeshGatewayConfig, buildMeshGatewayService, type MeshGatewayProxyConfig } from '#mesh'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
 
 /** An HTTP path that every Hanse version except the first serves. */
@@ -44,7 +44,7 @@ export async function gatewayConfigFromCatalog(
   const gateways = { path: '/v1/internal/federation-states/mesh-gateways', kind: map(list(CheckServiceNode)) }
   const proxies = { path: '/v1/internal/service-dump', kind: list(CheckServiceNode) }
   const [here, byDatacenter, servers, sidecars, trustDomain] = await Promise.all([
-    client.get(FEDERATION_STATUS, { signal }),
+    client.get(FEDERATION_STATUS_RESOURCE, { signal }),
     client.get(gateways, { signal }),
     client.get(serviceHealthResource('consul'), { signal }),
     client.get(proxies, { signal, query: { kind: 'connect-proxy' } }),
@@ -62,7 +62,7 @@ export async function gatewayConfigFromCatalog(
     defaults: ServiceConfigResponse.zero(),
     servers,
     services: [...called].map(([name, instances]) =>
-      buildGatewayService({
+      buildMeshGatewayService({
         datacenter,
         trustDomain,
         service: name,
@@ -85,7 +85,7 @@ async function trustDomainOf(client: HttpClient, signal: AbortSignal): Promise<s
   try {
     return (await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots }, { signal })).TrustDomain
   } catch (error) {
-    if (clientError.is(error, 'API_STATUS') && MESH_DISABLED_ERROR.test(messageOf(error))) return ''
+    if (clientError.is(error, 'API_STATUS') && MESH_DISABLED_ERROR.test(errorMessageOf(error))) return ''
     throw error
   }
 }

@@ -8,8 +8,8 @@
 import {
   type BackoffLimits,
   type Clock,
+  errorMessageOf,
   type Logger,
-  messageOf,
   silentLogger,
   systemClock,
   systemRandom,
@@ -104,7 +104,7 @@ export class MeshGateway {
       },
       onFailure: (error) => {
         if (this.#updates === 0) throwIfUnsupportedServer(error)
-        this.#sourceError = messageOf(error)
+        this.#sourceError = errorMessageOf(error)
         const routes = this.#updates > 0 ? 'last good' : 'none yet'
         this.#log.warn('failed to update routes', { routes, error: this.#sourceError })
       },

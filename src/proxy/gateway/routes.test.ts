@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MeshGatewayProxyConfig } from '#mesh'
-import { buildSniRoutes, MAX_ROUTES, SniRouteTable } from './routes.ts'
+import { buildSniRoutes, MAX_SNI_ROUTES, SniRouteTable } from './routes.ts'
 
 const at = (port: number) => [{ host: '10.0.0.1', port }]
 const endpoint = (Port: number, Healthy = true) => ({ Address: '10.0.0.1', Port, Healthy, Weight: 1 })
@@ -67,6 +67,6 @@ test('Routes.match() prefers the exact name, then the longest suffix', () => {
 })
 
 test('Routes rejects a table above the size limit', () => {
-  const exact = new Map(Array.from({ length: MAX_ROUTES + 1 }, (_, n) => [`s${n}`, at(1)]))
+  const exact = new Map(Array.from({ length: MAX_SNI_ROUTES + 1 }, (_, n) => [`s${n}`, at(1)]))
   assert.throws(() => new SniRouteTable({ exact, wildcards: [] }), { code: 'GATEWAY_TOO_MANY_ROUTES' })
 })

@@ -8,7 +8,7 @@ import { datacenterSni, type MeshGatewayProxyConfig, type ResolvedEndpoint, serv
 import { proxyError } from '../errors.ts'
 
 /** Maximum number of exact and wildcard routes in one table. */
-export const MAX_ROUTES = 100_000
+export const MAX_SNI_ROUTES = 100_000
 
 /** A route that matches any SNI with one or more labels before `suffix`, which starts with a dot. */
 export interface WildcardRoute {
@@ -25,7 +25,7 @@ export interface SniRoutes {
 }
 
 /** A matched route. `name` is the exact name, or `*` followed by the suffix. */
-export interface GatewayRoute {
+export interface MatchedSniRoute {
   readonly name: string
   readonly endpoints: readonly HostPort[]
   /** The destination datacenter; undefined if the destination is in the local datacenter. */
@@ -86,7 +86,7 @@ export class SniRouteTable {
   /** Indexes a route table. @throws GATEWAY_TOO_MANY_ROUTES */
   constructor(table: SniRoutes) {
     const routes = table.exact.size + table.wildcards.length
-    if (routes > MAX_ROUTES) throw proxyError('GATEWAY_TOO_MANY_ROUTES', { routes, limit: MAX_ROUTES })
+    if (routes > MAX_SNI_ROUTES) throw proxyError('GATEWAY_TOO_MANY_ROUTES', { routes, limit: MAX_SNI_ROUTES })
     this.#exact = table.exact
     this.#elsewhere = table.elsewhere ?? new Map()
     this.#wildcards = new Map(table.wildcards.map(({ suffix, endpoints }) => [suffix.toLowerCase(), endpoints]))
@@ -96,7 +96,7 @@ export class SniRouteTable {
    * Returns the exact route for an SNI, or else the matching wildcard route with the longest suffix. `sni` must be
    * lower case.
    */
-  match(sni: string): GatewayRoute | undefined {
+  match(sni: string): MatchedSniRoute | undefined {
     const exact = this.#exact.get(sni)
     if (exact) return this.#found(sni, exact)
     for (let dot = sni.indexOf('.', 1); dot > 0; dot = sni.indexOf('.', dot + 1)) {
@@ -107,7 +107,7 @@ export class SniRouteTable {
     return undefined
   }
 
-  #found(name: string, endpoints: readonly HostPort[]): GatewayRoute {
+  #found(name: string, endpoints: readonly HostPort[]): MatchedSniRoute {
     return { name, endpoints, datacenter: this.#elsewhere.get(name) }
   }
 }

@@ -15,7 +15,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import {
   type Clock,
-  FairSlots,
+  FairEvictionSet,
   formatHostPort,
   type HostPort,
   type LogFields,
@@ -30,14 +30,14 @@ import {
 } from '#base'
 import { listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingConnectionLimiter, RateLimitedLog } from '#net'
 import { proxyError } from '../errors.ts'
-import { drain } from '../relay.ts'
+import { drainConnections } from '../relay.ts'
 import {
   type ConnectionSetupTimeouts,
   GatewayConnection,
   type GatewayConnectionCallbacks,
 } from './gateway-connection.ts'
-import { listenWhenAvailable } from './late-listener.ts'
-import { formatEndpoints, type GatewayRoute, NO_ROUTES, type SniRoutes, SniRouteTable } from './routes.ts'
+import { listenWithRetry } from './late-listener.ts'
+import { formatEndpoints, type MatchedSniRoute, NO_ROUTES, type SniRoutes, SniRouteTable } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
 /** A gateway's connection limits and timeouts. */
@@ -103,7 +103,7 @@ export interface RouteCounters {
 /** The data attached to a routed connection. */
 interface Routed {
   readonly sni: string
-  readonly route: GatewayRoute
+  readonly route: MatchedSniRoute
   /** The route's endpoints that are tried. */
   readonly endpoints: readonly HostPort[]
   /** The first bytes of the ClientHello, for loop detection. */
@@ -147,7 +147,7 @@ export class SniGateway {
   readonly #host: GatewayConnectionCallbacks<Connection>
   readonly #open = new Set<Connection>()
   readonly #pending: PendingConnectionLimiter<Connection>
-  readonly #slots: FairSlots<Connection>
+  readonly #slots: FairEvictionSet<Connection>
   /** The first bytes of the ClientHellos of open connections, used to detect a connection that loops back. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
@@ -166,7 +166,7 @@ export class SniGateway {
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
     this.#log = new RateLimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_KEYS)
-    this.#slots = new FairSlots(this.#limits.connections)
+    this.#slots = new FairEvictionSet(this.#limits.connections)
     this.#pending = new PendingConnectionLimiter(this.#limits.pendingConnections)
     this.#host = {
       clock: this.#clock,
@@ -204,7 +204,7 @@ export class SniGateway {
     for (const server of [this.#server, ...this.#others.keys()]) logErrors(server)
     const dependencies = { clock: this.#clock, log: this.#options.log ?? silentLogger, signal: this.#closing.signal }
     for (const [server, at] of this.#late) {
-      void listenWhenAvailable(server, { ...at, setting }, dependencies).then(() => logErrors(server))
+      void listenWithRetry(server, { ...at, setting }, dependencies).then(() => logErrors(server))
     }
   }
 
@@ -251,7 +251,7 @@ export class SniGateway {
   async drain(timeoutMs: number): Promise<void> {
     this.#closing.abort()
     for (const server of this.#servers) server.close()
-    await drain(() => [...this.#open], timeoutMs, this.#clock)
+    await drainConnections(() => [...this.#open], timeoutMs, this.#clock)
   }
 
   /** Stops listening and destroys all connections. */
@@ -294,7 +294,7 @@ export class SniGateway {
   }
 
   /** Tries the route's endpoints in random order. */
-  #forward(connection: Connection, sni: string, route: GatewayRoute, helloPrefix: string): void {
+  #forward(connection: Connection, sni: string, route: MatchedSniRoute, helloPrefix: string): void {
     this.#hellos.add(helloPrefix)
     const counters = this.#countersOf(route)
     counters.active++
@@ -362,7 +362,7 @@ export class SniGateway {
     return { from, reason, detail }
   }
 
-  #countersOf(route: GatewayRoute): RouteCounters {
+  #countersOf(route: MatchedSniRoute): RouteCounters {
     const known = this.#counters.get(route.name)
     if (known) return known
     const made = { connections: 0, active: 0, failures: 0, bytesToUpstream: 0, bytesToClient: 0 }

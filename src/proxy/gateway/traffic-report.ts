@@ -1,7 +1,7 @@
 /**
  * Reports a mesh gateway's cross-datacenter traffic to the local servers, with one small request every few seconds.
  */
-import { type Clock, formatHostPort, type HostPort, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorMessageOf, formatHostPort, type HostPort, type Logger, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { TrafficCounters } from './traffic-counters.ts'
 
@@ -32,7 +32,7 @@ export async function reportTraffic(
     const failure = await client.request('PUT', '/v1/internal/gateway-traffic', { body, signal }).then(
       (response) =>
         response.status === 200 ? undefined : { status: response.status, text: response.body.toString().trim() },
-      (error: unknown) => ({ status: 0, text: messageOf(error) }),
+      (error: unknown) => ({ status: 0, text: errorMessageOf(error) }),
     )
     if (signal.aborted) return
     const isForbidden = failure?.status === 403

@@ -13,7 +13,7 @@ export interface SidecarDependencies {
 }
 
 /** The dependencies of a sidecar's components, including a shared way to report refused connections. */
-export interface ProxyDependencies extends SidecarDependencies {
+export interface SidecarComponentDependencies extends SidecarDependencies {
   /**
    * Counts a refused connection and logs the reason. Logging is rate limited because unauthenticated clients can
    * trigger it.

@@ -8,10 +8,10 @@ import type { RequestRoute } from '#mesh'
 import type { RequestTimer } from './traffic-meter.ts'
 
 /** Maximum number of pipelined requests on one connection. A client that exceeds this limit is disconnected. */
-export const MAX_PIPELINED = 32
+export const MAX_PIPELINED_REQUESTS = 32
 
 /** A request's destination, with its request and response header changes. */
-export interface Destination extends Omit<RequestRoute, 'cluster'> {
+export interface RequestDestination extends Omit<RequestRoute, 'cluster'> {
   /**
    * Pool key: requests from one downstream connection share upstream connections if their destinations have the same
    * name.
@@ -26,7 +26,7 @@ export interface Destination extends Omit<RequestRoute, 'cluster'> {
 }
 
 /** Defaults for a request that is forwarded unchanged. */
-export const DESTINATION_DEFAULTS: Omit<Destination, 'name' | 'dial' | 'target'> = {
+export const DESTINATION_DEFAULTS: Omit<RequestDestination, 'name' | 'dial' | 'target'> = {
   timeoutMs: 0,
   requestHeaders: [],
   responseHeaders: [],
@@ -37,12 +37,12 @@ export const DESTINATION_DEFAULTS: Omit<Destination, 'name' | 'dial' | 'target'>
 
 /** Pools the HTTP/1.1 connections to one destination, for one downstream connection. */
 export class Http1ConnectionPool extends Agent {
-  readonly #dial: Destination['dial']
-  readonly #isCurrent: Destination['isCurrent']
+  readonly #dial: RequestDestination['dial']
+  readonly #isCurrent: RequestDestination['isCurrent']
   readonly #closed = new AbortController()
 
-  constructor({ dial, isCurrent }: Destination) {
-    super({ keepAlive: true, maxSockets: MAX_PIPELINED })
+  constructor({ dial, isCurrent }: RequestDestination) {
+    super({ keepAlive: true, maxSockets: MAX_PIPELINED_REQUESTS })
     this.#dial = dial
     this.#isCurrent = isCurrent
   }

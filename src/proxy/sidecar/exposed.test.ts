@@ -8,7 +8,7 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { createServer as createHttpsServer } from 'node:https'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { codeOf, ManualClock, systemClock, systemRandom } from '#base'
+import { errorCodeOf, ManualClock, systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { ExposedPath } from '#mesh'
 import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf } from './testing/sidecar-fixture.ts'
@@ -57,7 +57,7 @@ test('an exposed path is reachable without a certificate, and no other path is',
   await expose([{ ListenerPort: port, Path: '/metrics' }])
   assert.equal(await ask(port, '/health'), '404 ')
   await expose([])
-  await assert.rejects(ask(port, '/metrics'), (error) => codeOf(error) === 'ECONNREFUSED')
+  await assert.rejects(ask(port, '/metrics'), (error) => errorCodeOf(error) === 'ECONNREFUSED')
 })
 
 test('an exposed path may speak HTTP/2', async () => {
@@ -94,7 +94,7 @@ test('plaintext requests to an exposed path reach a TLS-only application over TL
 test('a port that is in use is reported, and other paths are still exposed', async () => {
   const port = await freePort()
   await assert.rejects(exposing({ ListenerPort: app }, { ListenerPort: port }), (error: Error) => {
-    assert.equal(codeOf(error), 'LISTEN_IN_USE')
+    assert.equal(errorCodeOf(error), 'LISTEN_IN_USE')
     assert.match(error.message, /exposed_path_\/health/)
     return true
   })

@@ -8,12 +8,12 @@
 import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
-import { clientNetworkKey, FairSlots, formatHostPort, messageOf } from '#base'
-import { exposedPathsAndChecks, type SidecarConfig, XFCC } from '#mesh'
+import { clientNetworkKey, errorMessageOf, FairEvictionSet, formatHostPort } from '#base'
+import { exposedPathsAndChecks, type SidecarConfig, XFCC_HEADER } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
-import { settleAllOrThrow } from '../all-applied.ts'
-import type { ProxyDependencies } from './dependencies.ts'
-import { HANDSHAKE_LIMITS, MAX_CONNECTIONS } from './inbound.ts'
+import { settleAllOrThrow } from '../apply-all.ts'
+import type { SidecarComponentDependencies } from './dependencies.ts'
+import { DEFAULT_MAX_INBOUND_CONNECTIONS, HANDSHAKE_LIMITS } from './inbound.ts'
 import { APP_UNREACHABLE_REPLY, appDestination } from './local-app.ts'
 import { Http1Proxy, type L7ProxyContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
@@ -37,20 +37,20 @@ interface OpenPort {
 }
 
 /** The listeners for exposed paths. */
-export class ExposedListeners {
-  readonly #dependencies: ProxyDependencies
+export class ExposedPathListeners {
+  readonly #dependencies: SidecarComponentDependencies
   /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
   /**
    * Connection slots by client network. At the limit, the sidecar closes the oldest connection of the network that has
    * the most connections.
    */
-  readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
+  readonly #slots = new FairEvictionSet<Socket>(DEFAULT_MAX_INBOUND_CONNECTIONS)
   readonly #http1 = new Http1Proxy()
   /** Open ports, keyed by their entire configuration. */
   readonly #open = new Map<string, OpenPort>()
 
-  constructor(dependencies: ProxyDependencies) {
+  constructor(dependencies: SidecarComponentDependencies) {
     this.#dependencies = dependencies
     const onRefused = (socket: Socket, why: string) =>
       dependencies.refused(why, `exposed path: ${socket.remoteAddress}`)
@@ -119,7 +119,7 @@ export class ExposedListeners {
       clock,
       destination: ({ target }) => {
         // Removes the XFCC header, as Envoy does, because these clients have no certificate.
-        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, [XFCC])
+        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, [XFCC_HEADER])
         return protocol === 'https'
           ? { ...plain, dial: async (signal) => encrypted(await plain.dial(signal), signal) }
           : plain
@@ -132,7 +132,7 @@ export class ExposedListeners {
         return allowed
       },
       denial: { status: 404, text: '' },
-      onError: (error) => this.#dependencies.refused('application', messageOf(error)),
+      onError: (error) => this.#dependencies.refused('application', errorMessageOf(error)),
     }
     if (protocol === 'http' || protocol === 'https') this.#http1.serve(socket, context)
     else serveHttp2(socket, context)

@@ -7,7 +7,7 @@
  */
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import type { Socket } from 'node:net'
-import type { Destination } from './destination.ts'
+import type { RequestDestination } from './destination.ts'
 import type { L7ProxyContext } from './requests.ts'
 
 /** A destination that does not acknowledge a ping within this time is considered dead. */
@@ -16,7 +16,7 @@ export const PING_TIMEOUT_MS = 10_000
 const PING_INTERVAL_MS = 60_000
 
 interface PooledSession {
-  readonly destination: Destination
+  readonly destination: RequestDestination
   readonly opened: Promise<ClientHttp2Session>
   socket: Socket | undefined
 }
@@ -37,7 +37,7 @@ export class Http2Sessions {
    * Returns the pooled session for a destination, or opens a new session.
    * @throws the error from dialing the destination
    */
-  to(destination: Destination): Promise<ClientHttp2Session> {
+  to(destination: RequestDestination): Promise<ClientHttp2Session> {
     const known = this.#pool.get(destination.name)
     if (known && !this.#closeIfStale(known)) return known.opened
     const dialled = destination.dial(this.#closed.signal)

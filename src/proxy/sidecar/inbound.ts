@@ -11,15 +11,15 @@
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { FairSlots, formatHostPort, messageOf } from '#base'
+import { errorMessageOf, FairEvictionSet, formatHostPort } from '#base'
 import {
   authorizeConnection,
   authorizeRequest,
   isL7Protocol,
   type MatchableRequest,
   type NormalizedRequest,
+  needsRequestNormalization,
   normalizeRequest,
-  normalizesRequests,
   type SidecarConfig,
 } from '#mesh'
 import {
@@ -29,9 +29,9 @@ import {
   type TlsIdentity,
   toClientAuthContextOptions,
 } from '#net'
-import { type Drainable, Relay, trackConnectForDrain } from '../relay.ts'
+import { ConnectionRelay, type Drainable, delayDrainWhileConnecting } from '../relay.ts'
 import { readPeerIdentity } from './caller.ts'
-import type { ProxyDependencies } from './dependencies.ts'
+import type { SidecarComponentDependencies } from './dependencies.ts'
 import { APP_UNREACHABLE_REPLY, appAddress, appDestination, dialApp } from './local-app.ts'
 import { configForServerName } from './named-port.ts'
 import { IssuerPolicyEnforcer } from './peer-connections.ts'
@@ -52,7 +52,7 @@ function rejectionOf({ request, response }: NormalizedRequest): LocalReply | und
 }
 
 /** Maximum number of concurrent inbound connections, unless `max_inbound_connections` is set. */
-export const MAX_CONNECTIONS = 8_192
+export const DEFAULT_MAX_INBOUND_CONNECTIONS = 8_192
 
 /** Limits for connections that have not authenticated yet. */
 export interface HandshakeLimits {
@@ -73,8 +73,8 @@ interface InboundConnection {
 }
 
 /** Accepts mTLS connections from the mesh and forwards the allowed connections to the application. */
-export class Inbound {
-  readonly #dependencies: ProxyDependencies
+export class InboundListener {
+  readonly #dependencies: SidecarComponentDependencies
   readonly #pending: PendingConnections
   readonly #peers: IssuerPolicyEnforcer
   readonly #http1 = new Http1Proxy()
@@ -85,14 +85,14 @@ export class Inbound {
    * Connection slots by downstream service. At the limit, the sidecar closes the oldest connection of the service that
    * has the most connections.
    */
-  #slots = new FairSlots<InboundConnection>(MAX_CONNECTIONS)
+  #slots = new FairEvictionSet<InboundConnection>(DEFAULT_MAX_INBOUND_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
   #server: TlsServer | undefined
   #address = ''
   #identity: TlsIdentity | undefined
   #proxyConfig: SidecarConfig | undefined
 
-  constructor(dependencies: ProxyDependencies, { count, timeoutMs }: HandshakeLimits) {
+  constructor(dependencies: SidecarComponentDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
     this.#peers = new IssuerPolicyEnforcer(dependencies.clock)
     const onRefused = (_: Socket, reason: string) =>
@@ -110,7 +110,7 @@ export class Inbound {
     this.#proxyConfig = proxyConfig
     this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#closeForbidden(proxyConfig)
-    this.#limit(proxyConfig.Public.MaxInboundConnections || MAX_CONNECTIONS)
+    this.#limit(proxyConfig.Public.MaxInboundConnections || DEFAULT_MAX_INBOUND_CONNECTIONS)
     const { Address, Port, Name } = proxyConfig.Public
     const address = formatHostPort(Address, Port)
     if (this.#server && address === this.#address) {
@@ -164,7 +164,7 @@ export class Inbound {
       this.#accept(socket)
     })
     server.on('tlsClientError', (error, socket) => {
-      if (socket.bytesRead > 0) this.#dependencies.refused('handshake', messageOf(error))
+      if (socket.bytesRead > 0) this.#dependencies.refused('handshake', errorMessageOf(error))
       socket.destroy()
     })
     return server
@@ -214,11 +214,11 @@ export class Inbound {
         allowHalfOpen: true,
         signal: left.signal,
       })
-      const local = await trackConnectForDrain(this.drainables, way)
+      const local = await delayDrainWhileConnecting(this.drainables, way)
       if (socket.destroyed) return void local.destroy()
-      this.#trackDrainable(socket, new Relay(socket, local, clock))
+      this.#trackDrainable(socket, new ConnectionRelay(socket, local, clock))
     } catch (error) {
-      if (!socket.destroyed) refused('application', messageOf(error))
+      if (!socket.destroyed) refused('application', errorMessageOf(error))
       socket.destroy()
     }
   }
@@ -255,7 +255,7 @@ export class Inbound {
         refused('permission', `"${call.caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)
         return false
       },
-      onError: (error) => refused('application', messageOf(error)),
+      onError: (error) => refused('application', errorMessageOf(error)),
     }
     call.requests =
       Public.Protocol === 'http' ? this.#http1.serve(call.socket, context) : serveHttp2(call.socket, context)
@@ -271,7 +271,8 @@ export class Inbound {
   #forwardingMode(proxyConfig: SidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, caller)
     const { Protocol, LocalApp } = proxyConfig.Public
-    const isParsed = isL7Protocol(Protocol) && (LocalApp.RequestTimeoutMs > 0 || normalizesRequests(proxyConfig.Public))
+    const isParsed =
+      isL7Protocol(Protocol) && (LocalApp.RequestTimeoutMs > 0 || needsRequestNormalization(proxyConfig.Public))
     if (byRequest || (allowed && isParsed)) return 'requests'
     if (allowed) return 'bytes'
     const by = rule ? `denied by the intention for source "${rule.Source}"` : 'default'
@@ -300,7 +301,7 @@ export class Inbound {
 
   #limit(connections: number): void {
     if (connections === this.#slots.limit) return
-    this.#slots = new FairSlots(connections)
+    this.#slots = new FairEvictionSet(connections)
     for (const call of this.#connections) this.#takeSlot(call)
   }
 

@@ -3,12 +3,12 @@
  * to a root.
  */
 import { X509Certificate } from 'node:crypto'
-import { IdentityMemo } from '#base'
-import { type ProxyIssuer, type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
+import { ObjectIdentityMemo } from '#base'
+import { type DatacenterIssuerCa, type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
 import type { TlsPeerIdentity } from './caller.ts'
 
 /** The result of checking the issuer of a peer's certificate. It is retained while the connection is open. */
-export interface PeerIssuer {
+export interface IssuerCheckResult {
   /** The issuer's subject, normalized for comparison: in lower case and without white space. */
   readonly subject: string
   /** The datacenter in the peer's SPIFFE ID, in lower case. */
@@ -22,17 +22,18 @@ export interface PeerIssuer {
   readonly mismatch: string | undefined
 }
 
-const certificates = new IdentityMemo<X509Certificate>()
-const certificateOf = (issuer: ProxyIssuer) => certificates.get([issuer], () => new X509Certificate(issuer.CertPEM))
+const certificates = new ObjectIdentityMemo<X509Certificate>()
+const certificateOf = (issuer: DatacenterIssuerCa) =>
+  certificates.get([issuer], () => new X509Certificate(issuer.CertPEM))
 const canonical = (subject: string) => subject.replace(/\\[0-9a-f]{2}|\\?\s/gi, '').toLowerCase()
 
 /** Checks a peer's certificate against the issuer policy, after the TLS handshake. */
-export function checkPeerIssuer(peer: TlsPeerIdentity, policy: ProxyIssuerPolicy | null): PeerIssuer {
+export function checkPeerIssuer(peer: TlsPeerIdentity, policy: ProxyIssuerPolicy | null): IssuerCheckResult {
   const { certificate: leaf, spiffeId: uri } = peer
   const datacenter = parseServiceSpiffeId(uri)?.datacenter.toLowerCase() ?? ''
   const subject = leaf?.issuer ?? ''
   // Verify the signature as well as the issuer name, because another CA could create a sub-CA with the same subject.
-  const hasSigned = (issuer: ProxyIssuer) =>
+  const hasSigned = (issuer: DatacenterIssuerCa) =>
     issuer.Datacenter === datacenter && issuer.Subject === subject && !!leaf?.verify(certificateOf(issuer).publicKey)
   const isBound = policy?.Issuers.some(hasSigned) ?? false
   const problem = isBound
@@ -58,7 +59,7 @@ function sanProblem({ spiffeId, dnsNames }: TlsPeerIdentity, datacenter: string)
  * Returns a message if the policy has revoked the peer's datacenter or issuer, and undefined otherwise. Replacing an
  * issuer does not revoke it, so a routine rotation does not close open connections.
  */
-export function revocationReason(peer: PeerIssuer, policy: ProxyIssuerPolicy | null): string | undefined {
+export function revocationReason(peer: IssuerCheckResult, policy: ProxyIssuerPolicy | null): string | undefined {
   if (policy?.RevokedDatacenters.includes(peer.datacenter)) return `datacenter "${peer.datacenter}" is revoked`
   const subject = policy?.RevokedSubjects.find((each) => canonical(each) === peer.subject)
   return subject && `issuer "${subject}" is revoked`

@@ -17,7 +17,7 @@ import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
 import { PING_TIMEOUT_MS } from './http2-sessions.ts'
 import { freePort, LOOPBACK, listening, pair, sidecar, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
-import { DEPRIORITIZE_ENDPOINT_MS } from './unreachable-endpoints.ts'
+import { FAILED_ENDPOINT_PENALTY_MS } from './unreachable-endpoints.ts'
 
 const closers: (() => void)[] = []
 after(() => {
@@ -142,10 +142,10 @@ for (const protocol of ['http', 'http2'] as const) {
     const ask = kept(protocol, port)
     for (let round = 0; round < 3; round++) {
       assert.equal(await ask('/'), 'b')
-      clock.advance(DEPRIORITIZE_ENDPOINT_MS)
+      clock.advance(FAILED_ENDPOINT_PENALTY_MS)
     }
     await instance('a', protocol, a)
-    clock.advance(DEPRIORITIZE_ENDPOINT_MS)
+    clock.advance(FAILED_ENDPOINT_PENALTY_MS)
     const answers = new Set<string>()
     for (let asked = 0; asked < 2_000 && !answers.has('a'); asked++) answers.add(await ask('/'))
     assert.deepEqual([...answers], ['b', 'a'])

@@ -6,7 +6,7 @@ import type { Clock } from '#base'
 import { HeaderModifiers } from '#codec'
 import type { LocalApp } from '#mesh'
 import { type DialOptions, dialTcp, dialUnixSocket } from '#net'
-import { DESTINATION_DEFAULTS, type Destination } from './destination.ts'
+import { DESTINATION_DEFAULTS, type RequestDestination } from './destination.ts'
 
 export type AppAddress = { readonly host: string; readonly port: number } | { readonly socketPath: string }
 
@@ -43,7 +43,7 @@ export function appDestination(
   target: string,
   { timeoutMs, connectTimeoutMs, clock }: AppTimeouts & { readonly clock: Clock },
   removedHeaders: readonly string[],
-): Destination {
+): RequestDestination {
   const dial = (signal: AbortSignal) => dialApp(app, { timeoutMs: connectTimeoutMs, clock, signal })
   const requestHeaders = removedHeaders.length === 0 ? [] : [HeaderModifiers.of({ Remove: removedHeaders })]
   return { ...DESTINATION_DEFAULTS, name: JSON.stringify(app), dial, target, timeoutMs, requestHeaders }

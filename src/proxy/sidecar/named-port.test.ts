@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { endpointSelectionSni, SidecarConfig } from '#mesh'
+import { SidecarConfig, sniForEndpointSelector } from '#mesh'
 import { configForServerName } from './named-port.ts'
 
 const TRUST_DOMAIN = 'trust.consul'
@@ -28,7 +28,7 @@ test('a shared sidecar serves exactly the SNIs of its own service, pod and ports
     for (let call = 0; call < 30; call++) {
       const among = (...usual: readonly string[]) => usual[random.int(usual.length + 1)] ?? word()
       const [service, host, port, subset] = [among(Service), among('', Host), among('', Name), among('')]
-      const sni = endpointSelectionSni(TRUST_DOMAIN, { service, host, port, subset, datacenter: 'dc1' })
+      const sni = sniForEndpointSelector(TRUST_DOMAIN, { service, host, port, subset, datacenter: 'dc1' })
       const isServed = service === Service && ['', Host].includes(host) && ['', Name].includes(port)
       const selected = configForServerName(config, call % 2 === 0 ? sni : sni.toUpperCase())?.Public
       const expected = port === '' ? [80, 'tcp'] : [81, 'http']

@@ -1,10 +1,12 @@
 /**
  * Selects a port of the application by the SNI of the inbound connection.
  */
-import { IdentityMemo } from '#base'
-import { inboundPorts, type SidecarConfig, sniRules } from '#mesh'
+import { ObjectIdentityMemo } from '#base'
+import { buildInboundSniRules, inboundPorts, type SidecarConfig } from '#mesh'
 
-const selections = new IdentityMemo<readonly { readonly sni: RegExp; readonly config: SidecarConfig | undefined }[]>()
+const selections = new ObjectIdentityMemo<
+  readonly { readonly sni: RegExp; readonly config: SidecarConfig | undefined }[]
+>()
 
 /**
  * Returns the proxy config that applies to connections with this SNI, with the application address and protocol of the
@@ -15,7 +17,7 @@ const selections = new IdentityMemo<readonly { readonly sni: RegExp; readonly co
  */
 export function configForServerName(proxyConfig: SidecarConfig, serverName: string): SidecarConfig | undefined {
   const rules = selections.get([proxyConfig], () =>
-    sniRules(proxyConfig, inboundPorts(proxyConfig)).map(({ pattern, port }) => {
+    buildInboundSniRules(proxyConfig, inboundPorts(proxyConfig)).map(({ pattern, port }) => {
       const sni = new RegExp(`^(?:${pattern})$`, 'is')
       if (!port || port.isMain) return { sni, config: port && proxyConfig }
       const { Public } = proxyConfig

@@ -3,30 +3,30 @@
  *
  * For an HTTP upstream, each request is routed individually (requests.ts) by the routes and splits. Any other
  * connection goes to one cluster, picked by split weight. In both cases the sidecar tries the endpoints in the order
- * that dialPlan() returns, and uses the first endpoint whose certificate has one of the target's SPIFFE IDs. No
+ * that planDialAttempts() returns, and uses the first endpoint whose certificate has one of the target's SPIFFE IDs. No
  * application data is sent before that check.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { formatHostPort, messageOf } from '#base'
+import { errorMessageOf, formatHostPort } from '#base'
 import {
   type DialAttempt,
-  dialPlan,
   isL7Protocol,
   pickWeighted,
+  planDialAttempts,
   type ResolvedEndpoint,
   type ResolvedTarget,
   type ResolvedUpstream,
   routeRequest,
   type SidecarConfig,
 } from '#mesh'
-import { dialTls, listenOn, listenOnSocket, type TlsIdentity } from '#net'
-import { settleAllOrThrow } from '../all-applied.ts'
+import { dialTls, listenOn, listenOnUnixSocket, type TlsIdentity } from '#net'
+import { settleAllOrThrow } from '../apply-all.ts'
 import { proxyError } from '../errors.ts'
-import { type Drainable, drain, Relay, trackConnectForDrain } from '../relay.ts'
+import { ConnectionRelay, type Drainable, delayDrainWhileConnecting, drainConnections } from '../relay.ts'
 import { readPeerIdentity } from './caller.ts'
-import type { ProxyDependencies } from './dependencies.ts'
-import { MAX_CONNECTIONS } from './inbound.ts'
+import type { SidecarComponentDependencies } from './dependencies.ts'
+import { DEFAULT_MAX_INBOUND_CONNECTIONS } from './inbound.ts'
 import { IssuerPolicyEnforcer } from './peer-connections.ts'
 import { Http1Proxy, type L7Connection, type L7ProxyContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
@@ -52,7 +52,7 @@ interface OpenUpstream {
   connections: number
   readonly requests: Set<L7Connection>
   /** The L4 connections. */
-  readonly relays: Set<Relay>
+  readonly relays: Set<ConnectionRelay>
 }
 
 interface CurrentConfig {
@@ -61,8 +61,8 @@ interface CurrentConfig {
 }
 
 /** Accepts the application's connections and forwards them to its upstreams. */
-export class Outbound {
-  readonly #dependencies: ProxyDependencies
+export class OutboundListeners {
+  readonly #dependencies: SidecarComponentDependencies
   readonly #http1 = new Http1Proxy()
   readonly #open = new Map<string, OpenUpstream>()
   readonly #sockets = new Set<Socket>()
@@ -73,7 +73,7 @@ export class Outbound {
   readonly #endpointOf = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
   #current: CurrentConfig | undefined
 
-  constructor(dependencies: ProxyDependencies) {
+  constructor(dependencies: SidecarComponentDependencies) {
     this.#dependencies = dependencies
     this.#peers = new IssuerPolicyEnforcer(dependencies.clock)
     this.#unreachable = new UnreachableEndpoints(dependencies.clock)
@@ -120,7 +120,7 @@ export class Outbound {
     // reconnect.
     const old = [...open.relays]
     const left = () => old.filter((relay) => open.relays.has(relay))
-    void drain(left, PROTOCOL_CHANGE_DRAIN_MS, this.#dependencies.clock).then(() => {
+    void drainConnections(left, PROTOCOL_CHANGE_DRAIN_MS, this.#dependencies.clock).then(() => {
       for (const relay of left()) relay.end()
     })
   }
@@ -133,7 +133,7 @@ export class Outbound {
     })
     const { Name, Address, Port, SocketPath: path, SocketMode } = upstream.Listener
     if (path === '') await listenOn(server, { host: Address, port: Port, setting: Name })
-    else await listenOnSocket(server, { path, ...socketMode(path, SocketMode) })
+    else await listenOnUnixSocket(server, { path, ...socketMode(path, SocketMode) })
     this.#open.set(name, { server, upstream, connections: 0, requests: new Set(), relays: new Set() })
     const address = path || formatHostPort(Address, Port)
     this.#dependencies.log.info('upstream listener open', { upstream: upstream.ID, address })
@@ -146,12 +146,12 @@ export class Outbound {
       // Socket errors are handled by the 'close' event that follows.
     })
     const isFull = Limits.MaxConnections > 0 && open.connections >= Limits.MaxConnections
-    if (this.#sockets.size >= MAX_CONNECTIONS || isFull) {
+    if (this.#sockets.size >= DEFAULT_MAX_INBOUND_CONNECTIONS || isFull) {
       refused(
         'limit',
         isFull
           ? `upstream "${ID}" has reached its MaxConnections limit`
-          : `more than ${MAX_CONNECTIONS} connections to upstreams`,
+          : `more than ${DEFAULT_MAX_INBOUND_CONNECTIONS} connections to upstreams`,
       )
       socket.destroy()
       return
@@ -173,16 +173,16 @@ export class Outbound {
     try {
       const cluster = pickWeighted(upstream.Splits, this.#dependencies.random)?.Cluster ?? ''
       const way = this.#connect(upstream, cluster, { signal: left.signal, allowHalfOpen: true })
-      const remote = await trackConnectForDrain(this.drainables, way)
+      const remote = await delayDrainWhileConnecting(this.drainables, way)
       if (socket.destroyed) return void remote.destroy()
-      const relay = new Relay(socket, remote, this.#dependencies.clock)
+      const relay = new ConnectionRelay(socket, remote, this.#dependencies.clock)
       this.drainables.add(relay)
       relays.add(relay)
       await relay.closed
       this.drainables.delete(relay)
       relays.delete(relay)
     } catch (error) {
-      if (!left.signal.aborted) this.#dependencies.refused('upstream', messageOf(error))
+      if (!left.signal.aborted) this.#dependencies.refused('upstream', errorMessageOf(error))
       socket.destroy()
     }
   }
@@ -207,7 +207,7 @@ export class Outbound {
         return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled), timer }
       },
       failure: NO_HEALTHY_UPSTREAM_REPLY,
-      onError: (error) => refused('upstream', messageOf(error)),
+      onError: (error) => refused('upstream', errorMessageOf(error)),
     }
     const requests =
       open.upstream.Protocol === 'http' ? this.#http1.serve(socket, context) : serveHttp2(socket, context)
@@ -226,7 +226,7 @@ export class Outbound {
     const found = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)
     let reason = 'no healthy endpoint is known'
     let isTried = false
-    for (const attempt of dialPlan(found, { random, isAvoided })) {
+    for (const attempt of planDialAttempts(found, { random, isAvoided })) {
       if (how.signal.aborted) break
       isTried = true
       try {
@@ -236,7 +236,7 @@ export class Outbound {
         traffic.connected(calleeOf(attempt.target), socket)
         return socket
       } catch (error) {
-        reason = messageOf(error)
+        reason = errorMessageOf(error)
         if (how.signal.aborted) break
         this.#unreachable.failed(attempt)
         traffic.connectFailed(calleeOf(attempt.target))

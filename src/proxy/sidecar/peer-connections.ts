@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import type { Clock, Timer } from '#base'
 import type { ProxyIssuerPolicy } from '#mesh'
 import type { TlsPeerIdentity } from './caller.ts'
-import { checkPeerIssuer, type PeerIssuer, revocationReason } from './issuers.ts'
+import { checkPeerIssuer, type IssuerCheckResult, revocationReason } from './issuers.ts'
 
 /**
  * How long an existing connection with an unverified issuer stays open after enforcement of the issuer policy begins.
@@ -17,7 +17,7 @@ export const UNVERIFIED_ISSUER_DRAIN_MS = 600_000
 
 export class IssuerPolicyEnforcer {
   readonly #clock: Clock
-  readonly #peers = new Map<TLSSocket, PeerIssuer>()
+  readonly #peers = new Map<TLSSocket, IssuerCheckResult>()
   #policy: ProxyIssuerPolicy | null = null
   #drain: Timer | undefined
 
@@ -54,7 +54,7 @@ export class IssuerPolicyEnforcer {
     this.#drain?.cancel()
   }
 
-  #close(isClosed: (peer: PeerIssuer) => boolean): void {
+  #close(isClosed: (peer: IssuerCheckResult) => boolean): void {
     for (const [socket, peer] of this.#peers) if (isClosed(peer)) socket.destroy()
   }
 }

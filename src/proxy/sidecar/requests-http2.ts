@@ -16,7 +16,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
 import type { MatchableRequest } from '#mesh'
-import type { Destination } from './destination.ts'
+import type { RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
 import { L7Connection, type L7ProxyContext, type LocalReply, TIMEOUT_REPLY } from './requests.ts'
@@ -60,7 +60,7 @@ export function serveHttp2(socket: Socket, context: L7ProxyContext): L7Connectio
 }
 
 interface StreamTarget {
-  readonly destination: Destination
+  readonly destination: RequestDestination
   readonly sessions: Http2Sessions
   /** Sends an error response if the destination fails. */
   readonly onFailure: (error: unknown) => void
@@ -137,7 +137,7 @@ function endWith(stream: Http2Stream, trailers: OutgoingHttpHeaders): void {
 }
 
 /** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
-function limitTime(stream: ServerHttp2Stream, destination: Destination, clock: Clock): void {
+function limitTime(stream: ServerHttp2Stream, destination: RequestDestination, clock: Clock): void {
   if (destination.timeoutMs === 0) return
   const start = () => {
     const timer = clock.after(destination.timeoutMs, () => {

@@ -17,7 +17,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import type { MatchableRequest } from '#mesh'
 import type { Drainable } from '../relay.ts'
-import { type Destination, Http1ConnectionPool, MAX_PIPELINED } from './destination.ts'
+import { Http1ConnectionPool, MAX_PIPELINED_REQUESTS, type RequestDestination } from './destination.ts'
 import { applyHeaderModifiers, headersForMatching, toHeaderPairs, withoutHopByHopHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
@@ -48,7 +48,7 @@ export interface L7ProxyContext {
   readonly denial: LocalReply
   /** Called once for each new request that `allows` denies. */
   readonly onDenied?: (request: MatchableRequest) => void
-  readonly destination: (request: MatchableRequest) => Destination
+  readonly destination: (request: MatchableRequest) => RequestDestination
   /** The response to requests whose destination is unreachable. */
   readonly failure: LocalReply
   /** Called with errors that occur while forwarding. */
@@ -162,7 +162,7 @@ export class Http1Proxy {
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const served = this.#served.get(request.socket)
-    if (!served || ++served.pending > MAX_PIPELINED) return void request.socket.destroy()
+    if (!served || ++served.pending > MAX_PIPELINED_REQUESTS) return void request.socket.destroy()
     response.once('close', () => served.pending--)
     // Data that follows an upgrade request may be in the upgraded protocol rather than HTTP, so the connection is not
     // reused.
@@ -239,7 +239,7 @@ function proxyRequest(
   response: ServerResponse,
   way: {
     readonly served: ConnectionState
-    readonly destination: Destination
+    readonly destination: RequestDestination
     readonly retries: number
   },
 ): void {
@@ -295,7 +295,12 @@ function proxyRequest(
 }
 
 /** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
-function limitTime(request: IncomingMessage, response: ServerResponse, destination: Destination, clock: Clock): void {
+function limitTime(
+  request: IncomingMessage,
+  response: ServerResponse,
+  destination: RequestDestination,
+  clock: Clock,
+): void {
   if (destination.timeoutMs === 0) return
   request.once('end', () => {
     // Start no timer if the response finished before the request body was fully received.
@@ -321,7 +326,7 @@ function isWebSocket({ headers }: IncomingMessage): boolean {
 function forward(
   request: IncomingMessage,
   { agents }: ConnectionState,
-  destination: Destination,
+  destination: RequestDestination,
   more: readonly string[],
 ): ClientRequest {
   const { name, target, requestHeaders, timer } = destination
@@ -352,7 +357,7 @@ function callOf({ method = '', url = '', rawHeaders }: IncomingMessage): Matchab
   return { method, target: url, headers: headersForMatching(rawHeaders) }
 }
 
-function headText(upstreamResponse: IncomingMessage, { responseHeaders }: Destination): string {
+function headText(upstreamResponse: IncomingMessage, { responseHeaders }: RequestDestination): string {
   const headers = applyHeaderModifiers(withoutHopByHopHeaders(upstreamResponse.rawHeaders), responseHeaders)
   const lines = toHeaderPairs(headers).map(([name, value]) => `${name}: ${value}\r\n`)
   return `HTTP/1.1 ${upstreamResponse.statusCode} ${upstreamResponse.statusMessage}\r\n${lines.join('')}`

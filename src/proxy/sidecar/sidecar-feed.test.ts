@@ -9,7 +9,7 @@ import { ManualClock, seededRandom, silentLogger } from '#base'
 import { HttpClient } from '#client'
 import { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type ConfigConsumer, watchSidecarConfig, withLastKnownEndpoints } from './sidecar-feed.ts'
+import { type SidecarConfigConsumer, watchSidecarConfig, withLastKnownEndpoints } from './sidecar-feed.ts'
 import { LOOPBACK, listening, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 test('watchSidecarConfig() closes the sidecar a minute after its token is denied, and reopens it when access is restored', async () => {
@@ -27,7 +27,10 @@ test('watchSidecarConfig() closes the sidecar a minute after its token is denied
   const client = new HttpClient({ address: `${LOOPBACK}:${await listening(server)}` })
   const clock = new ManualClock()
   const done: string[] = []
-  const follower: ConfigConsumer = { apply: async () => void done.push('apply'), close: () => void done.push('close') }
+  const follower: SidecarConfigConsumer = {
+    apply: async () => void done.push('apply'),
+    close: () => void done.push('close'),
+  }
   const stop = new AbortController()
   const graceMs = { refused: 60_000, unreachable: 3_600_000 }
   const dependencies = { client, clock, random: seededRandom(1), log: silentLogger, graceMs, signal: stop.signal }

@@ -1,8 +1,8 @@
 /**
  * Watches a sidecar's proxy config with blocking queries on the agent's HTTP API.
  */
-import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
-import { encodePathSegment, type HttpClient, watchValues, watchWithRetry } from '#client'
+import { type BackoffLimits, type Clock, errorMessageOf, HanseError, type Logger, type Random } from '#base'
+import { encodePathSegment, type HttpClient, watchApiResource, watchWithRetry } from '#client'
 import { type ResolvedTarget, SidecarConfig } from '#mesh'
 import { proxyError } from '../errors.ts'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
@@ -22,13 +22,13 @@ const LEAVE_TIMEOUT_MS = 2_000
 const DENIED_STATUSES: ReadonlySet<unknown> = new Set([401, 403, 404])
 
 /** Applies the configs that the agent sends. Implemented by Sidecar. */
-export interface ConfigConsumer {
+export interface SidecarConfigConsumer {
   apply(proxyConfig: SidecarConfig): Promise<void>
   /** Closes all listeners and connections until the next call of `apply()`. */
   close(): void
 }
 
-export interface SidecarFeedDependencies {
+export interface SidecarConfigWatchDependencies {
   readonly client: HttpClient
   readonly clock: Clock
   readonly log: Logger
@@ -47,11 +47,11 @@ const configRequest = (proxyId: string) => ({
  */
 export async function watchSidecarConfig(
   proxyId: string,
-  consumer: ConfigConsumer,
+  consumer: SidecarConfigConsumer,
   {
     graceMs,
     ...dependencies
-  }: SidecarFeedDependencies & {
+  }: SidecarConfigWatchDependencies & {
     readonly random: Random
     readonly graceMs: ConfigGracePeriods
     readonly signal: AbortSignal
@@ -62,21 +62,21 @@ export async function watchSidecarConfig(
   const expiry = new ProxyConfigExpiry(graceMs, dependencies, () => consumer.close())
   let last: SidecarConfig | undefined
   const blocking = { by: 'hash', wait: WAIT, query: { 'checks-issuers': 'true' } } as const
-  await watchWithRetry(() => watchValues(client, request, blocking, dependencies), {
+  await watchWithRetry(() => watchApiResource(client, request, blocking, dependencies), {
     ...dependencies,
     retry: RETRY,
     onValue: async (proxyConfig) => {
       last = last ? withLastKnownEndpoints(proxyConfig, last) : proxyConfig
       expiry.renewed()
       await consumer.apply(last).catch((error: unknown) => {
-        throw proxyError('SIDECAR_NOT_IN_FORCE', { reason: messageOf(error) }, error)
+        throw proxyError('SIDECAR_NOT_IN_FORCE', { reason: errorMessageOf(error) }, error)
       })
     },
     onFailure: (error) => {
       if (!last) throwIfUnsupportedServer(error)
       // A config that cannot be fully applied, for example because a port is in use, still counts as up to date.
-      if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(messageOf(error))
-      else expiry.failed(isDenied(error) ? 'refused' : 'unreachable', messageOf(error))
+      if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(errorMessageOf(error))
+      else expiry.failed(isDenied(error) ? 'refused' : 'unreachable', errorMessageOf(error))
     },
     onRecovery: () => log.info('applied the proxy config from the agent'),
   })
@@ -119,10 +119,13 @@ function isDenied(error: unknown): boolean {
  * Notifies the agent that a sidecar is shutting down, so that downstream services move to other instances before the
  * sidecar stops.
  */
-export async function notifyAgentOfShutdown(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
+export async function notifyAgentOfShutdown(
+  proxyId: string,
+  { client, log }: SidecarConfigWatchDependencies,
+): Promise<void> {
   try {
     await client.expect('DELETE', configRequest(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })
   } catch (error) {
-    log.warn('failed to notify the agent that this sidecar is stopping', { error: messageOf(error) })
+    log.warn('failed to notify the agent that this sidecar is stopping', { error: errorMessageOf(error) })
   }
 }

@@ -12,13 +12,13 @@
 
 import { asTrustAnchor } from '#codec'
 import type { SidecarConfig } from '#mesh'
-import { RateLimitedLog, sameIdentity, type TlsIdentity } from '#net'
-import { settleAllOrThrow } from '../all-applied.ts'
-import { drain } from '../relay.ts'
+import { isSameTlsIdentity, RateLimitedLog, type TlsIdentity } from '#net'
+import { settleAllOrThrow } from '../apply-all.ts'
+import { drainConnections } from '../relay.ts'
 import type { SidecarDependencies } from './dependencies.ts'
-import { ExposedListeners } from './exposed.ts'
-import { HANDSHAKE_LIMITS, type HandshakeLimits, Inbound } from './inbound.ts'
-import { Outbound } from './outbound.ts'
+import { ExposedPathListeners } from './exposed.ts'
+import { HANDSHAKE_LIMITS, type HandshakeLimits, InboundListener } from './inbound.ts'
+import { OutboundListeners } from './outbound.ts'
 import { TrafficMeter } from './traffic-meter.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
@@ -28,9 +28,9 @@ type Direction = keyof SidecarConfig['TLS']
 export class Sidecar {
   readonly traffic: TrafficMeter
   readonly #dependencies: SidecarDependencies
-  readonly #inbound: Inbound
-  readonly #outbound: Outbound
-  readonly #exposed: ExposedListeners
+  readonly #inbound: InboundListener
+  readonly #outbound: OutboundListeners
+  readonly #exposed: ExposedPathListeners
   readonly #identities = new Map<Direction, TlsIdentity>()
   /** The unsupported settings that have already been logged. */
   #logged: ReadonlySet<string> = new Set()
@@ -44,9 +44,9 @@ export class Sidecar {
     }
     this.traffic = new TrafficMeter(dependencies.clock)
     const shared = { ...dependencies, refused, traffic: this.traffic }
-    this.#inbound = new Inbound(shared, limits)
-    this.#outbound = new Outbound(shared)
-    this.#exposed = new ExposedListeners(shared)
+    this.#inbound = new InboundListener(shared, limits)
+    this.#outbound = new OutboundListeners(shared)
+    this.#exposed = new ExposedPathListeners(shared)
   }
 
   /**
@@ -70,7 +70,11 @@ export class Sidecar {
    */
   async drain(timeoutMs: number): Promise<void> {
     this.#inbound.stopListening()
-    await drain(() => [...this.#inbound.drainables, ...this.#outbound.drainables], timeoutMs, this.#dependencies.clock)
+    await drainConnections(
+      () => [...this.#inbound.drainables, ...this.#outbound.drainables],
+      timeoutMs,
+      this.#dependencies.clock,
+    )
   }
 
   /** Closes all listeners and destroys all connections. Applying a new config reopens the sidecar. */
@@ -101,7 +105,7 @@ export class Sidecar {
       cipherSuites: CipherSuites,
     }
     const known = this.#identities.get(direction)
-    if (known && sameIdentity(known, next)) return known
+    if (known && isSameTlsIdentity(known, next)) return known
     this.#identities.set(direction, next)
     return next
   }

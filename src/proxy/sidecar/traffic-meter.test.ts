@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { CompiledDiscoveryChain, type TrafficSample } from '#codec'
-import { MAX_REPORT_SAMPLES } from '#traffic'
+import { MAX_SAMPLES_PER_REPORT } from '#traffic'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { Sidecar } from './sidecar.ts'
 import {
@@ -163,9 +163,10 @@ test('the callee counts denied connections and denied requests by caller', async
 
 test('many denied callers do not displace an upstream from the report', () => {
   const meter = new TrafficMeter(new ManualClock())
-  for (let caller = 0; caller < 2 * MAX_REPORT_SAMPLES; caller++) meter.denied(spiffe(`caller-${caller}`), 'connection')
+  for (let caller = 0; caller < 2 * MAX_SAMPLES_PER_REPORT; caller++)
+    meter.denied(spiffe(`caller-${caller}`), 'connection')
   meter.connectFailed(spiffe('api'))
   const samples = meter.take()
-  assert.ok(samples.length <= MAX_REPORT_SAMPLES)
+  assert.ok(samples.length <= MAX_SAMPLES_PER_REPORT)
   assert.ok(samples.some(({ Peer }) => Peer === 'api'))
 })

@@ -9,13 +9,13 @@ import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 import { TrafficSample } from '#codec'
 import { parseServiceSpiffeId } from '#mesh'
-import { GRPC_SERVER_ERRORS, LatencySketch, MAX_REPORT_SAMPLES } from '#traffic'
+import { GRPC_SERVER_ERRORS, LatencySketch, MAX_SAMPLES_PER_REPORT } from '#traffic'
 
 /**
  * Maximum number of services tracked per direction. Inbound and outbound each get half of a report's samples, so that a
  * flood of denied callers cannot crowd out the upstreams.
  */
-const MAX_PEERS = MAX_REPORT_SAMPLES / 2
+const MAX_PEERS = MAX_SAMPLES_PER_REPORT / 2
 
 /**
  * Records one request in the traffic metrics. The request is counted as soon as its response starts or it fails, so a

@@ -8,10 +8,10 @@ import { json } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { LogSink, ManualClock } from '#base'
 import { HttpClient } from '#client'
-import { REPORT_INTERVAL_MS } from '#traffic'
+import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { LOOPBACK, listening, spiffe } from './testing/sidecar-fixture.ts'
 import { TrafficMeter } from './traffic-meter.ts'
-import { COLLECTION_DISABLED_RETRY_MS, reportSidecarTraffic } from './traffic-report.ts'
+import { reportSidecarTraffic, TRAFFIC_REPORT_BACKOFF_MS } from './traffic-report.ts'
 
 test('a sidecar reports each count once, backs off quietly if reports are unwanted, and reports when it stops', async (t) => {
   const timers = new EventEmitter()
@@ -38,14 +38,14 @@ test('a sidecar reports each count once, backs off quietly if reports are unwant
   }
   const running = reportSidecarTraffic('web-proxy', meter, { client, clock, log, signal: stop.signal })
   for (const [status, body, peers, waitMs] of [
-    [200, '', [], REPORT_INTERVAL_MS],
-    [500, 'failed', ['after-200'], REPORT_INTERVAL_MS],
-    [404, '404 page not found', ['after-500'], COLLECTION_DISABLED_RETRY_MS],
-    [204, '', [], COLLECTION_DISABLED_RETRY_MS],
+    [200, '', [], TRAFFIC_REPORT_INTERVAL_MS],
+    [500, 'failed', ['after-200'], TRAFFIC_REPORT_INTERVAL_MS],
+    [404, '404 page not found', ['after-500'], TRAFFIC_REPORT_BACKOFF_MS],
+    [204, '', [], TRAFFIC_REPORT_BACKOFF_MS],
     [200, '', [], 0],
   ] as const) {
     assert.deepEqual(await respond(status, body), peers)
-    assert.deepEqual(await once(timers, 'set'), [waitMs || REPORT_INTERVAL_MS])
+    assert.deepEqual(await once(timers, 'set'), [waitMs || TRAFFIC_REPORT_INTERVAL_MS])
     meter.connectFailed(spiffe(`after-${status}`))
     clock.advance(waitMs)
   }

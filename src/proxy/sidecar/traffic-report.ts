@@ -1,18 +1,18 @@
 /**
  * Sends the built-in sidecar's traffic counts to the agent. A failure never affects the traffic itself.
  */
-import { type Clock, type Logger, messageOf, sleep } from '#base'
+import { type Clock, errorMessageOf, type Logger, sleep } from '#base'
 import { encodePathSegment, type HttpClient } from '#client'
 import { TrafficReport } from '#codec'
-import { REPORT_INTERVAL_MS } from '#traffic'
-import { isUnknownEndpoint } from '../unsupported-server.ts'
+import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
+import { isUnknownPathResponse } from '../unsupported-server.ts'
 import type { TrafficMeter } from './traffic-meter.ts'
 
 /**
  * The report interval while the server does not collect traffic. The sidecar keeps trying, because a server upgrade or
  * restart may enable collection.
  */
-export const COLLECTION_DISABLED_RETRY_MS = 60_000
+export const TRAFFIC_REPORT_BACKOFF_MS = 60_000
 const TIMEOUT_MS = 2_000
 /** The HTTP status that a server returns if traffic collection is disabled. */
 const DISABLED = 204
@@ -40,7 +40,7 @@ export async function reportSidecarTraffic(
     const isLast = signal.aborted
     const isWanted = await send(proxyId, TrafficReport.of({ Samples: meter.take() }), dependencies)
     if (isLast) return
-    await pause(isWanted ? REPORT_INTERVAL_MS : COLLECTION_DISABLED_RETRY_MS)
+    await pause(isWanted ? TRAFFIC_REPORT_INTERVAL_MS : TRAFFIC_REPORT_BACKOFF_MS)
     if (isWanted) continue
     if (signal.aborted) return
     // Discard the counts from the long pause. If they were sent, the server would attribute a whole minute of traffic
@@ -57,10 +57,10 @@ async function send(proxyId: string, report: TrafficReport, { client, log }: Rep
       body: TrafficReport.toJson(report),
       timeoutMs: TIMEOUT_MS,
     })
-    if (status === DISABLED || isUnknownEndpoint(status, body.toString())) return false
+    if (status === DISABLED || isUnknownPathResponse(status, body.toString())) return false
     if (status !== 200) failed(body.toString().trim())
   } catch (error) {
-    failed(messageOf(error))
+    failed(errorMessageOf(error))
   }
   return true
 }

@@ -8,7 +8,7 @@ import { type Clock, formatHostPort } from '#base'
 import type { DialAttempt, ResolvedTarget, SidecarConfig } from '#mesh'
 
 /** How long after a failed connect an endpoint is placed last in the dial order. */
-export const DEPRIORITIZE_ENDPOINT_MS = 10_000
+export const FAILED_ENDPOINT_PENALTY_MS = 10_000
 
 /** Tracks unreachable endpoints and targets. */
 export class UnreachableEndpoints {
@@ -23,7 +23,7 @@ export class UnreachableEndpoints {
   }
 
   failed(attempt: DialAttempt): void {
-    this.#avoided.set(addressOf(attempt), this.#clock.nowMs() + DEPRIORITIZE_ENDPOINT_MS)
+    this.#avoided.set(addressOf(attempt), this.#clock.nowMs() + FAILED_ENDPOINT_PENALTY_MS)
     this.#targets.add(attempt.target.Name)
   }
 

@@ -3,15 +3,15 @@
  */
 import { type Logger, Metrics, silentLogger, systemClock } from '#base'
 import { DirEntry, HealthCheck, Node, NodeService } from '#codec'
-import { type Engine, openMemoryStore } from '#store'
+import { openMemoryStore, type StoreEngine } from '#store'
 import { State } from '../state.ts'
 
-export function stateOver(engine: Engine, indexFloor = 0, log: Logger = silentLogger): Promise<State> {
+export function stateOver(engine: StoreEngine, indexFloor = 0, log: Logger = silentLogger): Promise<State> {
   return State.open({ engine, clock: systemClock, log, metrics: new Metrics(), datacenter: 'dc1', indexFloor })
 }
 
 /** Opens an empty state, passes it to `use`, and always closes the state and its engine. */
-export async function withState(use: (state: State, engine: Engine) => Promise<void>): Promise<void> {
+export async function withState(use: (state: State, engine: StoreEngine) => Promise<void>): Promise<void> {
   const engine = await openMemoryStore()
   const state = await stateOver(engine)
   try {

@@ -8,8 +8,8 @@ import { systemClock, systemRandom } from '#base'
 import { EtcdRangeReply, EtcdStatus } from '#codec'
 import { startMember } from '../../../test/support/etcd-member.ts'
 import { EtcdClient } from './client.ts'
-import { range } from './methods.ts'
-import { prefixRange } from './operations.ts'
+import { rangeRpc } from './methods.ts'
+import { prefixRangeRequest } from './operations.ts'
 
 const NOTHING = Buffer.alloc(0)
 
@@ -31,7 +31,7 @@ test('a learner is skipped, whichever status code its etcd version returns', asy
     const voter = await startMember({ 'KV/Range': (_call, answer) => answer(null, NOTHING) })
     t.after(() => [learner, voter].map((member) => member.stop()))
     const client = clientOf(t, [learner.endpoint, voter.endpoint])
-    for (let asked = 0; asked < 3; asked++) await client.call(range, prefixRange('a/'), { timeoutMs: 10_000 })
+    for (let asked = 0; asked < 3; asked++) await client.call(rangeRpc, prefixRangeRequest('a/'), { timeoutMs: 10_000 })
     assert.equal(refusals, 1)
   }
 })
@@ -52,7 +52,7 @@ test('the leader is looked up once per Raft term', async (t) => {
   const client = clientOf(t, [member.endpoint])
   for (; term < 4; term++) {
     for (let read = 0; read < 3; read++) {
-      await client.call(range, prefixRange('a/'), { timeoutMs: 10_000 })
+      await client.call(rangeRpc, prefixRangeRequest('a/'), { timeoutMs: 10_000 })
       await client.findLeader()
     }
     assert.equal(asked, term)

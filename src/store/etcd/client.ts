@@ -18,10 +18,10 @@ import {
   type ServiceError,
   status,
 } from '@grpc/grpc-js'
-import { type BackoffLimits, backoffMs, type Clock, messageOf, type Random, sleep } from '#base'
+import { type BackoffLimits, backoffMs, type Clock, errorMessageOf, type Random, sleep } from '#base'
 import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
-import { type EtcdHeader, type EtcdMethod, status as statusMethod } from './methods.ts'
+import { type EtcdHeader, type EtcdMethod, statusRpc as statusMethod } from './methods.ts'
 
 /** Timeout of the first attempt, after which the next member is tried. The timeout doubles with each attempt. */
 const ATTEMPT_TIMEOUT_MS = 2_000
@@ -36,7 +36,7 @@ const LEADER_PROBE_TIMEOUT_MS = 1_000
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
 
 /** PEM certificates and key for mTLS with etcd. */
-export interface EtcdIdentity {
+export interface EtcdTlsCredentials {
   /** The CAs that sign etcd's certificates. Undefined means the system trust store. */
   readonly ca?: Buffer
   readonly cert?: Buffer
@@ -52,14 +52,14 @@ export interface EtcdClientOptions {
    */
   readonly endpoints: readonly string[]
   /** Returns the certificates for new connections. */
-  readonly identity: () => EtcdIdentity | undefined
+  readonly identity: () => EtcdTlsCredentials | undefined
   readonly clock: Clock
   readonly random: Random
   /** Maximum response size. A larger response is rejected as soon as its header arrives. */
   readonly maxReplyBytes?: number
 }
 
-export interface CallLimits {
+export interface EtcdCallOptions {
   /** Total timeout across all attempts, in milliseconds. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal
@@ -70,7 +70,7 @@ export interface CallLimits {
 interface Member {
   readonly endpoint: string
   client: Client | undefined
-  identity: EtcdIdentity | undefined
+  identity: EtcdTlsCredentials | undefined
 }
 
 /** Status codes that are worth retrying, on the same or another member. */
@@ -86,8 +86,8 @@ const RETRYABLE_CODES: ReadonlySet<number> = new Set([
 /**
  * Whether a request failed because its revision has been compacted. Such a request can be retried at a newer revision.
  */
-export function isCompacted(error: unknown): boolean {
-  return storeError.is(error, 'STORE_REFUSED') && /compacted/.test(messageOf(error))
+export function isCompactedRevisionError(error: unknown): boolean {
+  return storeError.is(error, 'STORE_REFUSED') && /compacted/.test(errorMessageOf(error))
 }
 
 export class EtcdClient {
@@ -132,7 +132,11 @@ export class EtcdClient {
    * @throws STORE_UNREACHABLE on timeout, STORE_OTHER_ETCD, STORE_FULL, STORE_REFUSED, STORE_CLOSED; the signal's abort
    *   reason
    */
-  async call<Q, R>(method: EtcdMethod<Q, R>, request: Q, { timeoutMs, signal, once = false }: CallLimits): Promise<R> {
+  async call<Q, R>(
+    method: EtcdMethod<Q, R>,
+    request: Q,
+    { timeoutMs, signal, once = false }: EtcdCallOptions,
+  ): Promise<R> {
     const { clock, random } = this.#options
     const deadline = clock.nowMs() + timeoutMs
     let others = 0
@@ -272,7 +276,7 @@ export class EtcdClient {
   }
 
   #unreachable(error: unknown): Error {
-    const reason = isServiceError(error) && error.details ? error.details : messageOf(error)
+    const reason = isServiceError(error) && error.details ? error.details : errorMessageOf(error)
     return storeError('STORE_UNREACHABLE', { path: this.endpointList, reason }, error)
   }
 
@@ -307,7 +311,7 @@ function memberOf(endpoint: string): Member {
   return { endpoint, client: undefined, identity: undefined }
 }
 
-function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyBytes = MAX_REPLY_BYTES): Client {
+function connect(endpoint: string, identity: EtcdTlsCredentials | undefined, maxReplyBytes = MAX_REPLY_BYTES): Client {
   const { host, protocol } = new URL(endpoint)
   const options: ClientOptions = {
     'grpc.max_receive_message_length': maxReplyBytes,
@@ -330,9 +334,9 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
  * Caches gRPC credentials per TLS identity, so that clients with the same identity share one connection per member. The
  * gRPC library shares a connection only between clients that use the same credentials object.
  */
-const credentialsCache = new WeakMap<EtcdIdentity, ChannelCredentials>()
+const credentialsCache = new WeakMap<EtcdTlsCredentials, ChannelCredentials>()
 
-function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): ChannelCredentials {
+function credentialsFor(protocol: string, identity: EtcdTlsCredentials | undefined): ChannelCredentials {
   if (protocol !== 'https:') return ChannelCredentials.createInsecure()
   if (identity === undefined) return credentials.createSsl()
   const known = credentialsCache.get(identity)

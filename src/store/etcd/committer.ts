@@ -7,29 +7,29 @@
  * the token before writing anything else, so that the batch cannot be applied late.
  *
  * Together, the fencing tokens of all servers also show whether anything was committed since a given revision. A
- * transaction that is too large for per-key comparisons uses that check as its only condition (large.ts).
+ * transaction that is too large for per-key comparisons uses that check as its only condition (large-transactions.ts).
  */
 import type { Clock, Metrics } from '#base'
 import type { EtcdTxn, EtcdTxnReply } from '#codec'
-import { BatchDelay } from '../batch-delay.ts'
+import { GroupCommitDelay } from '../batch-delay.ts'
 import { CommitQueue, type QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import { type EtcdClient, isCompacted } from './client.ts'
+import { type EtcdClient, isCompactedRevisionError } from './client.ts'
 import type { GenerationKeys, Keyspace } from './keyspace.ts'
-import { conditionKeyGroups, encodeLargeTransaction, hasTooManyConditions } from './large.ts'
-import { range, txn } from './methods.ts'
-import { etcdPutOp, etcdReadOp, expectRevision, expectValue, keyValueAt, rangeRequest } from './operations.ts'
+import { chunkConditionKeys, encodeLargeTransaction, hasTooManyConditions } from './large-transactions.ts'
+import { rangeRpc, txnRpc } from './methods.ts'
+import { etcdPutOp, etcdReadOp, expectRevision, expectValue, keyValueFromTxnReply, rangeRequest } from './operations.ts'
 import {
-  comparedKeys,
-  createBatchPredicate,
-  decodeRevisionRead,
+  createBatchAdmissionCheck,
+  decodeModRevisionsReply,
   didChangeRecords,
   encodeBatch,
-  encodeRevisionRead,
+  encodeModRevisionsRequest,
   type FencingToken,
   findConflictingKeys,
   fitsInBatch,
+  preconditionKeys,
 } from './write-batch.ts'
 
 /** Total timeout for a batch across all attempts. Longer than an etcd leader election. */
@@ -77,7 +77,7 @@ type Outcome =
 export class EtcdCommitter {
   readonly #options: EtcdCommitterOptions
   readonly #queue = new CommitQueue()
-  readonly #delay: BatchDelay
+  readonly #delay: GroupCommitDelay
   #keys: GenerationKeys
   /** The mod revision of this server's fencing token, or undefined if unknown. */
   #token: number | undefined
@@ -93,7 +93,7 @@ export class EtcdCommitter {
   constructor(options: EtcdCommitterOptions, keys: GenerationKeys) {
     this.#options = options
     this.#keys = keys
-    this.#delay = new BatchDelay(options.clock)
+    this.#delay = new GroupCommitDelay(options.clock)
   }
 
   /**
@@ -160,7 +160,7 @@ export class EtcdCommitter {
 
   /** Commits the next batch of queued transactions. @returns the size of the batch */
   async #commitNext(): Promise<number> {
-    const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(createBatchPredicate()) : []
+    const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(createBatchAdmissionCheck()) : []
     if (batch.length === 0) return 0
     try {
       this.#token ??= await this.#advanceToken()
@@ -258,7 +258,7 @@ export class EtcdCommitter {
       this.#token = revision
       return { revision, reply }
     }
-    const found = keyValueAt(reply, 0)
+    const found = keyValueFromTxnReply(reply, 0)
     if (found === undefined) throw await this.#replaced(reply)
     if (found.modRevision === token.expect) return undefined
     if (!found.value?.equals(token.value)) throw this.#clash()
@@ -293,14 +293,14 @@ export class EtcdCommitter {
     let revision = 0
     const revisions = new Map<string, number>()
     try {
-      for (const asked of conditionKeyGroups(transaction)) {
-        const request = encodeRevisionRead(asked, this.#keys, revision)
+      for (const asked of chunkConditionKeys(transaction)) {
+        const request = encodeModRevisionsRequest(asked, this.#keys, revision)
         const reply = await this.#call(request)
         revision ||= reply.header?.revision ?? 0
-        for (const [key, found] of decodeRevisionRead(request, reply)) revisions.set(key, found)
+        for (const [key, found] of decodeModRevisionsReply(request, reply)) revisions.set(key, found)
       }
     } catch (error) {
-      if (isCompacted(error)) return undefined
+      if (isCompactedRevisionError(error)) return undefined
       throw error
     }
     return { revision, revisions }
@@ -311,8 +311,8 @@ export class EtcdCommitter {
    * batches (nearly all of them) need no extra reads. Transactions whose conditions hold by then are retried.
    */
   async #conflict(batch: readonly Transaction[]): Promise<Outcome> {
-    const request = encodeRevisionRead(comparedKeys(batch), this.#keys)
-    return { kind: 'conflict', revisions: decodeRevisionRead(request, await this.#call(request)) }
+    const request = encodeModRevisionsRequest(preconditionKeys(batch), this.#keys)
+    return { kind: 'conflict', revisions: decodeModRevisionsReply(request, await this.#call(request)) }
   }
 
   #nextToken(): FencingToken {
@@ -334,7 +334,7 @@ export class EtcdCommitter {
     const { keyspace, client } = this.#options
     const { key, value } = this.#nextToken()
     for (let attempt = 0; attempt < MAX_TOKEN_ATTEMPTS; attempt++) {
-      const { kvs } = await client.call(range, rangeRequest(key), { timeoutMs: COMMIT_TIMEOUT_MS })
+      const { kvs } = await client.call(rangeRpc, rangeRequest(key), { timeoutMs: COMMIT_TIMEOUT_MS })
       const reply = await this.#call({
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(this.#keys.number))),
@@ -345,7 +345,7 @@ export class EtcdCommitter {
       })
       const revision = reply.header?.revision ?? 0
       if (reply.succeeded) return revision
-      const [generation, token] = [keyValueAt(reply, 0), keyValueAt(reply, 1)]
+      const [generation, token] = [keyValueFromTxnReply(reply, 0), keyValueFromTxnReply(reply, 1)]
       if (generation?.value?.toString() !== String(this.#keys.number)) throw await this.#replaced(reply)
       if (token?.value?.equals(value)) return token.modRevision
     }
@@ -353,7 +353,7 @@ export class EtcdCommitter {
   }
 
   #call(request: EtcdTxn): Promise<EtcdTxnReply> {
-    return this.#options.client.call(txn, request, { timeoutMs: COMMIT_TIMEOUT_MS })
+    return this.#options.client.call(txnRpc, request, { timeoutMs: COMMIT_TIMEOUT_MS })
   }
 
   async #replaced(reply: EtcdTxnReply): Promise<Error> {

@@ -6,7 +6,7 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { EtcdCluster, etcdBinary, oldEtcd } from '../../../test/support/etcd.ts'
 import type { EngineUnderTest } from '../testing/contract-fixture.ts'
 import { engineContract } from '../testing/engine-contract.ts'
-import { openEtcd } from './engine.ts'
+import { openEtcdEngine } from './engine.ts'
 
 /** The latest etcd, plus an old version if the suite command has installed it. */
 const BINARIES = { 'the newest etcd': etcdBinary(), ...oldEtcd() }
@@ -22,7 +22,7 @@ for (const [name, binary] of Object.entries(BINARIES)) {
 async function onEtcd(endpoints: readonly string[]): Promise<EngineUnderTest> {
   const prefix = `contract/${++stores}/`
   const open = () =>
-    openEtcd({
+    openEtcdEngine({
       endpoints,
       identity: () => undefined,
       datacenter: 'dc1',

@@ -8,29 +8,38 @@
  * A linearizable read fetches the revision of the latest commit from etcd and waits for the stream to reach it. A
  * periodic heartbeat does the same, to bound the staleness of the in-memory state.
  */
-import { type Clock, codeOf, type Logger, type Metrics, messageOf, type Random, type Timer, uuid } from '#base'
+import {
+  type Clock,
+  errorCodeOf,
+  errorMessageOf,
+  type Logger,
+  type Metrics,
+  type Random,
+  type Timer,
+  uuid,
+} from '#base'
 import type { EtcdKeyValue, EtcdRangeReply } from '#codec'
 import type {
   ChangeBatch,
   CommitResult,
-  Engine,
   KeyValueRecord,
   Lease,
   LeaseOptions,
   LoadResult,
   StoredRecord,
+  StoreEngine,
   Transaction,
 } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import { checkTransaction } from '../transaction.ts'
-import { EtcdClient, type EtcdIdentity, isCompacted } from './client.ts'
+import { validateAndMeasureTransaction } from '../transaction.ts'
+import { EtcdClient, type EtcdTlsCredentials, isCompactedRevisionError } from './client.ts'
 import { EtcdCommitter } from './committer.ts'
 import { GenerationTracker } from './generation-tracker.ts'
-import { claimPrefix, raiseStoreFormatVersion } from './identity.ts'
+import { claimEtcdPrefix, raiseStoreFormatVersion } from './identity.ts'
 import { type GenerationKeys, Keyspace } from './keyspace.ts'
 import { EtcdLeases } from './leases.ts'
-import { range, status } from './methods.ts'
-import { prefixRange, type rangeRequest } from './operations.ts'
+import { rangeRpc, statusRpc } from './methods.ts'
+import { prefixRangeRequest, type rangeRequest } from './operations.ts'
 import { cleanUpAfterRestore, deleteUnusedGenerations, writeDraftGeneration } from './replacement.ts'
 import { knownEtcdDefect } from './versions.ts'
 
@@ -61,7 +70,7 @@ export interface EtcdOptions {
   /** The client URLs of the etcd members, nearest first. */
   readonly endpoints: readonly string[]
   /** Returns the PEM credentials for mTLS, or undefined for an etcd without TLS. */
-  readonly identity: () => EtcdIdentity | undefined
+  readonly identity: () => EtcdTlsCredentials | undefined
   readonly datacenter: string
   /** The prefix of all etcd keys. It ends with a slash. */
   readonly prefix: string
@@ -76,7 +85,7 @@ export interface EtcdOptions {
 }
 
 /** The engine interface plus etcd-specific methods. */
-export interface EtcdEngine extends Engine {
+export interface EtcdEngine extends StoreEngine {
   /** Replaces the list of etcd members. */
   useEndpoints(endpoints: readonly string[]): void
 }
@@ -86,7 +95,7 @@ export interface EtcdEngine extends Engine {
  *
  * @throws STORE_UNREACHABLE, STORE_REFUSED, STORE_FOREIGN, STORE_VERSION, in which case nothing is written
  */
-export async function openEtcd(options: EtcdOptions): Promise<EtcdEngine> {
+export async function openEtcdEngine(options: EtcdOptions): Promise<EtcdEngine> {
   const client = new EtcdClient(options)
   try {
     const engine = new OpenEtcd(options, client)
@@ -148,11 +157,11 @@ class OpenEtcd implements EtcdEngine {
 
   async start(): Promise<void> {
     const { datacenter, clock, random } = this.#options
-    this.#tracker.setStoreName(await claimPrefix(this.#client, this.#keyspace, datacenter, uuid(random)))
+    this.#tracker.setStoreName(await claimEtcdPrefix(this.#client, this.#keyspace, datacenter, uuid(random)))
     await this.#commits.withWriteLock(() => this.#tracker.begin())
     const sweepAgain = () => {
       void deleteUnusedGenerations(this.#replacement).catch((error: unknown) => {
-        this.#options.log.debug('failed to clean up data left over from a restore', { error: messageOf(error) })
+        this.#options.log.debug('failed to clean up data left over from a restore', { error: errorMessageOf(error) })
       })
     }
     sweepAgain()
@@ -168,7 +177,7 @@ class OpenEtcd implements EtcdEngine {
   }
 
   async #warnAboutVersion(): Promise<void> {
-    const { version } = await this.#client.call(status, {}, { timeoutMs: READ_TIMEOUT_MS })
+    const { version } = await this.#client.call(statusRpc, {}, { timeoutMs: READ_TIMEOUT_MS })
     const fault = knownEtcdDefect(version)
     if (fault !== undefined) this.#options.log.warn(fault)
   }
@@ -181,9 +190,9 @@ class OpenEtcd implements EtcdEngine {
       if (this.#heartbeatError !== undefined) log.info('etcd is responding again')
       this.#heartbeatError = undefined
     } catch (error) {
-      const code = codeOf(error)
+      const code = errorCodeOf(error)
       if (code !== this.#heartbeatError && !this.#closing) {
-        log.error('failed to check etcd for changes, serving reads from memory', { error: messageOf(error) })
+        log.error('failed to check etcd for changes, serving reads from memory', { error: errorMessageOf(error) })
       }
       this.#heartbeatError = code
     }
@@ -204,7 +213,9 @@ class OpenEtcd implements EtcdEngine {
       // Delete the unused copy of the records: the old generation if the restore succeeded, or the new generation (the
       // draft) if it failed. A nearly full etcd has no space for both copies.
       await cleanUpAfterRestore(this.#replacement, draft).catch((error: unknown) => {
-        this.#options.log.warn('failed to delete the replaced records, will retry later', { error: messageOf(error) })
+        this.#options.log.warn('failed to delete the replaced records, will retry later', {
+          error: errorMessageOf(error),
+        })
       })
     }
   }
@@ -240,7 +251,7 @@ class OpenEtcd implements EtcdEngine {
     let limit = PAGE_LARGE_RECORDS
     let most = PAGE_RECORDS
     for (;;) {
-      const request = prefixRange(keys.records, { limit, revision })
+      const request = prefixRangeRequest(keys.records, { limit, revision })
       let page: EtcdRangeReply
       try {
         page = await this.#read(after === '' ? request : { ...request, key: `${after}\0` })
@@ -267,7 +278,7 @@ class OpenEtcd implements EtcdEngine {
     for (;;) {
       const watcher = await this.#tracker.activeWatcher()
       const { keys } = this.#tracker
-      const { kvs, header } = await this.#read(prefixRange(keys.writers, { keysOnly: true }))
+      const { kvs, header } = await this.#read(prefixRangeRequest(keys.writers, { keysOnly: true }))
       const revision = header?.revision ?? 0
       if (this.#tracker.hasOwnToken(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
       // This server's fencing token is missing, so a restore has replaced the generation. The latest commit therefore
@@ -280,9 +291,9 @@ class OpenEtcd implements EtcdEngine {
   /** Reads a key range from etcd. @throws STORE_HISTORY_GONE if the requested revision has been compacted */
   async #read(request: ReturnType<typeof rangeRequest>) {
     try {
-      return await this.#client.call(range, request, { timeoutMs: READ_TIMEOUT_MS })
+      return await this.#client.call(rangeRpc, request, { timeoutMs: READ_TIMEOUT_MS })
     } catch (error) {
-      if (!isCompacted(error)) throw error
+      if (!isCompactedRevisionError(error)) throw error
       throw storeError('STORE_HISTORY_GONE', { after: request.revision, from: 0, to: 0 }, error)
     }
   }
@@ -294,7 +305,7 @@ class OpenEtcd implements EtcdEngine {
 
   async commit(transaction: Transaction): Promise<CommitResult> {
     this.#assertOpen()
-    const bytes = checkTransaction(transaction)
+    const bytes = validateAndMeasureTransaction(transaction)
     if (transaction.writes.length === 0 && (transaction.conditions?.length ?? 0) === 0) {
       return { ok: true, revision: await this.barrier() }
     }

@@ -5,13 +5,13 @@
  * The tracker resyncs after a compaction, and switches to the next generation when any server replaces the store. Reads
  * and writes use it to wait until the watch has delivered a revision, even if the watch restarts meanwhile.
  */
-import { type Clock, type Logger, messageOf } from '#base'
+import { type Clock, errorMessageOf, type Logger } from '#base'
 import type { EtcdKeyValue } from '#codec'
 import { ChangeLog } from '../change-log.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdCommitter } from './committer.ts'
-import { currentGeneration, verifyStoreIdentity } from './identity.ts'
+import { readCurrentGeneration, verifyStoreIdentity } from './identity.ts'
 import type { GenerationKeys, GenerationRef, Keyspace } from './keyspace.ts'
 import { type DraftGeneration, publishDraftGeneration } from './replacement.ts'
 import { GenerationWatcher } from './watcher.ts'
@@ -95,7 +95,7 @@ export class GenerationTracker {
     const { clock, log } = this.#options
     if (published === undefined) await this.verify()
     const keys = this.#options.keyspace.of(
-      published ?? (await currentGeneration(this.#options.client, this.#options.keyspace)),
+      published ?? (await readCurrentGeneration(this.#options.client, this.#options.keyspace)),
     )
     const revision = await this.#options.commits().start(keys, published?.floor)
     if (this.#closed) return
@@ -140,7 +140,7 @@ export class GenerationTracker {
   #restartWatch(reason: unknown): void {
     const { clock, log } = this.#options
     if (this.#closed) return
-    log.warn('the etcd change stream has a gap, restarting the watch', { reason: messageOf(reason) })
+    log.warn('the etcd change stream has a gap, restarting the watch', { reason: errorMessageOf(reason) })
     const attempt = () => {
       if (this.#closed) return
       this.#watchReady = this.#options.commits().withWriteLock(async () => {
@@ -151,7 +151,7 @@ export class GenerationTracker {
       // Only log here. Code that awaits the promise still receives the error.
       this.#watchReady.catch((error: unknown) => {
         if (this.#closed) return
-        log.warn('failed to watch etcd, retrying', { error: messageOf(error) })
+        log.warn('failed to watch etcd, retrying', { error: errorMessageOf(error) })
         clock.after(WATCH_RETRY_MS, attempt)
       })
     }

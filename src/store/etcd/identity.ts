@@ -7,14 +7,14 @@ import { storeError } from '../errors.ts'
 import { STORE_VERSION } from '../version.ts'
 import type { EtcdClient } from './client.ts'
 import type { GenerationRef, Keyspace } from './keyspace.ts'
-import { range, txn } from './methods.ts'
+import { rangeRpc, txnRpc } from './methods.ts'
 import {
+  decodeOperationReply,
   etcdPutOp,
   etcdReadOp,
   expectRevision,
-  keyValueAt,
-  operationReply,
-  prefixRange,
+  keyValueFromTxnReply,
+  prefixRangeRequest,
   rangeRequest,
 } from './operations.ts'
 
@@ -30,7 +30,7 @@ const VERIFY_TIMEOUT_MS = 2_000
  * @returns the name of the existing or new store
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE, STORE_REFUSED
  */
-export async function claimPrefix(
+export async function claimEtcdPrefix(
   client: EtcdClient,
   keyspace: Keyspace,
   datacenter: string,
@@ -38,25 +38,25 @@ export async function claimPrefix(
 ): Promise<string> {
   const limits = { timeoutMs: CLAIM_TIMEOUT_MS }
   const found = await client.call(
-    txn,
+    txnRpc,
     {
       compare: [],
       success: [
         etcdReadOp(keyspace.id),
-        { range: prefixRange(keyspace.prefix, { countOnly: true }), put: null, delete: null, group: null },
+        { range: prefixRangeRequest(keyspace.prefix, { countOnly: true }), put: null, delete: null, group: null },
       ],
       failure: [],
     },
     limits,
   )
-  const stored = keyValueAt(found, 0)?.value?.toString()
+  const stored = keyValueFromTxnReply(found, 0)?.value?.toString()
   if (stored !== undefined) return check(stored, client.endpointList, datacenter)
-  if ((operationReply(found, 1)?.range?.count ?? 0) > 0) {
+  if ((decodeOperationReply(found, 1)?.range?.count ?? 0) > 0) {
     throw foreign(client.endpointList, `the keys under "${keyspace.prefix}" were not written by Hanse`)
   }
   const own = Buffer.from(JSON.stringify({ layout: STORE_VERSION, datacenter, name }))
   const made = await client.call(
-    txn,
+    txnRpc,
     {
       compare: [expectRevision(keyspace.id, 0)],
       success: [etcdPutOp(keyspace.id, own), etcdPutOp(keyspace.generation, Buffer.from('1'))],
@@ -65,7 +65,9 @@ export async function claimPrefix(
     limits,
   )
   // Another server of this datacenter may have claimed the prefix first.
-  return made.succeeded ? name : check(keyValueAt(made, 0)?.value?.toString() ?? '', client.endpointList, datacenter)
+  return made.succeeded
+    ? name
+    : check(keyValueFromTxnReply(made, 0)?.value?.toString() ?? '', client.endpointList, datacenter)
 }
 
 /**
@@ -75,7 +77,7 @@ export async function claimPrefix(
  * @throws STORE_OTHER_ETCD, STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE
  */
 export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
-  const { kvs, header } = await client.call(range, rangeRequest(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
+  const { kvs, header } = await client.call(rangeRpc, rangeRequest(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
   const stored = kvs?.[0]?.value?.toString()
   if (stored === undefined || check(stored, client.endpointList, datacenter) !== name) {
     const reason = stored === undefined ? 'it is empty' : 'its data was recreated'
@@ -91,18 +93,18 @@ export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace
  */
 export async function raiseStoreFormatVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {
   const limits = { timeoutMs: CLAIM_TIMEOUT_MS }
-  const { kvs } = await client.call(range, rangeRequest(keyspace.id), limits)
+  const { kvs } = await client.call(rangeRpc, rangeRequest(keyspace.id), limits)
   const [found] = kvs ?? []
   const id = JSON.parse(found?.value?.toString() ?? '{}')
   if (found === undefined || id.layout >= STORE_VERSION) return
   const raised = Buffer.from(JSON.stringify({ ...id, layout: STORE_VERSION }))
   const compare = [expectRevision(keyspace.id, found.modRevision)]
-  await client.call(txn, { compare, success: [etcdPutOp(keyspace.id, raised)], failure: [] }, limits)
+  await client.call(txnRpc, { compare, success: [etcdPutOp(keyspace.id, raised)], failure: [] }, limits)
 }
 
 /** Reads which generation (complete set of records; see keyspace.ts) is current. @throws STORE_FOREIGN */
-export async function currentGeneration(client: EtcdClient, keyspace: Keyspace): Promise<GenerationRef> {
-  const { kvs } = await client.call(range, rangeRequest(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
+export async function readCurrentGeneration(client: EtcdClient, keyspace: Keyspace): Promise<GenerationRef> {
+  const { kvs } = await client.call(rangeRpc, rangeRequest(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
   const number = Number(kvs?.[0]?.value?.toString())
   if (!Number.isSafeInteger(number)) {
     throw foreign(client.endpointList, `"${keyspace.generation}" does not hold a valid generation number`)

@@ -3,7 +3,7 @@
  */
 import { ETCD_EVENT_DELETE, type EtcdKeyValue, type EtcdWatchReply } from '#codec'
 import type { EtcdClient } from './client.ts'
-import { watch } from './methods.ts'
+import { watchRpc } from './methods.ts'
 
 export interface KeyWatchHandlers {
   /** Called once the watch is established. */
@@ -20,7 +20,7 @@ export interface KeyWatchHandlers {
  * @returns a function that cancels the watch
  */
 export function watchKey(client: EtcdClient, key: string, after: number, handlers: KeyWatchHandlers): () => void {
-  const { stream } = client.stream(watch)
+  const { stream } = client.stream(watchRpc)
   let over = false
   const end = () => {
     over = true

@@ -10,15 +10,22 @@
  * expires leases even though the new etcd leader has renewed them. Another Hanse server could then take over while the
  * holder still considered its lease valid.
  */
-import { type Clock, messageOf, type Random, sleep, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Random, sleep, type Timer } from '#base'
 import type { EtcdKeyValue } from '#codec'
 import type { Lease, LeaseOptions } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import type { CallLimits, EtcdClient } from './client.ts'
+import type { EtcdCallOptions, EtcdClient } from './client.ts'
 import { watchKey } from './key-watch.ts'
 import type { Keyspace } from './keyspace.ts'
-import { range, txn } from './methods.ts'
-import { etcdDeleteOp, etcdPutOp, etcdReadOp, expectRevision, keyValueAt, rangeRequest } from './operations.ts'
+import { rangeRpc, txnRpc } from './methods.ts'
+import {
+  etcdDeleteOp,
+  etcdPutOp,
+  etcdReadOp,
+  expectRevision,
+  keyValueFromTxnReply,
+  rangeRequest,
+} from './operations.ts'
 
 /** Delay between attempts to acquire a lease that appears free or cannot be watched. */
 const RETRY_MS = 250
@@ -36,7 +43,7 @@ const CALL_TIMEOUT_MS = 5_000
 /** Timeout for releasing a lease. If the release fails, other servers take over after the TTL. */
 const RELEASE_TIMEOUT_MS = 2_000
 
-export interface LeasesOptions {
+export interface EtcdLeasesOptions {
   readonly client: EtcdClient
   readonly keyspace: Keyspace
   readonly clock: Clock
@@ -67,7 +74,7 @@ interface HeldLease {
 }
 
 export class EtcdLeases {
-  readonly #options: LeasesOptions
+  readonly #options: EtcdLeasesOptions
   readonly #closing = new AbortController()
   readonly #releases = new Set<() => Promise<void>>()
   /** The latest claim seen for each lease key, and the time at which that claim was first seen. */
@@ -75,7 +82,7 @@ export class EtcdLeases {
   /** Keys with an active watch. */
   readonly #watched = new Set<string>()
 
-  constructor(options: LeasesOptions) {
+  constructor(options: EtcdLeasesOptions) {
     this.#options = options
   }
 
@@ -115,8 +122,8 @@ export class EtcdLeases {
     return claim === undefined || this.#isExpired(key, claim) ? undefined : claim.holder
   }
 
-  async #read(key: string, limits: CallLimits): Promise<StoredClaim | undefined> {
-    const { kvs } = await this.#options.client.call(range, rangeRequest(key), limits)
+  async #read(key: string, limits: EtcdCallOptions): Promise<StoredClaim | undefined> {
+    const { kvs } = await this.#options.client.call(rangeRpc, rangeRequest(key), limits)
     const claim = parseClaim(kvs?.[0])
     if (claim === undefined) this.#seen.delete(key)
     else this.#note(key, claim)
@@ -205,17 +212,17 @@ export class EtcdLeases {
   }
 
   /** Writes the claim by compare-and-set on the known revision. @returns undefined if another server won the race */
-  async #write(key: string, claim: Claim, known: number, limits: CallLimits): Promise<StoredClaim | undefined> {
+  async #write(key: string, claim: Claim, known: number, limits: EtcdCallOptions): Promise<StoredClaim | undefined> {
     const value = Buffer.from(JSON.stringify(claim))
     let expect = known
     for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
       const reply = await this.#options.client.call(
-        txn,
+        txnRpc,
         { compare: [expectRevision(key, expect)], success: [etcdPutOp(key, value)], failure: [etcdReadOp(key)] },
         limits,
       )
       if (reply.succeeded) return { ...claim, modRevision: reply.header?.revision ?? 0 }
-      const found = parseClaim(keyValueAt(reply, 0))
+      const found = parseClaim(keyValueFromTxnReply(reply, 0))
       if (found?.token !== claim.token) return undefined
       // The response to an earlier attempt was lost, but that attempt wrote this same claim.
       if (found.turn === claim.turn) return found
@@ -269,7 +276,7 @@ export class EtcdLeases {
     for (const timer of holding.timers.splice(0)) timer.cancel()
     if (holding.controller.signal.aborted) return
     holding.controller.abort(reason)
-    await this.#free(holding).catch((error: unknown) => messageOf(error))
+    await this.#free(holding).catch((error: unknown) => errorMessageOf(error))
   }
 
   /** Deletes the key if it still holds this acquisition's claim. */
@@ -280,7 +287,7 @@ export class EtcdLeases {
       const claim = await this.#read(key, limits)
       if (claim?.token !== token) return
       const { succeeded } = await this.#options.client.call(
-        txn,
+        txnRpc,
         { compare: [expectRevision(key, claim.modRevision)], success: [etcdDeleteOp(key)], failure: [] },
         limits,
       )

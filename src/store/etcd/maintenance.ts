@@ -9,11 +9,19 @@
  * One Hanse server maintains all members. That server is selected without a store lease, because a full etcd cannot
  * grant leases.
  */
-import { type Logger, messageOf, sleep, type Timer } from '#base'
-import { ETCD_ALARM_ACTION, ETCD_NO_SPACE, type EtcdStatus } from '#codec'
-import { EtcdClient, type EtcdClientOptions, isCompacted } from './client.ts'
-import { MEMBER_QUOTA_BYTES } from './member-arguments.ts'
-import { alarm, compact, defragment, type EtcdMethod, leaseGrant, moveLeader, status } from './methods.ts'
+import { errorMessageOf, type Logger, sleep, type Timer } from '#base'
+import { ETCD_ALARM_ACTION, ETCD_ALARM_NO_SPACE, type EtcdStatus } from '#codec'
+import { EtcdClient, type EtcdClientOptions, isCompactedRevisionError } from './client.ts'
+import { ETCD_BACKEND_QUOTA_BYTES } from './member-arguments.ts'
+import {
+  alarmRpc,
+  compactRpc,
+  defragmentRpc,
+  type EtcdMethod,
+  leaseGrantRpc,
+  moveLeaderRpc,
+  statusRpc,
+} from './methods.ts'
 
 const CHECK_INTERVAL_MS = 30_000
 const CALL_TIMEOUT_MS = 5_000
@@ -74,7 +82,7 @@ export class EtcdMaintenance {
 
   constructor(options: EtcdMaintenanceOptions) {
     this.#options = options
-    this.#quotaBytes = options.quotaBytes ?? MEMBER_QUOTA_BYTES
+    this.#quotaBytes = options.quotaBytes ?? ETCD_BACKEND_QUOTA_BYTES
   }
 
   /**
@@ -107,7 +115,7 @@ export class EtcdMaintenance {
       return full.length > 0
     } catch (error) {
       if (!this.#stopping.signal.aborted) {
-        this.#options.log.debug('failed to check etcd space usage', { error: messageOf(error) })
+        this.#options.log.debug('failed to check etcd space usage', { error: errorMessageOf(error) })
       }
       return false
     } finally {
@@ -122,11 +130,11 @@ export class EtcdMaintenance {
   async #fullMembers(): Promise<readonly bigint[]> {
     const endpoints = this.#options.endpoints()
     if (this.#timer !== undefined) {
-      const { errors } = await this.#call(endpoints, status, {})
+      const { errors } = await this.#call(endpoints, statusRpc, {})
       if ((errors ?? []).length === 0) return []
     }
-    const { alarms } = await this.#call(endpoints, alarm, { action: ETCD_ALARM_ACTION.list, member: 0n, alarm: 0 })
-    return (alarms ?? []).filter((each) => each.alarm === ETCD_NO_SPACE).map(({ member }) => member)
+    const { alarms } = await this.#call(endpoints, alarmRpc, { action: ETCD_ALARM_ACTION.list, member: 0n, alarm: 0 })
+    return (alarms ?? []).filter((each) => each.alarm === ETCD_ALARM_NO_SPACE).map(({ member }) => member)
   }
 
   async #reclaimSpace(full: readonly bigint[]): Promise<void> {
@@ -135,10 +143,10 @@ export class EtcdMaintenance {
     const revision = await this.#compact(isFull)
     await this.#defragmentMembers(isFull)
     for (const member of full) {
-      await this.#call(this.#options.endpoints(), alarm, {
+      await this.#call(this.#options.endpoints(), alarmRpc, {
         action: ETCD_ALARM_ACTION.disarm,
         member,
-        alarm: ETCD_NO_SPACE,
+        alarm: ETCD_ALARM_NO_SPACE,
       })
     }
     if (isFull) log.warn('etcd was full and rejected writes; compacted its history to free space', { revision })
@@ -170,17 +178,17 @@ export class EtcdMaintenance {
    * than HISTORY_CHECKS checks is discarded.
    */
   async #compact(isFull: boolean): Promise<number> {
-    const { header, dbBytes } = await this.#call(this.#options.endpoints(), status, {})
+    const { header, dbBytes } = await this.#call(this.#options.endpoints(), statusRpc, {})
     const revision = header?.revision ?? 0
     this.#revisions = [...this.#revisions, revision].slice(-HISTORY_CHECKS)
     const isLarge = dbBytes > this.#quotaBytes * SHORT_HISTORY_RATIO && this.#revisions.length === HISTORY_CHECKS
     const upTo = isFull ? revision : isLarge ? (this.#revisions[0] ?? 0) : 0
     if (upTo === 0) return revision
     try {
-      await this.#call(this.#options.endpoints(), compact, { revision: upTo, physical: true }, DEFRAGMENT_TIMEOUT_MS)
+      await this.#call(this.#options.endpoints(), compactRpc, { revision: upTo, physical: true }, DEFRAGMENT_TIMEOUT_MS)
     } catch (error) {
       // Ignore the error if the revision has already been compacted.
-      if (!isCompacted(error)) throw error
+      if (!isCompactedRevisionError(error)) throw error
       return revision
     }
     if (!isFull) await this.#refreshSizes()
@@ -194,17 +202,17 @@ export class EtcdMaintenance {
    */
   async #refreshSizes(): Promise<void> {
     try {
-      await this.#call(this.#options.endpoints(), leaseGrant, { ttlSeconds: REFRESH_LEASE_SECONDS })
+      await this.#call(this.#options.endpoints(), leaseGrantRpc, { ttlSeconds: REFRESH_LEASE_SECONDS })
     } catch (error) {
       // A member at its quota rejects the lease and raises the alarm, which the next run handles.
-      this.#options.log.debug('failed to refresh the size of etcd after a compaction', { error: messageOf(error) })
+      this.#options.log.debug('failed to refresh the size of etcd after a compaction', { error: errorMessageOf(error) })
     }
   }
 
   /** Returns the members that respond, with the leader last. */
   async #members(): Promise<readonly Member[]> {
     const asked = this.#options.endpoints().map(async (endpoint) => {
-      const answer = await this.#call([endpoint], status, {})
+      const answer = await this.#call([endpoint], statusRpc, {})
       return memberOf(endpoint, answer)
     })
     const answers = await Promise.allSettled(asked)
@@ -215,12 +223,12 @@ export class EtcdMaintenance {
   async #defragment(member: Member, members: readonly Member[]): Promise<void> {
     const { endpoint, id, isLeader, freeBytes } = member
     const next = members.find((other) => other.id !== id)
-    if (isLeader && next !== undefined) await this.#call([endpoint], moveLeader, { id: next.id })
+    if (isLeader && next !== undefined) await this.#call([endpoint], moveLeaderRpc, { id: next.id })
     this.#options.log.info('defragmenting an etcd member, which serves no requests until it finishes', {
       member: endpoint,
       freeMiB: Math.round(freeBytes / MIB),
     })
-    await this.#call([endpoint], defragment, {}, DEFRAGMENT_TIMEOUT_MS)
+    await this.#call([endpoint], defragmentRpc, {}, DEFRAGMENT_TIMEOUT_MS)
   }
 
   #warn(dataBytes: number): void {

@@ -5,9 +5,9 @@ import { formatHostPort } from '#base'
 import type { EtcdBinary } from './member-binary.ts'
 
 /** The member's backend quota: 8 GiB, the highest that etcd recommends. */
-export const MEMBER_QUOTA_BYTES = 8_589_934_592
+export const ETCD_BACKEND_QUOTA_BYTES = 8_589_934_592
 /**
- * Extra quota for a member whose database already exceeds MEMBER_QUOTA_BYTES. Without it, no data could be deleted,
+ * Extra quota for a member whose database already exceeds ETCD_BACKEND_QUOTA_BYTES. Without it, no data could be deleted,
  * because etcd rejects deletes while it is over its quota.
  */
 const DELETE_HEADROOM_BYTES = 536_870_912
@@ -71,7 +71,7 @@ export function buildEtcdArguments(options: EtcdMemberOptions, { help }: EtcdBin
     'initial-cluster-token': token,
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': COMPACTION_RETENTION,
-    'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES)),
+    'quota-backend-bytes': String(Math.max(ETCD_BACKEND_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES)),
     // The election timeout is half of etcd's default, so that a new leader takes over within five seconds when a server
     // and its etcd member fail together.
     'heartbeat-interval': '100',

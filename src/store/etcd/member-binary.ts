@@ -2,7 +2,7 @@
  * Inspects the binary of the managed etcd: verifies that it is etcd, and detects its version and flags.
  */
 import { execFile } from 'node:child_process'
-import { codeOf, environment, messageOf } from '#base'
+import { environment, errorCodeOf, errorMessageOf } from '#base'
 import { storeError } from '../errors.ts'
 
 /** The oldest supported etcd version. */
@@ -55,10 +55,10 @@ function run(binary: string, argument: string, timeout: number, signal: AbortSig
 }
 
 function reasonOf(error: Error & { killed?: boolean | undefined }, argument: string, timeout: number): string {
-  if (codeOf(error) === 'ENOENT') return 'executable not found'
-  if (codeOf(error) === 'EACCES') return 'it is not executable'
+  if (errorCodeOf(error) === 'ENOENT') return 'executable not found'
+  if (errorCodeOf(error) === 'EACCES') return 'it is not executable'
   if (error.killed) return `it did not respond to ${argument} within ${timeout / 1000} s`
-  return `running it with ${argument} failed: ${messageOf(error).split('\n')[0]}`
+  return `running it with ${argument} failed: ${errorMessageOf(error).split('\n')[0]}`
 }
 
 /**

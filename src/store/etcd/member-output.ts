@@ -88,7 +88,7 @@ const LEVELS: Readonly<Record<string, EtcdLogLevel>> = { warn: 'warn', error: 'e
 const MAX_DOCUMENT_CHARACTERS = 500
 
 /** Parses one of etcd's JSON log lines; other lines are passed through. etcd's info level maps to debug. */
-export function parseLogLine(line: string): { readonly level: EtcdLogLevel; readonly text: string } {
+export function parseEtcdLogLine(line: string): { readonly level: EtcdLogLevel; readonly text: string } {
   try {
     const { level, msg, error } = Object(JSON.parse(line))
     if (typeof msg !== 'string') return { level: 'debug', text: line.slice(0, MAX_DOCUMENT_CHARACTERS) }

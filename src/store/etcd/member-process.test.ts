@@ -18,18 +18,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import {
-  codeOf,
+  errorCodeOf,
+  errorMessageOf,
   type LogFields,
   type Logger,
   ManualClock,
-  messageOf,
   seededRandom,
   silentLogger,
   systemClock,
   systemRandom,
 } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
-import { EtcdOutputTailer, parseLogLine } from './member-output.ts'
+import { EtcdOutputTailer, parseEtcdLogLine } from './member-output.ts'
 import { EtcdMemberProcess } from './member-process.ts'
 import { stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 
@@ -107,8 +107,8 @@ test('a member that exits is restarted; one that never becomes ready is reported
     assert.throws(
       () => process.assertAlive(),
       (error) => {
-        assert.equal(codeOf(error), 'ETCD_ENDS')
-        assert.match(messageOf(error), /exited 5 times without becoming ready: .*address already in use/)
+        assert.equal(errorCodeOf(error), 'ETCD_ENDS')
+        assert.match(errorMessageOf(error), /exited 5 times without becoming ready: .*address already in use/)
         return true
       },
     ),
@@ -198,8 +198,8 @@ test('stopOrphanedMember() does not stop a member whose server is still running'
   await eventually('it runs', () => assert.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), /data-dir/))
   writeFileSync(pidFile, `${pid} ${server.pid}\n`)
   await assert.rejects(stopOrphanedMember(pidFile, argument, dependencies), (error) => {
-    assert.equal(codeOf(error), 'STORE_LOCKED')
-    assert.match(messageOf(error), new RegExp(`in use by process ${server.pid}`))
+    assert.equal(errorCodeOf(error), 'STORE_LOCKED')
+    assert.match(errorMessageOf(error), new RegExp(`in use by process ${server.pid}`))
     return true
   })
   process.kill(pid, 0)
@@ -262,15 +262,15 @@ const LINES = [
   { line: 'null', level: 'debug', text: 'null' },
 ]
 for (const { line, ...expected } of LINES) {
-  test(`parseLogLine() reads ${line}`, () => assert.deepEqual(parseLogLine(line), expected))
+  test(`parseEtcdLogLine() reads ${line}`, () => assert.deepEqual(parseEtcdLogLine(line), expected))
 }
 
-test('parseLogLine() handles arbitrary bytes', () => {
+test('parseEtcdLogLine() handles arbitrary bytes', () => {
   const random = seededRandom(1)
   for (let at = 0; at < 2_000; at++) {
     const bytes = Buffer.from('{"level":"warn","msg":"the member","error":"gone"}'.repeat(1 + random.int(30)))
     for (let flip = 0; flip <= random.int(4); flip++) bytes[random.int(bytes.length)] = random.int(256)
-    const { level, text } = parseLogLine(bytes.toString('utf8', 0, random.int(bytes.length)))
+    const { level, text } = parseEtcdLogLine(bytes.toString('utf8', 0, random.int(bytes.length)))
     assert.match(level, /^(debug|info|warn|error)$/)
     assert.ok(text.length <= 500)
   }

@@ -7,11 +7,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
+import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random, type Timer } from '#base'
 import { storeError } from '../errors.ts'
 import { buildEtcdArguments, dataDirArgument, type EtcdMemberOptions } from './member-arguments.ts'
 import { buildEtcdEnvironment, type EtcdBinary } from './member-binary.ts'
-import { EtcdOutputTailer, parseLogLine } from './member-output.ts'
+import { EtcdOutputTailer, parseEtcdLogLine } from './member-output.ts'
 import { removeMemberPidFile, stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 import { withTimerSlack } from './timer-slack.ts'
 
@@ -130,7 +130,7 @@ export class EtcdMemberProcess {
       resolve()
       this.#onExit(how)
     }
-    child.once('error', (error) => onEnd(messageOf(error)))
+    child.once('error', (error) => onEnd(errorMessageOf(error)))
     child.once('exit', (code, signal) => onEnd(signal === null ? `exit code ${code}` : `signal ${signal}`))
     if (child.pid === undefined) return
     try {
@@ -148,13 +148,13 @@ export class EtcdMemberProcess {
     try {
       this.#launch()
     } catch (error) {
-      this.#dependencies.log.error('failed to start the managed etcd', { error: messageOf(error) })
-      if (this.#child === undefined) this.#onExit(messageOf(error))
+      this.#dependencies.log.error('failed to start the managed etcd', { error: errorMessageOf(error) })
+      if (this.#child === undefined) this.#onExit(errorMessageOf(error))
     }
   }
 
   #onOutputLine(line: string): void {
-    const { level, text } = parseLogLine(line)
+    const { level, text } = parseEtcdLogLine(line)
     this.#lastLines = [...this.#lastLines, text].slice(-MAX_LAST_LINES)
     this.#dependencies.log[level](text)
     if (this.#removed || text !== REMOVED_LOG_MESSAGE) return

@@ -4,10 +4,17 @@
  * A new member joins as a learner, which does not count towards quorum, and is promoted once it has caught up. etcd
  * allows one learner at a time, and itself rejects a removal that would leave too few running members.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { EtcdMember } from '#codec'
 import { EtcdClient, type EtcdClientOptions } from './client.ts'
-import { memberAdd, memberList, memberPromote, memberRemove, memberUpdate, status } from './methods.ts'
+import {
+  memberAddRpc,
+  memberListRpc,
+  memberPromoteRpc,
+  memberRemoveRpc,
+  memberUpdateRpc,
+  statusRpc,
+} from './methods.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** Timeout for a member's status check. */
@@ -47,7 +54,7 @@ export class EtcdMembership {
   /** Returns the member list, read linearizably. @throws STORE_UNREACHABLE, STORE_REFUSED */
   async list(call: MembershipCallOptions = {}): Promise<readonly EtcdMemberInfo[]> {
     const { members } = await this.#client.call(
-      memberList,
+      memberListRpc,
       { linearizable: true },
       { timeoutMs: CALL_TIMEOUT_MS, ...call },
     )
@@ -64,7 +71,7 @@ export class EtcdMembership {
     if (clientUrl === '') return false
     const client = new EtcdClient({ ...this.#options, endpoints: [clientUrl] })
     try {
-      const { header } = await client.call(status, {}, { timeoutMs: STATUS_TIMEOUT_MS, ...(signal && { signal }) })
+      const { header } = await client.call(statusRpc, {}, { timeoutMs: STATUS_TIMEOUT_MS, ...(signal && { signal }) })
       return header?.member === parseMemberId(id)
     } catch {
       signal?.throwIfAborted()
@@ -77,7 +84,7 @@ export class EtcdMembership {
   /** Adds a learner. Not retried, because etcd would reject a duplicate. @throws the same errors as list() */
   async add(peerUrl: string, call: MembershipCallOptions = {}): Promise<void> {
     const request = { peerUrls: [peerUrl], learner: true }
-    await this.#client.call(memberAdd, request, { timeoutMs: CALL_TIMEOUT_MS, ...call, once: true })
+    await this.#client.call(memberAddRpc, request, { timeoutMs: CALL_TIMEOUT_MS, ...call, once: true })
   }
 
   /**
@@ -87,16 +94,16 @@ export class EtcdMembership {
    */
   async promote(id: string, call: MembershipCallOptions = {}): Promise<void> {
     try {
-      await this.#client.call(memberPromote, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
+      await this.#client.call(memberPromoteRpc, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
-      if (!/can only promote a learner member$/.test(messageOf(error))) throw error
+      if (!/can only promote a learner member$/.test(errorMessageOf(error))) throw error
     }
   }
 
   /** Updates a member's peer URL. */
   async update(id: string, peerUrl: string, call: MembershipCallOptions = {}): Promise<void> {
     await this.#client.call(
-      memberUpdate,
+      memberUpdateRpc,
       { id: parseMemberId(id), peerUrls: [peerUrl] },
       { timeoutMs: CALL_TIMEOUT_MS, ...call },
     )
@@ -108,9 +115,9 @@ export class EtcdMembership {
    */
   async remove(id: string, call: MembershipCallOptions = {}): Promise<void> {
     try {
-      await this.#client.call(memberRemove, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
+      await this.#client.call(memberRemoveRpc, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
-      if (!/member not found/i.test(messageOf(error))) throw error
+      if (!/member not found/i.test(errorMessageOf(error))) throw error
     }
   }
 

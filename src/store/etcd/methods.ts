@@ -2,36 +2,36 @@
  * The etcd API methods that Hanse calls, with their paths and their request and response types.
  */
 import {
+  EtcdAlarmReply,
   EtcdAlarmRequest,
-  EtcdAlarms,
-  EtcdCompaction,
+  EtcdCompactionRequest,
   EtcdEmptyReply,
   EtcdEmptyRequest,
-  type EtcdHeader as EtcdHeaderMessage,
-  EtcdLeaseGrant,
+  type EtcdResponseHeader as EtcdHeaderMessage,
   EtcdLeaseGrantReply,
-  EtcdLeaseId,
+  EtcdLeaseGrantRequest,
+  EtcdLeaseIdRequest,
   EtcdLeaseKeepAliveReply,
   EtcdLeaseRevokeReply,
-  EtcdMemberAdd,
-  EtcdMemberAdded,
-  EtcdMemberId,
-  EtcdMemberList,
-  EtcdMembers,
-  EtcdMemberUpdate,
-  EtcdRange,
+  EtcdMemberAddReply,
+  EtcdMemberAddRequest,
+  EtcdMemberIdRequest,
+  EtcdMemberListRequest,
+  EtcdMembersReply,
+  EtcdMemberUpdateRequest,
   EtcdRangeReply,
+  EtcdRangeRequest,
   EtcdStatus,
   EtcdTxn,
   EtcdTxnReply,
-  EtcdWatch,
   EtcdWatchReply,
-  type MessageOf,
+  EtcdWatchRequest,
+  type InferProtobufMessage,
   type ProtobufMessage,
 } from '#codec'
 
 /** The header of an etcd response: cluster ID, member ID and revision. */
-export type EtcdHeader = MessageOf<typeof EtcdHeaderMessage>
+export type EtcdHeader = InferProtobufMessage<typeof EtcdHeaderMessage>
 
 /** An etcd API method: its path, and the codecs of its request and response. */
 export interface EtcdMethod<Q, R> {
@@ -59,19 +59,19 @@ function method<Q, R>(
   return { path: `/etcdserverpb.${path}`, request, reply, ...(linearizableHeader && { linearizableHeader }) }
 }
 
-export const range = method('KV/Range', EtcdRange, EtcdRangeReply, ({ header }) => header)
-export const txn = { ...method('KV/Txn', EtcdTxn, EtcdTxnReply, ({ header }) => header), preferLeader: true }
-export const watch = method('Watch/Watch', EtcdWatch, EtcdWatchReply)
-export const leaseGrant = method('Lease/LeaseGrant', EtcdLeaseGrant, EtcdLeaseGrantReply)
-export const leaseRevoke = method('Lease/LeaseRevoke', EtcdLeaseId, EtcdLeaseRevokeReply)
-export const leaseKeepAlive = method('Lease/LeaseKeepAlive', EtcdLeaseId, EtcdLeaseKeepAliveReply)
-export const memberList = method('Cluster/MemberList', EtcdMemberList, EtcdMembers)
-export const memberAdd = method('Cluster/MemberAdd', EtcdMemberAdd, EtcdMemberAdded)
-export const memberRemove = method('Cluster/MemberRemove', EtcdMemberId, EtcdMembers)
-export const memberPromote = method('Cluster/MemberPromote', EtcdMemberId, EtcdMembers)
-export const memberUpdate = method('Cluster/MemberUpdate', EtcdMemberUpdate, EtcdMembers)
-export const status = method('Maintenance/Status', EtcdEmptyRequest, EtcdStatus)
-export const compact = method('KV/Compact', EtcdCompaction, EtcdEmptyReply)
-export const defragment = method('Maintenance/Defragment', EtcdEmptyRequest, EtcdEmptyReply)
-export const alarm = method('Maintenance/Alarm', EtcdAlarmRequest, EtcdAlarms)
-export const moveLeader = method('Maintenance/MoveLeader', EtcdMemberId, EtcdEmptyReply)
+export const rangeRpc = method('KV/Range', EtcdRangeRequest, EtcdRangeReply, ({ header }) => header)
+export const txnRpc = { ...method('KV/Txn', EtcdTxn, EtcdTxnReply, ({ header }) => header), preferLeader: true }
+export const watchRpc = method('Watch/Watch', EtcdWatchRequest, EtcdWatchReply)
+export const leaseGrantRpc = method('Lease/LeaseGrant', EtcdLeaseGrantRequest, EtcdLeaseGrantReply)
+export const leaseRevokeRpc = method('Lease/LeaseRevoke', EtcdLeaseIdRequest, EtcdLeaseRevokeReply)
+export const leaseKeepAliveRpc = method('Lease/LeaseKeepAlive', EtcdLeaseIdRequest, EtcdLeaseKeepAliveReply)
+export const memberListRpc = method('Cluster/MemberList', EtcdMemberListRequest, EtcdMembersReply)
+export const memberAddRpc = method('Cluster/MemberAdd', EtcdMemberAddRequest, EtcdMemberAddReply)
+export const memberRemoveRpc = method('Cluster/MemberRemove', EtcdMemberIdRequest, EtcdMembersReply)
+export const memberPromoteRpc = method('Cluster/MemberPromote', EtcdMemberIdRequest, EtcdMembersReply)
+export const memberUpdateRpc = method('Cluster/MemberUpdate', EtcdMemberUpdateRequest, EtcdMembersReply)
+export const statusRpc = method('Maintenance/Status', EtcdEmptyRequest, EtcdStatus)
+export const compactRpc = method('KV/Compact', EtcdCompactionRequest, EtcdEmptyReply)
+export const defragmentRpc = method('Maintenance/Defragment', EtcdEmptyRequest, EtcdEmptyReply)
+export const alarmRpc = method('Maintenance/Alarm', EtcdAlarmRequest, EtcdAlarmReply)
+export const moveLeaderRpc = method('Maintenance/MoveLeader', EtcdMemberIdRequest, EtcdEmptyReply)

@@ -2,8 +2,8 @@
  * Builders for etcd comparisons and operations, and accessors for transaction responses. Pure.
  */
 import {
-  ETCD_COMPARE,
   ETCD_COMPARE_LESS,
+  ETCD_COMPARE_TARGET,
   type EtcdCompare,
   type EtcdKeyValue,
   type EtcdOperation,
@@ -25,7 +25,7 @@ const NO_RANGE = {
 /** Compares the mod revision of a key; 0 expects that the key does not exist. */
 export const expectRevision = (key: string, modRevision: number): EtcdCompare => ({
   result: 0,
-  target: ETCD_COMPARE.modRevision,
+  target: ETCD_COMPARE_TARGET.modRevision,
   key,
   createRevision: 0,
   modRevision,
@@ -41,7 +41,7 @@ export const expectNoWritesAfter = (prefix: string, revision: number): EtcdCompa
 /** Compares the value of a key. */
 export const expectValue = (key: string, value: Buffer): EtcdCompare => ({
   result: 0,
-  target: ETCD_COMPARE.value,
+  target: ETCD_COMPARE_TARGET.value,
   key,
   createRevision: 0,
   modRevision: 0,
@@ -85,7 +85,7 @@ export const etcdNestedTxnOp = (success: readonly EtcdOperation[]): EtcdOperatio
   group: { success },
 })
 /** A range request for all keys under a prefix that ends in a slash. */
-export const prefixRange = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
+export const prefixRangeRequest = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
   rangeRequest(prefix, { ...options, rangeEnd: prefixRangeEnd(prefix) })
 
 function asBuffer(bytes: Uint8Array): Buffer {
@@ -93,12 +93,12 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 /** Decodes the response to one operation of a transaction. */
-export function operationReply(reply: EtcdTxnReply, position: number) {
+export function decodeOperationReply(reply: EtcdTxnReply, position: number) {
   const bytes = reply.replies?.[position]
   return bytes && EtcdOperationReply.decode(bytes)
 }
 
 /** Returns the key found by one read operation of a transaction. */
-export function keyValueAt(reply: EtcdTxnReply, position: number): EtcdKeyValue | undefined {
-  return operationReply(reply, position)?.range?.kvs?.[0]
+export function keyValueFromTxnReply(reply: EtcdTxnReply, position: number): EtcdKeyValue | undefined {
+  return decodeOperationReply(reply, position)?.range?.kvs?.[0]
 }

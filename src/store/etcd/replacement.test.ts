@@ -9,7 +9,7 @@ import { startMember } from '../../../test/support/etcd-member.ts'
 import type { KeyValueRecord } from '../engine.ts'
 import { EtcdClient } from './client.ts'
 import { Keyspace } from './keyspace.ts'
-import { leaseGrant, leaseKeepAlive, range, txn } from './methods.ts'
+import { leaseGrantRpc, leaseKeepAliveRpc, rangeRpc, txnRpc } from './methods.ts'
 import { deleteUnusedGenerations, writeDraftGeneration } from './replacement.ts'
 
 const NOTHING = Buffer.alloc(0)
@@ -19,13 +19,13 @@ test('a restore keeps its lease when keep-alive streams close or stop responding
   const renewals: number[] = []
   const { promise: renewed, resolve } = Promise.withResolvers<void>()
   let streams = 0
-  const done = (succeeded: boolean) => txn.reply.encode({ header: null, succeeded, replies: null })
+  const done = (succeeded: boolean) => txnRpc.reply.encode({ header: null, succeeded, replies: null })
   const member = await startMember(
     {
       'KV/Txn': (_call, answer) => answer(null, done(true)),
       'KV/Range': (_call, answer) => answer(null, NOTHING),
       'Lease/LeaseGrant': (_call, answer) =>
-        answer(null, leaseGrant.reply.encode({ header: null, id: lease, ttlSeconds: 60 })),
+        answer(null, leaseGrantRpc.reply.encode({ header: null, id: lease, ttlSeconds: 60 })),
       'Lease/LeaseRevoke': (_call, answer) => answer(null, NOTHING),
     },
     {
@@ -36,7 +36,7 @@ test('a restore keeps its lease when keep-alive streams close or stop responding
           if (number === 2) stream.emit('error', { code: status.UNAVAILABLE, details: 'etcdserver: server stopped' })
           if (number === 2 || number === 3) return
           renewals.push(number)
-          stream.write(leaseKeepAlive.reply.encode({ header: null, id: lease, ttlSeconds: 60 }))
+          stream.write(leaseKeepAliveRpc.reply.encode({ header: null, id: lease, ttlSeconds: 60 }))
           if (renewals.length === 4) resolve()
         })
       },
@@ -65,17 +65,17 @@ test('deleteUnusedGenerations() removes the leftovers of a restore, and terminat
   ]
   const member = await startMember({
     'KV/Range': ({ request }, answer) => {
-      const { key, rangeEnd } = range.request.decode(request)
+      const { key, rangeEnd } = rangeRpc.request.decode(request)
       const found = key === keyspace.generation ? key : keys.sort().find((each) => each >= key && each < rangeEnd)
       const reply = { header: null, kvs: found === undefined ? null : kvs(found), more: false, count: 1 }
-      answer(null, range.reply.encode(reply))
+      answer(null, rangeRpc.reply.encode(reply))
     },
     'KV/Txn': ({ request }, answer) => {
-      const from = txn.request.decode(request).success?.[0]?.delete
+      const from = txnRpc.request.decode(request).success?.[0]?.delete
       for (const key of [...keys]) {
         if (from && key >= from.key && key < from.rangeEnd) deleted.push(...keys.splice(keys.indexOf(key), 1))
       }
-      answer(null, txn.reply.encode({ header: null, succeeded: true, replies: null }))
+      answer(null, txnRpc.reply.encode({ header: null, succeeded: true, replies: null }))
     },
   })
   t.after(() => member.stop())

@@ -13,19 +13,19 @@ import type { KeyValueRecord } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { MAX_TRANSACTION_BYTES, newKeyOrderCursor, validateReplacementRecords } from '../transaction.ts'
 import type { EtcdClient } from './client.ts'
-import { currentGeneration } from './identity.ts'
+import { readCurrentGeneration } from './identity.ts'
 import { type Keyspace, parseGenerationNumber, prefixRangeEnd } from './keyspace.ts'
-import { leaseGrant, leaseKeepAlive, leaseRevoke, range, txn } from './methods.ts'
+import { leaseGrantRpc, leaseKeepAliveRpc, leaseRevokeRpc, rangeRpc, txnRpc } from './methods.ts'
 import {
   etcdDeleteOp,
   etcdPutOp,
   etcdReadOp,
   expectRevision,
   expectValue,
-  keyValueAt,
-  prefixRange,
+  keyValueFromTxnReply,
+  prefixRangeRequest,
 } from './operations.ts'
-import { MAX_OPERATIONS } from './write-batch.ts'
+import { ETCD_MAX_TXN_OPS } from './write-batch.ts'
 
 const CALL_TIMEOUT_MS = 10_000
 /** TTL of a draft's marker key: how long an unfinished restore is protected from cleanup after its server dies. */
@@ -71,7 +71,7 @@ export async function writeDraftGeneration(
       if (operations.length === 0) return
       const compare = [expectRevision(options.keyspace.draft(draft.number), draft.markerRevision)]
       const { succeeded } = await client.call(
-        txn,
+        txnRpc,
         { compare, success: operations, failure: [] },
         { timeoutMs: CALL_TIMEOUT_MS },
       )
@@ -83,7 +83,7 @@ export async function writeDraftGeneration(
       validateReplacementRecords(batch, ascent)
       for (const { key, value } of batch) {
         const own = Buffer.byteLength(key) + value.byteLength
-        if (operations.length === MAX_OPERATIONS || bytes + own > MAX_TRANSACTION_BYTES) await flush()
+        if (operations.length === ETCD_MAX_TXN_OPS || bytes + own > MAX_TRANSACTION_BYTES) await flush()
         operations.push(etcdPutOp(keys.record(key), value))
         bytes += own
       }
@@ -101,22 +101,22 @@ export async function writeDraftGeneration(
 
 async function begin({ client, keyspace }: EtcdRestoreDependencies): Promise<DraftGeneration> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
-  const { id: lease } = await client.call(leaseGrant, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
+  const { id: lease } = await client.call(leaseGrantRpc, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
   // etcd revisions are unique, so use a revision as the new generation's number.
   const { header } = await client.call(
-    txn,
+    txnRpc,
     { compare: [], success: [etcdPutOp(keyspace.drafts, Buffer.of())], failure: [] },
     limits,
   )
   const number = header?.revision ?? 0
   const name = keyspace.draft(number)
   const reply = await client.call(
-    txn,
+    txnRpc,
     { compare: [expectRevision(name, 0)], success: [etcdPutOp(name, Buffer.of(), lease)], failure: [etcdReadOp(name)] },
     limits,
   )
   // If the marker already exists, an earlier attempt of this same request created it.
-  const markerRevision = (reply.succeeded ? reply.header?.revision : keyValueAt(reply, 0)?.modRevision) ?? 0
+  const markerRevision = (reply.succeeded ? reply.header?.revision : keyValueFromTxnReply(reply, 0)?.modRevision) ?? 0
   return { number, markerRevision, lease }
 }
 
@@ -135,7 +135,7 @@ async function keepDraftAlive(client: EtcdClient, clock: Clock, lease: bigint, d
 
 /** Sends one keepalive for an etcd lease. @returns whether a member responded */
 async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<boolean> {
-  const { stream, avoid } = client.stream(leaseKeepAlive)
+  const { stream, avoid } = client.stream(leaseKeepAliveRpc)
   const { promise, resolve } = Promise.withResolvers<boolean>()
   const stop = () => resolve(false)
   stream.on('data', () => resolve(true))
@@ -165,12 +165,12 @@ export async function publishDraftGeneration(
 ): Promise<number> {
   const number = Buffer.from(String(draft.number))
   for (let attempt = 0; attempt < MAX_PUBLISH_ATTEMPTS; attempt++) {
-    const current = await currentGeneration(client, keyspace)
+    const current = await readCurrentGeneration(client, keyspace)
     if (current.number === draft.number) return current.floor
     const old = keyspace.of(current)
     const next = keyspace.of({ number: draft.number, floor: 0 })
     const reply = await client.call(
-      txn,
+      txnRpc,
       {
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(current.number))),
@@ -187,7 +187,7 @@ export async function publishDraftGeneration(
       { timeoutMs: CALL_TIMEOUT_MS },
     )
     if (reply.succeeded) return reply.header?.revision ?? 0
-    const [now, markerRevision] = [keyValueAt(reply, 0), keyValueAt(reply, 1)]
+    const [now, markerRevision] = [keyValueFromTxnReply(reply, 0), keyValueFromTxnReply(reply, 1)]
     if (now?.value?.equals(number)) return now.modRevision
     if (markerRevision?.modRevision !== draft.markerRevision) throw draftExpiredError(client)
   }
@@ -202,7 +202,7 @@ export async function publishDraftGeneration(
  * it is deleted too and can no longer be published.
  */
 export async function cleanUpAfterRestore(options: EtcdRestoreDependencies, draft: DraftGeneration): Promise<void> {
-  await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
+  await options.client.call(leaseRevokeRpc, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
   await deleteUnusedGenerations(options)
 }
 
@@ -212,18 +212,18 @@ export async function deleteUnusedGenerations({ client, keyspace }: EtcdRestoreD
   let after = keyspace.generations
   let last: string | undefined
   for (;;) {
-    const request = { ...prefixRange(keyspace.generations), key: after, limit: 1, keysOnly: true }
-    const { kvs } = await client.call(range, request, limits)
+    const request = { ...prefixRangeRequest(keyspace.generations), key: after, limit: 1, keysOnly: true }
+    const { kvs } = await client.call(rangeRpc, request, limits)
     const part = keyspace.generationSegment(kvs?.[0]?.key ?? '')
     // The scan cannot advance past a key that is not valid UTF-8, so stop when the same segment is found twice.
     if (part === undefined || part === last) return
     last = part
     const prefix = `${keyspace.generations}${part}/`
     const found = parseGenerationNumber(part)
-    const current = await currentGeneration(client, keyspace)
+    const current = await readCurrentGeneration(client, keyspace)
     if (found !== undefined && found !== current.number) {
       await client.call(
-        txn,
+        txnRpc,
         {
           compare: [
             expectValue(keyspace.generation, Buffer.from(String(current.number))),

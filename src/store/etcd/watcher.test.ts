@@ -9,7 +9,7 @@ import { startMember } from '../../../test/support/etcd-member.ts'
 import { ChangeLog } from '../change-log.ts'
 import { EtcdClient } from './client.ts'
 import { Keyspace } from './keyspace.ts'
-import { range, watch } from './methods.ts'
+import { rangeRpc, watchRpc } from './methods.ts'
 import { rangeRequest } from './operations.ts'
 import { GenerationWatcher } from './watcher.ts'
 
@@ -19,12 +19,14 @@ test('a broken stream is reopened only once, even if its stall is detected at th
   const streams = new EventTarget()
   const open: { end(): void }[] = []
   const member = await startMember(
-    { 'KV/Range': (_call, answer) => answer(null, range.reply.encode({ header, kvs: null, more: false, count: 0 })) },
+    {
+      'KV/Range': (_call, answer) => answer(null, rangeRpc.reply.encode({ header, kvs: null, more: false, count: 0 })),
+    },
     {
       'Watch/Watch': (stream) => {
         open.push(stream)
         stream.on('end', () => stream.end())
-        stream.write(watch.reply.encode({ ...created, events: null }))
+        stream.write(watchRpc.reply.encode({ ...created, events: null }))
         streams.dispatchEvent(new Event('open'))
       },
     },
@@ -57,6 +59,6 @@ test('a broken stream is reopened only once, even if its stall is detected at th
   await second
   clock.advance(100)
   // This call reaches the member after any stream that was opened earlier.
-  await client.call(range, rangeRequest('a'), { timeoutMs: 5_000 })
+  await client.call(rangeRpc, rangeRequest('a'), { timeoutMs: 5_000 })
   assert.equal(open.length, 2)
 })

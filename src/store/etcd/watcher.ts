@@ -8,14 +8,14 @@
  * A new stream is paused until `verify` confirms that it comes from the same store. Otherwise an emptied etcd, or a
  * different one at the same address, would be trusted.
  */
-import { type Clock, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Timer } from '#base'
 import { ETCD_EVENT_DELETE, type EtcdEvent, type EtcdWatchReply } from '#codec'
 import type { ChangeLog } from '../change-log.ts'
-import type { Change } from '../engine.ts'
+import type { KeyChange } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
 import { type GenerationKeys, prefixRangeEnd } from './keyspace.ts'
-import { watch } from './methods.ts'
+import { watchRpc } from './methods.ts'
 
 /** How long the stream may stall while a caller is waiting, before it is reopened on another member. */
 const STALL_TIMEOUT_MS = 1_000
@@ -24,7 +24,7 @@ const REOPEN_DELAY_MS = 100
 /** How long to wait for the watch to report a restore that a read or write has already detected. */
 const REPLACEMENT_TIMEOUT_MS = 2_000
 
-export interface WatcherOptions {
+export interface GenerationWatcherOptions {
   readonly client: EtcdClient
   readonly keys: GenerationKeys
   readonly log: ChangeLog
@@ -49,7 +49,7 @@ interface Waiter {
 }
 
 export class GenerationWatcher {
-  readonly #options: WatcherOptions
+  readonly #options: GenerationWatcherOptions
   /** The revision up to which all changes have been appended to the log. */
   #progress: number
   #pending: EtcdEvent[] = []
@@ -60,7 +60,7 @@ export class GenerationWatcher {
   #ended: { readonly reason: unknown } | undefined
 
   /** @param from - the log's initial revision */
-  constructor(options: WatcherOptions, from: number) {
+  constructor(options: GenerationWatcherOptions, from: number) {
     this.#options = options
     this.#progress = from
     options.client.observeRevision(from)
@@ -102,9 +102,9 @@ export class GenerationWatcher {
     // Cancel any scheduled attempt. Otherwise two streams would open and one would leak.
     this.#timer?.cancel()
     this.#pending = []
-    let opened: ReturnType<typeof client.stream<Parameters<typeof watch.request.encode>[0], EtcdWatchReply>>
+    let opened: ReturnType<typeof client.stream<Parameters<typeof watchRpc.request.encode>[0], EtcdWatchReply>>
     try {
-      opened = client.stream(watch)
+      opened = client.stream(watchRpc)
     } catch (error) {
       this.end(error)
       return
@@ -128,7 +128,7 @@ export class GenerationWatcher {
       logger.debug('the etcd watch stream closed, reopening it', { reason })
       this.#timer = clock.after(REOPEN_DELAY_MS, () => this.#open())
     }
-    stream.on('error', (error: unknown) => broke(messageOf(error)))
+    stream.on('error', (error: unknown) => broke(errorMessageOf(error)))
     stream.on('end', () => broke('closed by etcd'))
     const take = (reply: EtcdWatchReply) => {
       try {
@@ -146,7 +146,7 @@ export class GenerationWatcher {
         take(created)
         stream.resume()
       } catch (error) {
-        broke(messageOf(error))
+        broke(errorMessageOf(error))
       }
     }
     let begun = false
@@ -204,7 +204,7 @@ export class GenerationWatcher {
 
   #deliver(revision: number, events: readonly EtcdEvent[]): void {
     const { keys, log, ownTokenKey } = this.#options
-    const changes: Change[] = []
+    const changes: KeyChange[] = []
     for (const { type, kv } of events) {
       const stored = kv?.key ?? ''
       if (type === ETCD_EVENT_DELETE && stored === ownTokenKey) throw storeError('STORE_REPLACED', { revision })

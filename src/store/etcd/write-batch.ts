@@ -14,13 +14,20 @@ import type { QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import type { GenerationKeys } from './keyspace.ts'
-import { etcdPutOp, etcdReadOp, etcdWriteOp, expectRevision, keyValueAt, operationReply } from './operations.ts'
+import {
+  decodeOperationReply,
+  etcdPutOp,
+  etcdReadOp,
+  etcdWriteOp,
+  expectRevision,
+  keyValueFromTxnReply,
+} from './operations.ts'
 
 /**
  * etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one comparison and
  * one operation.
  */
-export const MAX_OPERATIONS = 128
+export const ETCD_MAX_TXN_OPS = 128
 
 /** Returns all expected revisions of a transaction: writes first, then conditions. */
 export function expectedRevisionsOf({ writes, conditions = [] }: Transaction): { key: string; expect: number }[] {
@@ -30,9 +37,9 @@ export function expectedRevisionsOf({ writes, conditions = [] }: Transaction): {
   return expected
 }
 
-/** Whether the transaction and the fencing token fit etcd's operation limit. If not, see large.ts. */
+/** Whether the transaction and the fencing token fit etcd's operation limit. If not, see large-transactions.ts. */
 export function fitsInBatch(transaction: Transaction): boolean {
-  return transaction.writes.length < MAX_OPERATIONS && countExpectedRevisions(transaction) < MAX_OPERATIONS
+  return transaction.writes.length < ETCD_MAX_TXN_OPS && countExpectedRevisions(transaction) < ETCD_MAX_TXN_OPS
 }
 
 export function countExpectedRevisions({ writes, conditions }: Transaction): number {
@@ -45,7 +52,7 @@ export function countExpectedRevisions({ writes, conditions }: Transaction): num
  * Returns a stateful predicate that decides whether each successive transaction joins the batch. The first transaction
  * is always accepted.
  */
-export function createBatchPredicate(): (queued: QueuedTransaction) => boolean {
+export function createBatchAdmissionCheck(): (queued: QueuedTransaction) => boolean {
   const written = new Set<string>()
   /**
    * Expected revisions of keys that are compared but not written. A condition shared by many transactions is compared
@@ -61,7 +68,7 @@ export function createBatchPredicate(): (queued: QueuedTransaction) => boolean {
     const conditions = transaction.conditions ?? []
     const own = countExpectedRevisions(transaction) - conditions.filter(({ key }) => relied.has(key)).length
     if (written.size + relied.size > 0) {
-      if (writes + transaction.writes.length > MAX_OPERATIONS || expectations + own > MAX_OPERATIONS) return false
+      if (writes + transaction.writes.length > ETCD_MAX_TXN_OPS || expectations + own > ETCD_MAX_TXN_OPS) return false
       if (bytes + ownBytes > MAX_TRANSACTION_BYTES || !fitsInBatch(transaction)) return false
       for (const { key } of transaction.writes) if (written.has(key) || relied.has(key)) return false
       for (const { key, expect } of conditions) {
@@ -109,16 +116,16 @@ export function encodeBatch(batch: readonly Transaction[], keys: GenerationKeys,
 }
 
 /** Returns the distinct keys that a batch compares. */
-export function comparedKeys(batch: readonly Transaction[]): string[] {
+export function preconditionKeys(batch: readonly Transaction[]): string[] {
   return [...new Set(batch.flatMap((transaction) => expectedRevisionsOf(transaction)).map(({ key }) => key))]
 }
 
 /**
- * Encodes a read of the mod revisions of at most MAX_OPERATIONS keys.
+ * Encodes a read of the mod revisions of at most ETCD_MAX_TXN_OPS keys.
  *
  * @param revision - the revision to read at, or 0 for the latest
  */
-export function encodeRevisionRead(recordKeys: readonly string[], keys: GenerationKeys, revision = 0): EtcdTxn {
+export function encodeModRevisionsRequest(recordKeys: readonly string[], keys: GenerationKeys, revision = 0): EtcdTxn {
   return {
     compare: [],
     success: recordKeys.map((key) => etcdReadOp(keys.record(key), { keysOnly: true, revision })),
@@ -127,10 +134,10 @@ export function encodeRevisionRead(recordKeys: readonly string[], keys: Generati
 }
 
 /** Returns the mod revision of each key in a revision read, or 0 if the key does not exist. */
-export function decodeRevisionRead(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
+export function decodeModRevisionsReply(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
   const revisions = new Map<string, number>()
   for (const [position, operation] of (request.success ?? []).entries()) {
-    revisions.set(operation.range?.key ?? '', keyValueAt(reply, position)?.modRevision ?? 0)
+    revisions.set(operation.range?.key ?? '', keyValueFromTxnReply(reply, position)?.modRevision ?? 0)
   }
   return revisions
 }
@@ -150,5 +157,5 @@ export function findConflictingKeys(
 export function didChangeRecords(batch: readonly Transaction[], reply: EtcdTxnReply): boolean {
   const writes = batch.flatMap((transaction) => transaction.writes)
   if (writes.some(({ value }) => value !== null)) return true
-  return writes.some((_, position) => (operationReply(reply, position)?.delete?.deleted ?? 0) > 0)
+  return writes.some((_, position) => (decodeOperationReply(reply, position)?.delete?.deleted ?? 0) > 0)
 }

@@ -2,21 +2,21 @@
  * Helpers for the engine contract tests: transaction builders, and a subscriber that mirrors the change stream.
  */
 import assert from 'node:assert/strict'
-import { codeOf } from '#base'
-import type { ChangeBatch, Engine, KeyValueRecord, LoadResult, StoredRecord, Transaction } from '../engine.ts'
+import { errorCodeOf } from '#base'
+import type { ChangeBatch, KeyValueRecord, LoadResult, StoredRecord, StoreEngine, Transaction } from '../engine.ts'
 
 /**
  * An engine with an empty store. `reopen` closes it and reopens the same data; it is undefined if the engine is not
  * persistent.
  */
 export interface EngineUnderTest {
-  readonly engine: Engine
-  readonly reopen?: () => Promise<Engine>
+  readonly engine: StoreEngine
+  readonly reopen?: () => Promise<StoreEngine>
   readonly dispose: () => Promise<void>
 }
 
 /** Declares one test, which gets a fresh engine. */
-export type Check = (criterion: string, body: (engine: Engine, under: EngineUnderTest) => Promise<void>) => void
+export type Check = (criterion: string, body: (engine: StoreEngine, under: EngineUnderTest) => Promise<void>) => void
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text)
 export const textOf = (value: Uint8Array | null): string | null => value && Buffer.from(value).toString()
@@ -24,7 +24,7 @@ export const put = (key: string, value: string, expect?: number) => ({ key, valu
 export const content = (key: string, value: string): KeyValueRecord => ({ key, value: bytes(value) })
 export const drop = (key: string, expect?: number) => ({ key, value: null, expect })
 
-export async function committed(engine: Engine, transaction: Transaction): Promise<number> {
+export async function committed(engine: StoreEngine, transaction: Transaction): Promise<number> {
   const result = await engine.commit(transaction)
   assert.ok(result.ok, 'the transaction had a conflict')
   return result.revision
@@ -37,7 +37,7 @@ export async function* inBatches(
   yield* batches
 }
 
-export async function loaded(engine: Engine): Promise<LoadResult & { records: StoredRecord[] }> {
+export async function loaded(engine: StoreEngine): Promise<LoadResult & { records: StoredRecord[] }> {
   const records: StoredRecord[] = []
   return { ...(await engine.load((batch) => records.push(...batch))), records }
 }
@@ -46,7 +46,7 @@ export const plain = (records: readonly StoredRecord[]) =>
   records.map(({ key, value, createRevision, modRevision }) => [key, textOf(value), createRevision, modRevision])
 
 export function hasErrorCode(code: string) {
-  return (error: unknown) => codeOf(error) === code
+  return (error: unknown) => errorCodeOf(error) === code
 }
 
 /** A minimal subscriber that applies the change stream to a map, as the state does. */
@@ -74,7 +74,7 @@ export class StreamMirror {
   }
 }
 
-export function follow(engine: Engine, after: number): { follower: StreamMirror; stop: () => void } {
+export function follow(engine: StoreEngine, after: number): { follower: StreamMirror; stop: () => void } {
   const follower = new StreamMirror()
   const stop = engine.subscribe(after, follower.onBatch, follower.onLost)
   return { follower, stop }

@@ -2,7 +2,7 @@
  * Engine contract tests for limits, leases and shutdown.
  */
 import assert from 'node:assert/strict'
-import { codeOf } from '#base'
+import { errorCodeOf } from '#base'
 import type { Transaction } from '../engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS } from '../transaction.ts'
 import { type Check, committed, drop, follow, hasErrorCode, loaded, put } from './contract-fixture.ts'
@@ -97,7 +97,7 @@ export function checkRejections(check: Check): void {
       const results = await Promise.allSettled(tries)
       const refused = results.filter((result) => result.status === 'rejected')
       assert.ok(refused.length > 0)
-      for (const { reason } of refused) assert.equal(codeOf(reason), 'STORE_BUSY')
+      for (const { reason } of refused) assert.equal(errorCodeOf(reason), 'STORE_BUSY')
       assert.equal((await loaded(engine)).records.length, results.length - refused.length)
     },
   )
@@ -171,6 +171,6 @@ export function checkClosing(check: Check): void {
     const next = await committed(again, { writes: [put('a', '3', 0)] })
     assert.ok(next > last && last > before.revision)
     const lost = await new Promise((resolve) => again.subscribe(before.revision - 1, () => {}, resolve))
-    assert.equal(codeOf(lost), 'STORE_HISTORY_GONE')
+    assert.equal(errorCodeOf(lost), 'STORE_HISTORY_GONE')
   })
 }

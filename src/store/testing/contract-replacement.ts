@@ -2,8 +2,8 @@
  * Engine contract tests for replaceAll(): it is atomic for stored records, writers and subscribers.
  */
 import assert from 'node:assert/strict'
-import { codeOf } from '#base'
-import type { CommitResult, Engine, KeyValueRecord } from '../engine.ts'
+import { errorCodeOf } from '#base'
+import type { CommitResult, KeyValueRecord, StoreEngine } from '../engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import {
   type Check,
@@ -49,7 +49,7 @@ export function checkReplacements(check: Check): void {
       await committed(engine, { writes: [put('k/10000', 'old'), put('old', 'old')] })
       const { revision } = await engine.replaceAll(inBatches(records.slice(0, 1_700), records.slice(1_700), [largest]))
       const expected = [...records, largest].map(({ key }) => key)
-      const keysOf = async (of: Engine) => (await loaded(of)).records.map(({ key }) => key)
+      const keysOf = async (of: StoreEngine) => (await loaded(of)).records.map(({ key }) => key)
       assert.deepEqual(await keysOf(engine), expected)
       if (!under.reopen) return
       const again = await under.reopen()
@@ -102,11 +102,11 @@ export function checkReplacements(check: Check): void {
       const followers = [follow(engine, before).follower, follow(engine, before).follower]
       const { revision } = await engine.replaceAll(inBatches([content('a', '1')]))
       for (const { lost, batches } of followers) {
-        assert.equal(codeOf(lost), 'STORE_REPLACED')
+        assert.equal(errorCodeOf(lost), 'STORE_REPLACED')
         assert.equal(batches.length, 0, 'a replacement is not delivered as a batch')
       }
       const late = await new Promise((resolve) => engine.subscribe(before, () => {}, resolve))
-      assert.ok(['STORE_HISTORY_GONE', 'STORE_REPLACED'].includes(codeOf(late) ?? ''))
+      assert.ok(['STORE_HISTORY_GONE', 'STORE_REPLACED'].includes(errorCodeOf(late) ?? ''))
       const { follower } = follow(engine, revision)
       const next = await committed(engine, { writes: [put('a', '2')] })
       assert.deepEqual(
@@ -143,7 +143,7 @@ export function checkReplacements(check: Check): void {
       assert.ok(result)
       const there = keys.filter((key) => stored.has(key)).length
       if (result.status === 'rejected') {
-        assert.equal(codeOf(result.reason), 'STORE_REPLACED')
+        assert.equal(errorCodeOf(result.reason), 'STORE_REPLACED')
         assert.equal(there, 0, `${keys[0]} was rejected but is stored`)
       } else {
         assert.ok(result.value.ok)

@@ -3,7 +3,7 @@
  * resolves.
  */
 import assert from 'node:assert/strict'
-import { codeOf, seededRandom } from '#base'
+import { errorCodeOf, seededRandom } from '#base'
 import type { CommitResult } from '../engine.ts'
 import { type Check, committed, drop, follow, loaded, plain, put, StreamMirror, textOf } from './contract-fixture.ts'
 
@@ -86,7 +86,7 @@ export function checkStream(check: Check): void {
   check('subscribe() reports an error for a future revision', async (engine) => {
     const { revision } = await loaded(engine)
     const lost = await new Promise((resolve) => engine.subscribe(revision + 1_000_000, () => {}, resolve))
-    assert.equal(codeOf(lost), 'STORE_HISTORY_GONE')
+    assert.equal(errorCodeOf(lost), 'STORE_HISTORY_GONE')
   })
 
   check('barrier() is at least every acknowledged revision', async (engine) => {

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { execPath } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { sleep, systemClock } from '#base'
-import type { Engine } from '../engine.ts'
+import type { StoreEngine } from '../engine.ts'
 import { generation, RECORDS } from './crash-replacer.ts'
 
 export const REPLACER = fileURLToPath(new URL('./crash-replacer.ts', import.meta.url))
@@ -63,7 +63,7 @@ export async function runAndKill(
  * Verifies that every acknowledged write is stored, that transactions are atomic, and that the revision has not
  * decreased.
  */
-export async function verifyWrites(engine: Engine, answered: AcknowledgedWrites): Promise<void> {
+export async function verifyWrites(engine: StoreEngine, answered: AcknowledgedWrites): Promise<void> {
   const stored = new Map<string, string>()
   const { revision } = await engine.load((batch) => {
     for (const { key, value } of batch) stored.set(key, Buffer.from(value).toString().trim())
@@ -84,7 +84,7 @@ export async function verifyWrites(engine: Engine, answered: AcknowledgedWrites)
  *
  * @returns whether it is the last acknowledged generation
  */
-export async function verifyReplacement(engine: Engine, output: string): Promise<boolean> {
+export async function verifyReplacement(engine: StoreEngine, output: string): Promise<boolean> {
   const [answered = 0, revision = 0] = (output.split('\n').at(-2) ?? '').split(' ').map(Number)
   const stored: string[] = []
   const loaded = await engine.load((batch) => {

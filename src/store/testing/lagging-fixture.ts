@@ -1,17 +1,17 @@
 /**
  * A test engine that delays its change stream, to simulate a lagging server.
  */
-import type { ChangeBatch, Engine } from '../engine.ts'
+import type { ChangeBatch, StoreEngine } from '../engine.ts'
 
 /** An engine whose stream is paused until it is resumed. */
 export interface Lagging {
-  readonly engine: Engine
+  readonly engine: StoreEngine
   /** Resolves when a transaction is submitted. */
   readonly committing: Promise<void>
   resume(): void
 }
 
-export function lagging(engine: Engine): Lagging {
+export function lagging(engine: StoreEngine): Lagging {
   const committing = Promise.withResolvers<void>()
   const held: ChangeBatch[] = []
   let deliver: ((batch: ChangeBatch) => void) | undefined
@@ -20,7 +20,7 @@ export function lagging(engine: Engine): Lagging {
     engine: new Proxy(engine, {
       get(target, name) {
         if (name === 'subscribe') {
-          return (...[after, onBatch, onLost]: Parameters<Engine['subscribe']>) => {
+          return (...[after, onBatch, onLost]: Parameters<StoreEngine['subscribe']>) => {
             deliver = onBatch
             return target.subscribe(after, (batch) => (isHeld ? void held.push(batch) : onBatch(batch)), onLost)
           }

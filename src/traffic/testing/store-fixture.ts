@@ -2,9 +2,9 @@
  * A traffic store with a clock that the test moves.
  */
 import { TrafficSample, type TrafficStats } from '#codec'
-import { computeTrafficStats, mergeEdgeCounters } from '../figures.ts'
+import { computeTrafficStats, mergeEdgeCounters } from '../statistics.ts'
 import { TRAFFIC_LIMITS, type TrafficLimits, TrafficStore } from '../store.ts'
-import { windowBounds } from '../windows.ts'
+import { alignQueryWindow } from '../windows.ts'
 
 export const MINUTE_MS = 60_000
 export const EVERYTHING = { serviceRead: () => true, serviceReadAll: () => true }
@@ -34,7 +34,7 @@ export class StoreFixture {
   /** Waits a second, so that all reports are readable. */
   read(windowMs = MINUTE_MS) {
     this.nowMs += 1000
-    const bounds = windowBounds(this.nowMs, windowMs)
+    const bounds = alignQueryWindow(this.nowMs, windowMs)
     return { ...this.store.read(bounds), durationMs: bounds[1] - bounds[0] }
   }
 

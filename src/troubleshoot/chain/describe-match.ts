@@ -15,7 +15,7 @@ type Condition = { readonly Name: string; readonly Invert?: boolean } & {
 }
 
 /** Describes the requests that a route matches. */
-export function describeMatch(match: RouteHttpMatch | null): string {
+export function describeRouteMatch(match: RouteHttpMatch | null): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match ?? {}
   const conditions = [
     (Methods ?? []).join(' or '),

@@ -5,41 +5,41 @@
 import { formatDuration } from '#base'
 import type {
   ConfigEntryKind,
+  ConfigEntryOfKind,
   DiscoveryGraphNode,
   DiscoveryResolver,
   DiscoveryTarget,
-  EntryOf,
   RouteDestination,
 } from '#codec'
 import { localityPreferenceOf } from '#mesh'
-import type { ExplainedLine } from '../explained-line.ts'
+import type { ExplanationLine } from '../explained-line.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
-import { describeMatch } from './describe-match.ts'
-import { type ChainFacts, entryKey } from './gather-chain.ts'
+import { describeRouteMatch } from './describe-match.ts'
+import { type ChainFacts, configEntryLookupKey } from './gather-chain.ts'
 
 /** An explanation of how traffic to a service is routed. */
-export interface ExplainedChain {
+export interface ChainExplanation {
   readonly Service: string
   /** The source service's datacenter. */
   readonly Datacenter: string
-  readonly Lines: readonly ExplainedLine[]
+  readonly Lines: readonly ExplanationLine[]
 }
 
 /** Builds a human-readable explanation of a chain. */
-export function explainChain(facts: ChainFacts): ExplainedChain {
+export function explainChain(facts: ChainFacts): ChainExplanation {
   const { destination: Service, datacenter: Datacenter } = facts.question
   return { Service, Datacenter, Lines: [...new Explanation(facts).lines(), ...explainRoutes(facts.routes)] }
 }
 
 class Explanation {
   readonly #facts: ChainFacts
-  readonly #lines: ExplainedLine[] = []
+  readonly #lines: ExplanationLine[] = []
 
   constructor(facts: ChainFacts) {
     this.#facts = facts
   }
 
-  lines(): readonly ExplainedLine[] {
+  lines(): readonly ExplanationLine[] {
     const { chain } = this.#facts
     this.#addLine(0, `${chain.ServiceName} uses protocol ${chain.Protocol}`, this.#sourceOfProtocol())
     this.#visit(chain.ServiceName, chain.StartNode, 1)
@@ -50,9 +50,9 @@ class Explanation {
     this.#lines.push({ Depth, Text, Source })
   }
 
-  #entry<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined {
-    const entry = this.#facts.entries.get(entryKey(kind, name))
-    return entry?.Kind === kind ? (entry as EntryOf<K>) : undefined
+  #entry<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined {
+    const entry = this.#facts.entries.get(configEntryLookupKey(kind, name))
+    return entry?.Kind === kind ? (entry as ConfigEntryOfKind<K>) : undefined
   }
 
   /**
@@ -88,7 +88,7 @@ class Explanation {
       // service-router's routes.
       const isRest = at === routes.length - 1
       const words = [
-        isRest ? 'all other requests' : describeMatch(Match?.HTTP ?? null),
+        isRest ? 'all other requests' : describeRouteMatch(Match?.HTTP ?? null),
         ...describeDestination(Destination ?? null),
       ]
       this.#addLine(depth, words.join(', '), isRest ? '' : `service-router/${service}`)

@@ -17,13 +17,13 @@ import {
 import { catalog, configEntry, discoveryChain, health } from '#endpoints'
 import { type UpstreamQuery, withTrafficDistribution } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
-import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
-import { gatherRoutes } from '../routes/gather-routes.ts'
+import { type CallDiagnosisQuery, type FetchResult, fetchedValueOr } from '../facts.ts'
+import { fetchGatewayApiRoutes } from '../routes/gather-routes.ts'
 import type { RouteFacts } from '../routes/route-facts.ts'
-import { findUpstream, upstreamQueryOf } from '../upstream.ts'
+import { findUpstream, sidecarUpstreamQuery } from '../upstream.ts'
 
 /** The source and destination services. An empty `source` means any service. */
-export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>
+export type ChainExplanationQuery = Pick<CallDiagnosisQuery, 'source' | 'destination' | 'datacenter' | 'target'>
 
 /**
  * Maximum number of services whose config entries are read. For services beyond this limit, the explanation does not
@@ -36,28 +36,28 @@ export interface UpstreamChainResult {
   readonly id: string
   /** The source service's overrides of the discovery chain. */
   readonly overrides: UpstreamQuery['chain']
-  readonly chain: Fetched<CompiledDiscoveryChain>
+  readonly chain: FetchResult<CompiledDiscoveryChain>
 }
 
 /** A chain and the entries that it was compiled from. */
 export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
-  readonly question: ExplainQuery
+  readonly question: ChainExplanationQuery
   readonly chain: CompiledDiscoveryChain
-  /** Keyed by entryKey(). */
+  /** Keyed by configEntryLookupKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
   readonly routes: RouteFacts
 }
 
-export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
+export const configEntryLookupKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
 
 /** Fetches the chain for the source service's upstream. Works even if the source has no sidecar or no such upstream. */
-export async function gatherChain(
+export async function fetchUpstreamChain(
   client: TroubleshootClient,
-  question: ExplainQuery,
+  question: ChainExplanationQuery,
   { sidecar, trustDomain }: { readonly sidecar: NodeService | undefined; readonly trustDomain: string },
 ): Promise<UpstreamChainResult> {
   const defaults = await defaultsOf(client, question, sidecar)
-  const { id, chain: overrides } = upstreamQueryOf(sidecar, question, { trustDomain, defaults })
+  const { id, chain: overrides } = sidecarUpstreamQuery(sidecar, question, { trustDomain, defaults })
   const args = DiscoveryChainRequest.of({
     Name: overrides.service,
     Datacenter: question.datacenter,
@@ -72,7 +72,7 @@ export async function gatherChain(
 
 async function defaultsOf(
   client: TroubleshootClient,
-  { source, destination, datacenter }: ExplainQuery,
+  { source, destination, datacenter }: ChainExplanationQuery,
   sidecar: NodeService | undefined,
 ): Promise<ServiceConfigResponse> {
   if (source === '') return ServiceConfigResponse.of()
@@ -83,7 +83,7 @@ async function defaultsOf(
     MeshGateway: { Mode: sidecar?.Proxy.MeshGateway.Mode ?? '' },
     UpstreamServiceNames: [{ ServiceName: { Name: destination }, Peer: '' }],
   })
-  return valueOr(
+  return fetchedValueOr(
     await client.read(configEntry.resolveServiceConfig, args, (reply) => reply),
     ServiceConfigResponse.of(),
   )
@@ -94,15 +94,18 @@ async function defaultsOf(
  *
  * @throws the error of the chain query
  */
-export async function gatherChainFacts(client: TroubleshootClient, question: ExplainQuery): Promise<ChainFacts> {
+export async function gatherChainFacts(
+  client: TroubleshootClient,
+  question: ChainExplanationQuery,
+): Promise<ChainFacts> {
   const sidecar = question.source === '' ? undefined : await sidecarOf(client, question)
-  const { id, overrides, chain } = await gatherChain(client, question, { sidecar, trustDomain: '' })
+  const { id, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain: '' })
   if (!('value' in chain)) throw chain.error
   const entries = new Map<string, ConfigEntry>()
   const read = async (kind: ConfigEntryKind, name: string) => {
     const args = ConfigEntryQuery.of({ Kind: kind, Name: name, Datacenter: question.datacenter })
-    const entry = valueOr(await client.read(configEntry.get, args, ({ Entry }) => Entry), null)
-    if (entry) entries.set(entryKey(kind, name), entry)
+    const entry = fetchedValueOr(await client.read(configEntry.get, args, ({ Entry }) => Entry), null)
+    if (entry) entries.set(configEntryLookupKey(kind, name), entry)
     return entry
   }
   await read('proxy-defaults', 'global')
@@ -116,7 +119,9 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
   const { datacenter } = question
   const [routes, records] = await Promise.all([
     // Gateway API routes apply only to calls within a datacenter.
-    overrides.datacenter === datacenter ? gatherRoutes(client, question, sidecar) : { ports: [], listeners: [] },
+    overrides.datacenter === datacenter
+      ? fetchGatewayApiRoutes(client, question, sidecar)
+      : { ports: [], listeners: [] },
     client.read(
       catalog.listKubernetesServices,
       DCSpecificRequest.of({ Datacenter: datacenter }),
@@ -124,7 +129,7 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
     ),
   ])
   const recordsOf = (name: string) =>
-    (valueOr(records, null) ?? []).filter(({ Service }) => foldCase(Service) === foldCase(name))
+    (fetchedValueOr(records, null) ?? []).filter(({ Service }) => foldCase(Service) === foldCase(name))
   return {
     question,
     id,
@@ -135,13 +140,16 @@ export async function gatherChainFacts(client: TroubleshootClient, question: Exp
   }
 }
 
-async function sidecarOf(client: TroubleshootClient, question: ExplainQuery): Promise<NodeService | undefined> {
+async function sidecarOf(
+  client: TroubleshootClient,
+  question: ChainExplanationQuery,
+): Promise<NodeService | undefined> {
   const args = ServiceSpecificRequest.of({
     Datacenter: question.datacenter,
     ServiceName: question.source,
     Connect: true,
   })
-  const found = valueOr(await client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? []), [])
+  const found = fetchedValueOr(await client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? []), [])
   const sidecars = found.flatMap(({ Service }) => (Service?.Kind === 'connect-proxy' ? [Service] : []))
   return sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
 }

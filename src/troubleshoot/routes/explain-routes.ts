@@ -3,16 +3,16 @@
  */
 import { formatDuration } from '#base'
 import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
-import type { TableFilters, TableRoute } from '#mesh'
-import type { ExplainedLine } from '../explained-line.ts'
+import type { RouteTableEntry, RouteTableFilters } from '#mesh'
+import type { ExplanationLine } from '../explained-line.ts'
 import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 const NS_PER_MS = 1e6
 
-const line = (Depth: number, Text: string, Source = ''): ExplainedLine => ({ Depth, Text, Source })
+const line = (Depth: number, Text: string, Source = ''): ExplanationLine => ({ Depth, Text, Source })
 
 /** Returns the explanation lines: one tree for each Service port or gateway listener that has routes. */
-export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly ExplainedLine[] => [
+export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly ExplanationLine[] => [
   ...ports.flatMap(portLines),
   ...listeners.flatMap(({ listener, hostnames, ...list }) => [
     line(0, `listener ${listener}${hostnames.length === 0 ? '' : `, for ${hostnames.join(', ')}`}`),
@@ -20,13 +20,19 @@ export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly Explai
   ]),
 ]
 
-function portLines(port: PortRoutes): readonly ExplainedLine[] {
+function portLines(port: PortRoutes): readonly ExplanationLine[] {
   const { overriddenBy, parent } = port
   if (overriddenBy !== '') {
-    return [line(0, `${describeCalls(port)} ignore ${routeNames(port)}: a config entry takes precedence`, overriddenBy)]
+    return [
+      line(
+        0,
+        `${describeRouteScope(port)} ignore ${formatRouteNames(port)}: a config entry takes precedence`,
+        overriddenBy,
+      ),
+    ]
   }
   return [
-    line(0, `${describeCalls(port)} follow routes${parent.ClusterSet ? '' : ' instead'}`),
+    line(0, `${describeRouteScope(port)} follow routes${parent.ClusterSet ? '' : ' instead'}`),
     ...ruleLines(port),
     ...(port.routes.some(({ Match }) => describeRequests(Match) === ALL)
       ? []
@@ -35,15 +41,16 @@ function portLines(port: PortRoutes): readonly ExplainedLine[] {
 }
 
 /** Lists the routes of a port, such as `HTTPRoute/shop/api`. */
-export const routeNames = ({ routes }: RouteList): string => [...new Set(routes.map(({ Route }) => Route))].join(', ')
+export const formatRouteNames = ({ routes }: RouteList): string =>
+  [...new Set(routes.map(({ Route }) => Route))].join(', ')
 
 /** Describes the calls that the routes of a port apply to. */
-export function describeCalls({ parent: { CallerNamespace, Port, ClusterSet } }: PortRoutes): string {
+export function describeRouteScope({ parent: { CallerNamespace, Port, ClusterSet } }: PortRoutes): string {
   const from = CallerNamespace === '' ? '' : ` from namespace ${CallerNamespace}`
   return `calls${from} to port ${Port} of the ${ClusterSet ? 'ServiceImport' : 'Service'}`
 }
 
-function ruleLines({ routes, targets }: RouteList): readonly ExplainedLine[] {
+function ruleLines({ routes, targets }: RouteList): readonly ExplanationLine[] {
   return routes.flatMap((route) => {
     const { Route, Match, Filters, Backends } = route
     const requests = Route.startsWith('TCPRoute/') ? 'all connections' : describeRequests(Match)
@@ -54,7 +61,7 @@ function ruleLines({ routes, targets }: RouteList): readonly ExplainedLine[] {
     const backends = Backends.map(({ Upstream, Weight, Filters: own }) => {
       const target = targets.get(Upstream)
       const share = Backends.length === 1 ? '' : `${Number(((100 * Weight) / total).toFixed(2))} % of them `
-      const action = target ? `go to ${describeTarget(target)}` : 'fail, because the backend is invalid'
+      const action = target ? `go to ${describeBackend(target)}` : 'fail, because the backend is invalid'
       return line(2, [`${share}${action}`, ...describeFilters(own, targets)].join(', '), Route)
     })
     return [head, ...backends]
@@ -62,7 +69,7 @@ function ruleLines({ routes, targets }: RouteList): readonly ExplainedLine[] {
 }
 
 /** Describes a backend, such as `port 80 of shop_api`. */
-export const describeTarget = ({ Service, Port, ClusterSet }: GatewayTarget): string =>
+export const describeBackend = ({ Service, Port, ClusterSet }: GatewayTarget): string =>
   `${Port === 0 ? '' : `port ${Port} of `}${Service}${ClusterSet ? ' in all exporting clusters' : ''}`
 
 const ALL = 'all requests'
@@ -80,7 +87,7 @@ function describeRequests({ Path, Method, Headers, Query }: GatewayRouteMatch): 
   return conditions.length === 0 ? ALL : `requests with ${conditions.join(', ')}`
 }
 
-function describeFilters(filters: TableFilters, targets: RouteList['targets']): readonly string[] {
+function describeFilters(filters: RouteTableFilters, targets: RouteList['targets']): readonly string[] {
   const { Redirect, Rewrite, RequestHeaders, ResponseHeaders, CORS, Mirrors } = filters
   return [
     Redirect && `redirected with status ${Redirect.StatusCode || 302}`,
@@ -89,11 +96,11 @@ function describeFilters(filters: TableFilters, targets: RouteList['targets']): 
     RequestHeaders && 'request headers changed',
     ResponseHeaders && 'response headers changed',
     CORS && 'with a CORS policy',
-    ...Mirrors.map(({ Upstream, Percent }) => `${Percent} % mirrored to ${describeTarget(targets.get(Upstream)!)}`),
+    ...Mirrors.map(({ Upstream, Percent }) => `${Percent} % mirrored to ${describeBackend(targets.get(Upstream)!)}`),
   ].flatMap((text) => text || [])
 }
 
-const describeLimits = ({ RequestTimeoutMs, BackendTimeoutMs, Retry }: TableRoute): readonly string[] => [
+const describeLimits = ({ RequestTimeoutMs, BackendTimeoutMs, Retry }: RouteTableEntry): readonly string[] => [
   ...(RequestTimeoutMs > 0 ? [`timeout ${formatDuration(RequestTimeoutMs * NS_PER_MS)}`] : []),
   ...(BackendTimeoutMs > 0 ? [`backend timeout ${formatDuration(BackendTimeoutMs * NS_PER_MS)}`] : []),
   ...(Retry ? [`retried up to ${Retry.Attempts || 1} times`] : []),

@@ -4,9 +4,9 @@
 import { foldCase } from '#base'
 import { ConfigEntryQuery, DCSpecificRequest, type GatewayTarget, type KubernetesRoute, type NodeService } from '#codec'
 import { catalog, configEntry } from '#endpoints'
-import { callerNamespaceOf, compileRoutes, ROUTE_OVERRIDING_ENTRY_KINDS, routedPorts } from '#mesh'
+import { compileRoutes, findServicePortsWithRoutes, ROUTE_OVERRIDING_ENTRY_KINDS, sidecarPodNamespace } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
-import { type CallQuery, valueOr } from '../facts.ts'
+import { type CallDiagnosisQuery, fetchedValueOr } from '../facts.ts'
 import { findUpstream } from '../upstream.ts'
 import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
@@ -17,14 +17,14 @@ import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
  * @param sidecar - a sidecar of the source service. If `question.source` is empty, the routes of all namespaces are
  *   returned
  */
-export async function gatherRoutes(
+export async function fetchGatewayApiRoutes(
   client: TroubleshootClient,
-  question: Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>,
+  question: Pick<CallDiagnosisQuery, 'source' | 'destination' | 'datacenter' | 'target'>,
   sidecar: NodeService | undefined,
 ): Promise<RouteFacts> {
   const { source, destination, datacenter: Datacenter } = question
   const args = DCSpecificRequest.of({ Datacenter })
-  const records = valueOr(await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? []), [])
+  const records = fetchedValueOr(await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? []), [])
   const isNamed = (name: string) => foldCase(name) === foldCase(destination)
   const listeners = listenerRoutes(records, isNamed)
   const parents = records.flatMap(({ Services }) => Services ?? []).filter(({ Service }) => isNamed(Service))
@@ -34,17 +34,22 @@ export async function gatherRoutes(
       ? [...new Set(parents.map(({ CallerNamespace }) => CallerNamespace))]
           .sort()
           .flatMap((namespace) =>
-            routedPorts(records, destination, namespace).filter(({ parent }) => parent.CallerNamespace === namespace),
+            findServicePortsWithRoutes(records, destination, namespace).filter(
+              ({ parent }) => parent.CallerNamespace === namespace,
+            ),
           )
-      : routedPorts(records, destination, sidecar ? callerNamespaceOf(sidecar) : '')
+      : findServicePortsWithRoutes(records, destination, sidecar ? sidecarPodNamespace(sidecar) : '')
   const [services, ...entries] = await Promise.all([
     client.read(catalog.listKubernetesServices, args, ({ Services }) => Services ?? []),
     ...ROUTE_OVERRIDING_ENTRY_KINDS.map(async (Kind) => {
       const query = ConfigEntryQuery.of({ Kind, Name: destination, Datacenter })
-      return valueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) && `${Kind}/${destination}`
+      return (
+        fetchedValueOr(await client.read(configEntry.get, query, ({ Entry }) => Entry), null) &&
+        `${Kind}/${destination}`
+      )
     }),
   ])
-  const own = valueOr(services, []).filter(({ Service }) => isNamed(Service))
+  const own = fetchedValueOr(services, []).filter(({ Service }) => isNamed(Service))
   const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
   // If service names do not include the namespace, routes apply only to calls to a ClusterIP. Assume such a call only
   // if the source has no explicit upstream and exactly one matching Service has a ClusterIP.

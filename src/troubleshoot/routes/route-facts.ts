@@ -1,18 +1,18 @@
 /**
  * Types for the Gateway API route data used by `hanse config explain` and `hanse troubleshoot call`.
  */
-import type { GatewayTarget, ServiceParent } from '#codec'
-import type { TableRoute } from '#mesh'
+import type { GatewayTarget, ServiceParentRef } from '#codec'
+import type { RouteTableEntry } from '#mesh'
 
 /** Routes in match order. `targets` maps the `Upstream` ID of each valid backend to the backend's target. */
 export interface RouteList {
-  readonly routes: readonly TableRoute[]
+  readonly routes: readonly RouteTableEntry[]
   readonly targets: ReadonlyMap<string, GatewayTarget>
 }
 
 /** The routes on one port of a Service or ServiceImport. */
 export interface PortRoutes extends RouteList {
-  readonly parent: ServiceParent
+  readonly parent: ServiceParentRef
   /** Whether this is the main port of the Service that the source calls. */
   readonly isMain: boolean
   /** The config entry that takes precedence, such as `service-router/api`; empty if the routes apply. */
@@ -32,10 +32,10 @@ export interface RouteFacts {
 }
 
 /** The result of matching a request against the Gateway API routes of a Service port. */
-export interface RoutedCall {
+export interface RouteMatchResult {
   readonly port: PortRoutes
   /** The route rule that matches the request, or undefined if none matches. */
-  readonly rule: TableRoute | undefined
+  readonly rule: RouteTableEntry | undefined
   /** The rule's valid backends, the largest weight first. A redirect has none. */
   readonly backends: readonly GatewayTarget[]
 }

@@ -3,21 +3,21 @@
  */
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import { isFullRegexMatch, type MatchableRequest, routeHeaderValues } from '#mesh'
-import { type CallFacts, type ServiceFacts, valueOr } from '../facts.ts'
-import { brokenHop, type Hop, shellQuote, unknownHop, warningHop, workingHop } from '../hop.ts'
-import { describeCalls, describeTarget, routeNames } from './explain-routes.ts'
-import type { PortRoutes, RoutedCall } from './route-facts.ts'
+import { type CallFacts, fetchedValueOr, type ServiceFacts } from '../facts.ts'
+import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, warningHop, workingHop } from '../hop.ts'
+import { describeBackend, describeRouteScope, formatRouteNames } from './explain-routes.ts'
+import type { PortRoutes, RouteMatchResult } from './route-facts.ts'
 
 /**
  * Returns the reason why Gateway API routes have no effect on the source service's calls, or undefined if no reason is
  * known.
  */
 export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): string | undefined {
-  const connected = valueOr(proxies, undefined)?.Proxies ?? []
+  const connected = fetchedValueOr(proxies, undefined)?.Proxies ?? []
   if (connected.length > 0 && connected.every(({ DataPlane }) => DataPlane === 'built-in')) {
     return 'the built-in sidecar does not support routes'
   }
-  const instances = valueOr(meshEndpoints, [])
+  const instances = fetchedValueOr(meshEndpoints, [])
   const isNative = instances.length > 0 && instances.every(({ Service }) => Service?.Kind !== 'connect-proxy')
   return isNative ? 'the source has no sidecar' : undefined
 }
@@ -26,7 +26,10 @@ export function whyRoutesAreIgnored({ meshEndpoints, proxies }: ServiceFacts): s
  * Finds the route rule and backends for a request to the Service's main port. Returns undefined if no routes apply to
  * that port.
  */
-export function matchCallToRoute(ports: readonly PortRoutes[], request: MatchableRequest): RoutedCall | undefined {
+export function matchCallToRoute(
+  ports: readonly PortRoutes[],
+  request: MatchableRequest,
+): RouteMatchResult | undefined {
   const port = ports.find(({ isMain, overriddenBy }) => isMain && overriddenBy === '')
   if (!port) return undefined
   const rule = port.routes.find(({ Match }) => matches(Match, request))
@@ -52,11 +55,11 @@ function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: M
  * Returns one diagnosis step for each port that has Gateway API routes. Only the port that the call uses
  * (`routed.port`) can be reported as broken.
  */
-export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }: CallFacts): readonly Hop[] {
+export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }: CallFacts): readonly HopDiagnosis[] {
   const { source, destination, request } = question
   const remedy = { Command: `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}` }
   return ports.map((port) => {
-    const [calls, names] = [describeCalls(port), routeNames(port)]
+    const [calls, names] = [describeRouteScope(port), formatRouteNames(port)]
     const why = port.overriddenBy === '' ? whyRoutesAreIgnored(caller) : `${port.overriddenBy} takes precedence`
     if (why !== undefined) return warningHop('chain', `${calls} ignore ${names}: ${why}`, remedy)
     if (port !== routed?.port)
@@ -73,7 +76,7 @@ export function diagnoseRoutes({ question, caller, routedPorts: ports, routed }:
       const problem = rule.Backends.length === 0 ? 'no backend' : 'an invalid backend'
       return brokenHop('chain', `${call} matches ${which}, which has ${problem}`, { Command })
     }
-    const text = `${which} sends ${call} to ${backends.map(describeTarget).join(', ')}`
+    const text = `${which} sends ${call} to ${backends.map(describeBackend).join(', ')}`
     return backends.some(({ ClusterSet }) => ClusterSet)
       ? unknownHop('chain', `${text}; ServiceImport backends were not checked`, remedy)
       : workingHop('chain', text, remedy)

@@ -6,27 +6,27 @@
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
-import { FAST_STATS_TAGS_CONFIG, TRAFFIC_REPORTS_CONFIG } from '#mesh'
+import { FAST_STATS_TAGS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
-import { type Message, typed } from '../messages.ts'
-import { filterAccessLogs } from '../resources/access-logs.ts'
+import { type Message, packAny } from '../messages.ts'
+import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
-import { REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { deferredClusterCreationOptions, isNamespacedSidecar } from './deferred-creation.ts'
-import { loginFilter, loginMetadata, type ProxyLogin } from './login.ts'
-import { ENVOY_METRICS_PATH, mergedMetricsFilter, type ServiceMetrics } from './merged-metrics.ts'
-import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
+import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
+import { deferredClusterCreationOptions, usesQualifiedServiceNames } from './deferred-cluster-creation.ts'
+import { bearerTokenInjectorFilter, loginGrpcMetadata, type ProxyLoginSettings } from './login.ts'
+import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
+import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
 import {
   buildAdminPathListener,
-  HTTP1,
-  HTTP2,
-  http2WithFilters,
+  HTTP1_PROTOCOL_OPTIONS,
+  HTTP2_PROTOCOL_OPTIONS,
+  http2OptionsWithFilters,
   singleEndpointCluster,
   toEnvoyAddress,
 } from './static-resources.ts'
-import { statsSinks } from './stats-sinks.ts'
-import { extractedStatsTags, fastStatsTags, fixedStatsTags } from './stats-tags.ts'
-import { type Credentials, credentialsFilter, trafficStatsSink } from './traffic-reports.ts'
+import { buildStatsSinks } from './stats-sinks.ts'
+import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors } from './stats-tags.ts'
+import { addCredentialsFilter, type GrpcAuthMetadata, trafficStatsSink } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
 export interface XdsServer {
@@ -52,7 +52,7 @@ export interface BootstrapOptions {
   readonly node?: string
   readonly server: XdsServer
   /** Auth method settings with which the server can get a new ACL token for the proxy if the original token is lost. */
-  readonly login?: ProxyLogin
+  readonly login?: ProxyLoginSettings
   /**
    * The address of Envoy's admin interface, or the path of its Unix socket. Only the user that runs Envoy can open that
    * socket.
@@ -74,7 +74,7 @@ export interface BootstrapOptions {
      * The local application's metrics endpoint. Envoy serves the application's metrics together with Envoy's own
      * metrics.
      */
-    readonly service?: ServiceMetrics
+    readonly service?: AppMetricsEndpoint
   }
   readonly omitDeprecatedTags: boolean
   /** The proxy's `Config`, merged with proxy-defaults. */
@@ -104,14 +104,14 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const { admin, config, environment, proxyId, service, node } = options
   const settings = new BootstrapSettings(config, environment)
   if (settings.text(TEMPLATE_CONFIG_KEY) !== undefined) {
-    throw invalidSetting(
+    throw invalidSettingError(
       TEMPLATE_CONFIG_KEY,
       'templates are not supported; use the envoy_…_json keys to extend the bootstrap configuration',
     )
   }
   const shown = adminPathListeners(options, settings)
-  const reports = settings.flag(TRAFFIC_REPORTS_CONFIG) ?? true
-  const { sinks: ownSinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
+  const reports = settings.flag(TRAFFIC_REPORTS_CONFIG_KEY) ?? true
+  const { sinks: ownSinks, clusters: sinkClusters } = buildStatsSinks(settings, proxyId)
   const sinks = reports ? [...ownSinks, trafficStatsSink(credentialsOf(options))] : ownSinks
   const listeners: readonly Listener[] = [
     ...shown.map(buildAdminPathListener),
@@ -131,7 +131,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         ...(node === undefined ? {} : { node_name: node }),
         namespace: 'default',
         partition: 'default',
-        ...(reports ? { [REPORTS_METADATA_KEY]: 'true' } : {}),
+        ...(reports ? { [TRAFFIC_REPORTS_METADATA_KEY]: 'true' } : {}),
       },
     },
     layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
@@ -154,9 +154,9 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
 }
 
 function adminLog({ adminLog: path, accessLogs: wanted }: BootstrapOptions) {
-  const configured = path === undefined ? filterAccessLogs(wanted) : []
+  const configured = path === undefined ? networkFilterAccessLogs(wanted) : []
   if (configured.length > 0) return configured
-  const typed_config = typed('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: path ?? '/dev/null' })
+  const typed_config = packAny('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: path ?? '/dev/null' })
   return [{ name: 'envoy.access_loggers.file', typed_config }]
 }
 
@@ -168,9 +168,9 @@ const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version:
  */
 const RECONNECT_BACKOFF = { base_interval: '0.5s', max_interval: '3s' } as const
 
-const credentialsOf = ({ server, login }: BootstrapOptions): Credentials => [
+const credentialsOf = ({ server, login }: BootstrapOptions): GrpcAuthMetadata => [
   { key: TOKEN_METADATA_KEY, value: server.token },
-  ...(login ? loginMetadata(login) : []),
+  ...(login ? loginGrpcMetadata(login) : []),
 ]
 
 const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resources'] => ({
@@ -237,7 +237,7 @@ const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: 
 
 /** Returns the local clusters that the listeners of adminPathListeners() route to. */
 function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
-  const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
+  const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1_PROTOCOL_OPTIONS }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
   const fallback = service?.fallbackHost ? toEnvoyAddress({ ...service.at, host: service.fallbackHost }) : undefined
@@ -273,14 +273,16 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
     login,
   } = options
   const filters = [
-    ...(login ? [loginFilter(login)] : []),
-    ...(reports ? [credentialsFilter(credentialsOf(options))] : []),
+    ...(login ? [bearerTokenInjectorFilter(login)] : []),
+    ...(reports ? [addCredentialsFilter(credentialsOf(options))] : []),
   ]
   return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...(filters.length > 0 ? http2WithFilters(filters, reports ? CONNECTION_PER_STREAM : {}) : HTTP2),
+    ...(filters.length > 0
+      ? http2OptionsWithFilters(filters, reports ? CONNECTION_PER_STREAM : {})
+      : HTTP2_PROTOCOL_OPTIONS),
     ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
   })
 }
@@ -288,7 +290,7 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
 function serverTls({ roots, names }: NonNullable<XdsServer['tls']>): Cluster['transport_socket'] {
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
         validation_context: {
           trusted_ca: { inline_string: roots },
@@ -311,9 +313,9 @@ function statsConfig(
   return {
     stats_tags: [
       ...fixedStatsTags(settings.tags('envoy_stats_tags')),
-      ...(isNamespacedSidecar(config) || config[FAST_STATS_TAGS_CONFIG] === true
-        ? fastStatsTags()
-        : extractedStatsTags({ omitDeprecated: omitDeprecatedTags })),
+      ...(usesQualifiedServiceNames(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
+        ? fastStatsTagExtractors()
+        : statsTagExtractors({ omitDeprecated: omitDeprecatedTags })),
       ...fixedStatsTags({
         local_cluster: service,
         'consul.source.service': service,

@@ -3,7 +3,7 @@
  * and the application's own port may require mTLS.
  */
 import type { HostPort } from '#base'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 
 /** The Prometheus path of Envoy's admin interface. */
@@ -15,7 +15,7 @@ export const ENVOY_METRICS_PATH = '/stats/prometheus'
 const TIMEOUT_MS = 4_000
 
 /** The application's metrics endpoint. */
-export interface ServiceMetrics {
+export interface AppMetricsEndpoint {
   readonly at: HostPort
   /** The IP address that Envoy tries if `at` refuses the connection. */
   readonly fallbackHost?: string
@@ -25,7 +25,7 @@ export interface ServiceMetrics {
 interface Merged {
   /** The path that serves the merged metrics. */
   readonly path: string
-  readonly service: ServiceMetrics
+  readonly service: AppMetricsEndpoint
   /**
    * `own` names the cluster that serves Envoy's metrics, and `other` names the cluster that serves the application's
    * metrics.
@@ -35,7 +35,7 @@ interface Merged {
 }
 
 /** Quotes an arbitrary string as a Lua literal. */
-export const luaString = (text: string): string =>
+export const quoteLuaString = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`
 
 /**
@@ -44,7 +44,7 @@ export const luaString = (text: string): string =>
  */
 export const mergedMetricsFilter = ({ path, service, own, other }: Merged): HttpFilter => ({
   name: 'envoy.filters.http.lua',
-  typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
+  typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
     default_source_code: {
       inline_string: `
 function fetch(handle, cluster, path)
@@ -53,13 +53,13 @@ function fetch(handle, cluster, path)
   return headers[":status"], body or ""
 end
 function envoy_on_request(handle)
-  if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${luaString(path)} then return end
+  if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${quoteLuaString(path)} then return end
   local status, text = fetch(handle, "${own}", "${ENVOY_METRICS_PATH}")
   if status ~= "200" then
     handle:respond({[":status"] = "503"}, text)
     return
   end
-  local app_status, metrics = fetch(handle, "${other}", ${luaString(service.path)})
+  local app_status, metrics = fetch(handle, "${other}", ${quoteLuaString(service.path)})
   if app_status ~= "200" then
     metrics = "# the application answers " .. app_status .. " to the question for its metrics\\n"
   end

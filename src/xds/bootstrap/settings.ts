@@ -23,7 +23,7 @@ export class BootstrapSettings {
     const value = this.#config[key]
     if (value === undefined || value === null || value === '') return undefined
     if (typeof value === 'string') return value
-    throw invalidSetting(key, 'expected a string')
+    throw invalidSettingError(key, 'expected a string')
   }
 
   /** Reads a boolean, which may be written as a string. */
@@ -31,7 +31,7 @@ export class BootstrapSettings {
     const value = this.#config[key] ?? ''
     if (value === '') return undefined
     if (String(value) === 'true' || String(value) === 'false') return String(value) === 'true'
-    throw invalidSetting(key, 'expected true or false')
+    throw invalidSettingError(key, 'expected true or false')
   }
 
   /** Reads an "ip:port" address. */
@@ -39,7 +39,8 @@ export class BootstrapSettings {
     const text = this.text(key)
     if (text === undefined) return undefined
     const parsed = parseHostPort(text)
-    if (parsed === undefined || parsed.port === 0) throw invalidSetting(key, `"${text}" is not an address and a port`)
+    if (parsed === undefined || parsed.port === 0)
+      throw invalidSettingError(key, `"${text}" is not an address and a port`)
     return parsed
   }
 
@@ -49,19 +50,21 @@ export class BootstrapSettings {
     if (text === undefined) return undefined
     const named = /^\$\{?(\w+)\}?$/.exec(text)?.[1]
     const url = named === undefined ? text : this.#environment[named]
-    if (url === undefined || url === '') throw invalidSetting(key, `the environment variable "${named}" is not set`)
-    if (!URL.canParse(url)) throw invalidSetting(key, `"${url}" is not a URL`)
+    if (url === undefined || url === '')
+      throw invalidSettingError(key, `the environment variable "${named}" is not set`)
+    if (!URL.canParse(url)) throw invalidSettingError(key, `"${url}" is not a URL`)
     return new URL(url)
   }
 
   /** Reads a list of "name=value" tags. */
   tags(key: string): Readonly<Record<string, string>> {
     const value = this.#config[key] ?? []
-    if (!Array.isArray(value)) throw invalidSetting(key, 'expected a list')
+    if (!Array.isArray(value)) throw invalidSettingError(key, 'expected a list')
     return Object.fromEntries(
       value.map((tag: unknown) => {
         const equals = typeof tag === 'string' ? tag.indexOf('=') : -1
-        if (typeof tag !== 'string' || equals < 1) throw invalidSetting(key, `${JSON.stringify(tag)} is not name=value`)
+        if (typeof tag !== 'string' || equals < 1)
+          throw invalidSettingError(key, `${JSON.stringify(tag)} is not name=value`)
         return [tag.slice(0, equals), tag.slice(equals + 1)]
       }),
     )
@@ -80,15 +83,15 @@ export class BootstrapSettings {
     try {
       parsed = JSON.parse(`[${text}]`)
     } catch (error) {
-      throw invalidSetting(key, error instanceof Error ? error.message : String(error))
+      throw invalidSettingError(key, error instanceof Error ? error.message : String(error))
     }
     const messages = Array.isArray(parsed) ? parsed.flat() : []
     return messages.map((message: unknown) => {
-      if (typeof message !== 'object' || message === null) throw invalidSetting(key, 'expected a JSON object')
+      if (typeof message !== 'object' || message === null) throw invalidSettingError(key, 'expected a JSON object')
       return { ...message }
     })
   }
 }
 
 /** Returns the error for an invalid setting. */
-export const invalidSetting = (key: string, problem: string) => xdsError('BOOTSTRAP_SETTING', { key, problem })
+export const invalidSettingError = (key: string, problem: string) => xdsError('BOOTSTRAP_SETTING', { key, problem })

@@ -3,9 +3,9 @@
  */
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster, HttpFilter, Listener, Route } from '../resources/kinds.ts'
-import { addressOf } from '../resources/values.ts'
+import { buildEnvoyAddress } from '../resources/values.ts'
 
 type Address = Message<'envoy.config.core.v3.Address'>
 
@@ -14,21 +14,21 @@ const protocolOptions = (
   explicit_http_config: NonNullable<Message<typeof HTTP_OPTIONS>['explicit_http_config']>,
   more: Message<typeof HTTP_OPTIONS> = {},
 ): Partial<Cluster> => ({
-  typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config, ...more }) },
+  typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, { explicit_http_config, ...more }) },
 })
 const UPSTREAM_CODEC: HttpFilter = {
   name: 'envoy.filters.http.upstream_codec',
-  typed_config: typed('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
+  typed_config: packAny('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
 }
 /** Protocol options for gRPC clusters. */
-export const HTTP2 = protocolOptions({ http2_protocol_options: {} })
+export const HTTP2_PROTOCOL_OPTIONS = protocolOptions({ http2_protocol_options: {} })
 /** Protocol options for a gRPC cluster with upstream HTTP filters. */
-export const http2WithFilters = (filters: readonly HttpFilter[], more: Message<typeof HTTP_OPTIONS> = {}) =>
+export const http2OptionsWithFilters = (filters: readonly HttpFilter[], more: Message<typeof HTTP_OPTIONS> = {}) =>
   protocolOptions({ http2_protocol_options: {} }, { ...more, http_filters: [...filters, UPSTREAM_CODEC] })
 /** Protocol options for Envoy's admin interface. */
-export const HTTP1 = protocolOptions({ http_protocol_options: {} })
+export const HTTP1_PROTOCOL_OPTIONS = protocolOptions({ http_protocol_options: {} })
 
-export const toEnvoyAddress = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
+export const toEnvoyAddress = ({ host, port }: HostPort): Address => buildEnvoyAddress({ Address: host, Port: port })
 
 /**
  * Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS.
@@ -52,7 +52,7 @@ export function singleEndpointCluster(
 }
 
 /** A listener that exposes one path of a local cluster. */
-export interface AdminPathListener {
+export interface AdminPathListenerOptions {
   readonly name: string
   readonly statPrefix: string
   readonly at: HostPort
@@ -68,20 +68,23 @@ export interface AdminPathListener {
 }
 
 /** Returns a listener that serves only the given paths, so that the rest of the admin interface stays private. */
-export function buildAdminPathListener(options: AdminPathListener): Listener {
+export function buildAdminPathListener(options: AdminPathListenerOptions): Listener {
   const { name, statPrefix, at, match, cluster, path, extraRoutes = [], filters = [] } = options
   const routes = [
     { match, route: { cluster, prefix_rewrite: path } },
     ...extraRoutes,
     { match: { prefix: '/' }, direct_response: { status: 404 } },
   ]
-  const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
+  const manager = packAny('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
     stat_prefix: statPrefix,
     codec_type: 'HTTP1',
     route_config: { name: 'self_admin_route', virtual_hosts: [{ name: 'self_admin', domains: ['*'], routes }] },
     http_filters: [
       ...filters,
-      { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },
+      {
+        name: 'envoy.filters.http.router',
+        typed_config: packAny('envoy.extensions.filters.http.router.v3.Router', {}),
+      },
     ],
   })
   const bothFamilies = { socket_address: { address: at.host, port_value: at.port, ipv4_compat: true } }

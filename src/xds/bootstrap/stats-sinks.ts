@@ -3,10 +3,10 @@
  */
 import { isIP } from 'node:net'
 import { telemetryCollectorSocketPath } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
-import { type BootstrapSettings, invalidSetting } from './settings.ts'
-import { HTTP2, singleEndpointCluster } from './static-resources.ts'
+import { type BootstrapSettings, invalidSettingError } from './settings.ts'
+import { HTTP2_PROTOCOL_OPTIONS, singleEndpointCluster } from './static-resources.ts'
 
 type StatsSink = Message<'envoy.config.metrics.v3.StatsSink'>
 type Address = Message<'envoy.config.core.v3.Address'>
@@ -24,7 +24,7 @@ const COLLECTOR_CLUSTER = 'consul_telemetry_collector_loopback'
  *
  * @throws BOOTSTRAP_SETTING
  */
-export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsSinks {
+export function buildStatsSinks(settings: BootstrapSettings, proxyId: string): StatsSinks {
   const statsd = sinkAddress(settings, 'envoy_statsd_url')
   const dogstatsd = sinkAddress(settings, 'envoy_dogstatsd_url')
   const folder = settings.text('envoy_telemetry_collector_bind_socket_dir')
@@ -36,7 +36,7 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
         : [
             {
               name: 'envoy.stat_sinks.statsd',
-              typed_config: typed('envoy.config.metrics.v3.StatsdSink', { address: statsd }),
+              typed_config: packAny('envoy.config.metrics.v3.StatsdSink', { address: statsd }),
             },
           ]),
       ...(dogstatsd === undefined
@@ -44,7 +44,7 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
         : [
             {
               name: 'envoy.stat_sinks.dog_statsd',
-              typed_config: typed('envoy.config.metrics.v3.DogStatsdSink', { address: dogstatsd }),
+              typed_config: packAny('envoy.config.metrics.v3.DogStatsdSink', { address: dogstatsd }),
             },
           ]),
       ...(folder === undefined ? [] : [COLLECTOR_SINK]),
@@ -56,7 +56,7 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
             singleEndpointCluster(
               COLLECTOR_CLUSTER,
               { pipe: { path: telemetryCollectorSocketPath(folder, proxyId) } },
-              HTTP2,
+              HTTP2_PROTOCOL_OPTIONS,
             ),
           ],
   }
@@ -64,7 +64,7 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
 
 const COLLECTOR_SINK: StatsSink = {
   name: 'envoy.stat_sinks.metrics_service',
-  typed_config: typed('envoy.config.metrics.v3.MetricsServiceConfig', {
+  typed_config: packAny('envoy.config.metrics.v3.MetricsServiceConfig', {
     transport_api_version: 'V3',
     grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER } },
     emit_tags_as_labels: true,
@@ -78,7 +78,7 @@ function sinkAddress(settings: BootstrapSettings, key: string): Address | undefi
   if (url.protocol === 'unix:' && key === 'envoy_dogstatsd_url') return { pipe: { path: url.pathname } }
   const host = url.hostname.replace(/^\[|\]$/g, '')
   if (url.protocol !== 'udp:' || isIP(host) === 0 || url.port === '') {
-    throw invalidSetting(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
+    throw invalidSettingError(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
   }
   return { socket_address: { address: host, port_value: Number(url.port), protocol: 'UDP' } }
 }

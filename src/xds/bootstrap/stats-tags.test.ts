@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { extractedStatsTags, fastStatsTags } from './stats-tags.ts'
+import { fastStatsTagExtractors, statsTagExtractors } from './stats-tags.ts'
 
 /** Extracts tags like Envoy: the second group is the value, and the first group is removed from the name. */
-function extract(specifiers: ReturnType<typeof fastStatsTags>, stat: string) {
+function extract(specifiers: ReturnType<typeof fastStatsTagExtractors>, stat: string) {
   const tags: Record<string, string> = {}
   const kept = [...stat]
   for (const { tag_name = '', regex = '' } of specifiers) {
@@ -43,15 +43,15 @@ const STATS = [
 ]
 
 test('the fast regexes give the same metric names and tags, except for the partition of a cluster', () => {
-  const usual = extractedStatsTags({ omitDeprecated: true }).filter(
+  const usual = statsTagExtractors({ omitDeprecated: true }).filter(
     ({ tag_name }) => tag_name !== 'consul.destination.partition',
   )
-  const fast = fastStatsTags()
+  const fast = fastStatsTagExtractors()
   for (const stat of STATS) assert.deepEqual({ stat, ...extract(fast, stat) }, { stat, ...extract(usual, stat) })
   const { name, tags } = extract(fast, `cluster.port_admin~v1.shop_web.default.dc1.internal.${DOMAIN}.upstream_rq_200`)
   assert.deepEqual([name, tags['consul.destination.service']], ['cluster.upstream_rq_200', 'shop_web'])
 })
 
 test('each fast regex starts with a literal label, so that Envoy skips it for other statistics', () => {
-  for (const { regex = '' } of fastStatsTags()) assert.match(regex, /^\^[a-z]+\\\./)
+  for (const { regex = '' } of fastStatsTagExtractors()) assert.match(regex, /^\^[a-z]+\\\./)
 })

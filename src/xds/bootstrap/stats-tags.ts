@@ -41,7 +41,7 @@ const UPSTREAM: Readonly<Record<string, string>> = {
 }
 
 /** Tags that are extracted from metric names. */
-export function extractedStatsTags({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
+export function statsTagExtractors({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
   const parts = Object.entries(TARGET)
   const destination = parts.map(([part, expression]) => ({
     regex: `${CLUSTER}${part === 'peer' ? '' : PASSTHROUGH_PREFIX}${expression}`,
@@ -92,7 +92,7 @@ const FAST_TARGET: Readonly<Record<string, string>> = {
  * `std::regex` whenever it creates a statistic. Omits the deprecated tags. Also omits the destination partition tag and
  * the peer tags, because Hanse has neither partitions nor peers.
  */
-export function fastStatsTags(): TagSpecifier[] {
+export function fastStatsTagExtractors(): TagSpecifier[] {
   const destination = Object.entries(FAST_TARGET).map(([part, expression]) => ({
     regex: `${CLUSTER}${PASSTHROUGH_PREFIX}${expression}`,
     tag_name: `consul.destination.${part}`,

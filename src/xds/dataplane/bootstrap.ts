@@ -11,12 +11,12 @@ import {
   EnvoyBootstrapResponse,
   type NodeService,
 } from '#codec'
-import { type Endpoints, entrySource, requireServiceWrite } from '#endpoints'
+import { configEntrySourceForReads, type RpcEndpoints, requireServiceWrite } from '#endpoints'
 import { resolveServiceConfig } from '#mesh'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import type { State } from '#state'
-import { filterAccessLogs } from '../resources/access-logs.ts'
-import { requireDefaultTenancy, requireToken, unaryHandler } from './handlers.ts'
+import { networkFilterAccessLogs } from '../resources/access-logs.ts'
+import { authenticateGrpcCall, createUnaryHandler, requireDefaultTenancy } from './handlers.ts'
 
 /** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
 const SUPPORTED_FEATURES = [1, 2, 3]
@@ -24,9 +24,9 @@ const SUPPORTED_FEATURES = [1, 2, 3]
 const FIPS_FEATURE = 4
 
 /** Handles GetSupportedDataplaneFeatures. */
-export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
-  unaryHandler(async (call) => {
-    await requireToken(endpoints, call)
+export const supportedFeaturesHandler = (endpoints: RpcEndpoints): GrpcHandler =>
+  createUnaryHandler(async (call) => {
+    await authenticateGrpcCall(endpoints, call)
     const Features = [...SUPPORTED_FEATURES, FIPS_FEATURE].map((Feature) => ({
       Feature,
       Supported: Feature !== FIPS_FEATURE,
@@ -38,16 +38,16 @@ export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
  * Handles GetEnvoyBootstrapParams: returns a proxy's identity and configuration. Requires `service:write` on the
  * proxy's service.
  */
-export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler =>
-  unaryHandler(async (call) => {
-    const rights = await requireToken(endpoints, call)
+export const bootstrapParamsHandler = (endpoints: RpcEndpoints, state: State): GrpcHandler =>
+  createUnaryHandler(async (call) => {
+    const rights = await authenticateGrpcCall(endpoints, call)
     const request = EnvoyBootstrapRequest.decode(call.message)
     requireDefaultTenancy(request)
     const { node, proxy, defaults } = state.read((tx) => {
       const found = request.NodeID === '' ? tx.nodes.get(request.NodeName) : tx.nodes.byId(request.NodeID.toLowerCase())
       const service = found && tx.services.get(found.Node, request.ProxyID || request.ServiceID)
       const query = { service: service ? serviceOf(service) : '', mode: '', meshGatewayMode: '', upstreams: [] }
-      return { node: found, proxy: service, defaults: resolveServiceConfig(entrySource(tx), query) }
+      return { node: found, proxy: service, defaults: resolveServiceConfig(configEntrySourceForReads(tx), query) }
     }).value
     // A client without `service:read` on the service must not learn that the service exists.
     if (!node || !proxy || !rights.allows.serviceRead(serviceOf(proxy))) {
@@ -65,7 +65,7 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
       Datacenter: endpoints.datacenter,
       Config: Buffer.from(toBinary(StructSchema, fromJson(StructSchema, json ?? {}))),
       NodeName: node.Node,
-      AccessLogs: filterAccessLogs(logs).map((log) => JSON.stringify(log)),
+      AccessLogs: networkFilterAccessLogs(logs).map((log) => JSON.stringify(log)),
       Identity: service,
     })
   })

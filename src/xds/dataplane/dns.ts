@@ -4,7 +4,7 @@
  */
 import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
-import { tokenOf, unaryHandler } from './handlers.ts'
+import { aclTokenFromCall, createUnaryHandler } from './handlers.ts'
 
 /** Answers one DNS message; returns undefined if the message must be dropped. */
 export type DnsMessageHandler = (
@@ -16,11 +16,11 @@ export type DnsMessageHandler = (
 
 const TCP = 1
 
-export const queryDns = (answer: DnsMessageHandler): GrpcHandler =>
-  unaryHandler(async (call) => {
+export const dnsQueryHandler = (answer: DnsMessageHandler): GrpcHandler =>
+  createUnaryHandler(async (call) => {
     const { Message, Protocol } = GrpcDnsRequest.decode(call.message)
     const transport = Protocol === TCP ? 'tcp' : 'udp'
-    const Answer = await answer(Message ?? Buffer.alloc(0), transport, call.remote.address, tokenOf(call))
+    const Answer = await answer(Message ?? Buffer.alloc(0), transport, call.remote.address, aclTokenFromCall(call))
     if (!Answer) throw new GrpcError(GRPC_STATUS.invalidArgument, 'the message is not a valid DNS query')
     return GrpcDnsResponse.encode({ Message: Answer })
   })

@@ -3,9 +3,9 @@
  * handlers.
  */
 import { aclError } from '#acl'
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import { codecError } from '#codec'
-import type { AclPermissions, Endpoints } from '#endpoints'
+import type { AclPermissions, RpcEndpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus } from '#net'
 
 /** The gRPC metadata key for the ACL token. */
@@ -16,15 +16,15 @@ const MISSING_TOKEN_MESSAGE =
 const WAIT_NS = 300_000_000_000
 
 /** Returns the client's token. There is no fallback to this agent's default token. */
-export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metadata(TOKEN_METADATA_KEY)
+export const aclTokenFromCall = (call: Pick<GrpcCall, 'metadata'>): string => call.metadata(TOKEN_METADATA_KEY)
 
 /**
  * Resolves the client's permissions. A token is required if ACLs are enabled.
  *
  * @throws GrpcError for an anonymous client; ACL_NOT_FOUND
  */
-export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promise<AclPermissions> {
-  const rights = await endpoints.permissionsOf(tokenOf(call), call.remote.address)
+export async function authenticateGrpcCall(endpoints: RpcEndpoints, call: GrpcCall): Promise<AclPermissions> {
+  const rights = await endpoints.permissionsOf(aclTokenFromCall(call), call.remote.address)
   if (endpoints.acl.enabled && !rights.authenticated)
     throw new GrpcError(GRPC_STATUS.unauthenticated, MISSING_TOKEN_MESSAGE)
   return rights
@@ -49,7 +49,7 @@ export function requireDefaultTenancy({
 }
 
 /** Creates the handler for a unary method. */
-export const unaryHandler = (response: (call: GrpcCall) => Promise<Buffer> | Buffer): GrpcHandler =>
+export const createUnaryHandler = (response: (call: GrpcCall) => Promise<Buffer> | Buffer): GrpcHandler =>
   withGrpcStatus(async function* (call) {
     yield await response(call)
   })
@@ -62,8 +62,8 @@ interface Indexed {
  * Creates the handler for an authenticated watch method. The handler repeats a blocking query and sends the first
  * result. Later results are sent only if their encoding has changed.
  */
-export const watchHandler = <R extends Indexed>(
-  endpoints: Endpoints,
+export const createWatchHandler = <R extends Indexed>(
+  endpoints: RpcEndpoints,
   query: (wait: { readonly MinQueryIndex: number; readonly MaxQueryTime: number }, call: GrpcCall) => Promise<R>,
   encode: (reply: R, call: GrpcCall) => Buffer | undefined,
 ): GrpcHandler =>
@@ -72,7 +72,7 @@ export const watchHandler = <R extends Indexed>(
     for (let MinQueryIndex = 0; !call.signal.aborted; ) {
       const reply = await query({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
       // The token may have been deleted since the last response.
-      await requireToken(endpoints, call)
+      await authenticateGrpcCall(endpoints, call)
       const response = encode(reply, call)
       if (response && !last?.equals(response)) yield response
       last = response ?? last
@@ -88,7 +88,7 @@ const withGrpcStatus = (handler: GrpcHandler): GrpcHandler =>
       yield* handler(call)
     } catch (error) {
       const reason: unknown = call.signal.aborted ? call.signal.reason : error
-      throw reason instanceof GrpcError ? reason : new GrpcError(statusOf(reason), messageOf(reason), reason)
+      throw reason instanceof GrpcError ? reason : new GrpcError(statusOf(reason), errorMessageOf(reason), reason)
     }
   }
 

@@ -3,14 +3,14 @@
  */
 import { aclError } from '#acl'
 import { ACLLoginRequest, ACLLogoutRequest, GrpcLoginRequest, GrpcLoginResponse, GrpcLogoutRequest } from '#codec'
-import { acl, type Endpoints } from '#endpoints'
+import { acl, type RpcEndpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { requireDefaultTenancy, unaryHandler } from './handlers.ts'
+import { createUnaryHandler, requireDefaultTenancy } from './handlers.ts'
 
 const callerOf = ({ signal, remote }: GrpcCall) => ({ signal, remoteAddress: remote.address })
 
-export const login = (endpoints: Endpoints): GrpcHandler =>
-  unaryHandler(async (call) => {
+export const grpcLoginHandler = (endpoints: RpcEndpoints): GrpcHandler =>
+  createUnaryHandler(async (call) => {
     const request = GrpcLoginRequest.decode(call.message)
     requireDefaultTenancy(request)
     const { AuthMethod, BearerToken, Meta, Datacenter } = request
@@ -24,8 +24,8 @@ export const login = (endpoints: Endpoints): GrpcHandler =>
   })
 
 /** Destroys the token named in the request. */
-export const logout = (endpoints: Endpoints): GrpcHandler =>
-  unaryHandler(async (call) => {
+export const grpcLogoutHandler = (endpoints: RpcEndpoints): GrpcHandler =>
+  createUnaryHandler(async (call) => {
     const { Token, Datacenter } = GrpcLogoutRequest.decode(call.message)
     await endpoints.call(acl.logout, ACLLogoutRequest.of({ Datacenter, Token }), callerOf(call))
     return Buffer.alloc(0)

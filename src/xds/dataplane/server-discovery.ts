@@ -2,16 +2,16 @@
  * ServerDiscoveryService: streams the datacenter's servers, so that consul-dataplane can fail over to another server.
  */
 import { ServiceSpecificRequest, WatchServersRequest, WatchServersResponse } from '#codec'
-import { type Endpoints, health } from '#endpoints'
+import { health, type RpcEndpoints } from '#endpoints'
 import type { GrpcHandler } from '#net'
-import { watchHandler } from './handlers.ts'
+import { createWatchHandler } from './handlers.ts'
 
 /** The catalog service that all servers are registered under. */
 const SERVER_SERVICE = 'consul'
 
 /** Handles WatchServers: sends the healthy servers immediately and after each change. */
-export const watchServers = (endpoints: Endpoints): GrpcHandler =>
-  watchHandler(
+export const watchServersHandler = (endpoints: RpcEndpoints): GrpcHandler =>
+  createWatchHandler(
     endpoints,
     (wait, { signal, remote }) => {
       const args = ServiceSpecificRequest.of({ ...wait, ServiceName: SERVER_SERVICE })

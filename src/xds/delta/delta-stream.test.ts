@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { CDS_ACK_WAIT_MS, DeltaStream, PENDING_ENDPOINTS_WAIT_MS, WARMING_TIMEOUT_MS } from './delta-stream.ts'
-import { CHILD_KIND } from './encoder.ts'
+import { CDS_ACK_WAIT_MS, CLUSTER_WARMING_TIMEOUT_MS, DeltaStream, PENDING_ENDPOINTS_WAIT_MS } from './delta-stream.ts'
+import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, FallbackPolicy } from './types.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, ResourceFallbackPolicy } from './types.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 
@@ -35,7 +35,7 @@ function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]
   return { secrets: secrets!, clusters: clusters!, endpoints: endpoints!, listeners: listeners!, routes: routes! }
 }
 
-const KEEPING: FallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
+const KEEPING: ResourceFallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
 
 const asks = (kind: ResourceKind, change: Partial<DeltaRequest> = {}): DeltaRequest => ({
   kind,
@@ -88,8 +88,8 @@ test('a starting Envoy gets all its listeners in one response, even if a cluster
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
   assert.deepEqual(said(stream.next()), ['clusters +api:1'])
   assert.deepEqual(said(stream.next(CDS_ACK_WAIT_MS)), [])
-  assert.equal(stream.wakeMs, WARMING_TIMEOUT_MS)
-  assert.deepEqual(said(stream.next(WARMING_TIMEOUT_MS)), ['listeners +in:1 +out:1'])
+  assert.equal(stream.wakeMs, CLUSTER_WARMING_TIMEOUT_MS)
+  assert.deepEqual(said(stream.next(CLUSTER_WARMING_TIMEOUT_MS)), ['listeners +in:1 +out:1'])
 })
 
 test('a resource is removed after all resources that referenced it', () => {
@@ -232,7 +232,7 @@ test('a resource is resent on resubscription, and never sent without a subscript
 type Told = Parameters<typeof resources>[0]
 
 /** A stream whose Envoy has ACKed some resources, and subscribes to all their endpoints and routes. */
-function started(told: Told, treatment?: FallbackPolicy): DeltaStream {
+function started(told: Told, treatment?: ResourceFallbackPolicy): DeltaStream {
   const stream = new DeltaStream()
   const all = resources(told)
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
@@ -259,8 +259,8 @@ test('intentions do not wait for unrelated clusters, and wait only briefly for c
   assert.equal(stream.wakeMs, CDS_ACK_WAIT_MS)
   assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), ['listeners +gateway:2'])
   assert.equal(stream.isAcked('listeners', 'in'), true)
-  assert.equal(stream.wakeMs, WARMING_TIMEOUT_MS)
-  assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['listeners +out:2'])
+  assert.equal(stream.wakeMs, CLUSTER_WARMING_TIMEOUT_MS)
+  assert.deepEqual(whileWarming(stream, CLUSTER_WARMING_TIMEOUT_MS), ['listeners +out:2'])
 })
 
 test('other clusters and routes are still updated while a new version of a DNS cluster warms', () => {
@@ -286,7 +286,7 @@ test('a cluster that never finishes warming is removed without its ACK', () => {
   whileWarming(stream, 0)
   stream.update(resources({}))
   assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), [])
-  assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['clusters -dns'])
+  assert.deepEqual(whileWarming(stream, CLUSTER_WARMING_TIMEOUT_MS), ['clusters -dns'])
 })
 
 test('a subscription to a removed resource gets one response, even while clusters are not ACKed', () => {
@@ -350,7 +350,7 @@ function reconnected(): DeltaStream {
 
 test('a last good version from an earlier stream keeps its clusters, and an inbound one is removed', () => {
   const changed = resources({ listeners: ['!in:2', 'out:2'] })
-  const treatment: FallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: (_, { enforces }) => enforces }
+  const treatment: ResourceFallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: (_, { enforces }) => enforces }
   const removals = (stream: DeltaStream) => {
     stream.update(changed, undefined, treatment)
     return telling(stream, ['in:2', 'out:2']).answers.flatMap((each) => each.match(/-\w+/g) ?? [])
@@ -401,10 +401,10 @@ class SmallEnvoy {
     const own = this.has.get(kind)!
     const asked = this.#asked.get(kind)
     // A resource that was just unsubscribed may still be in flight.
-    for (const each of added) if (asked?.has(each.name) ?? kind in CHILD_KIND) own.set(each.name, each)
+    for (const each of added) if (asked?.has(each.name) ?? kind in CHILD_RESOURCE_KIND) own.set(each.name, each)
     for (const name of removed) own.delete(name)
     this.#stream.request(asks(kind, { responseNonce: nonce }))
-    const childKind = CHILD_KIND[kind]
+    const childKind = CHILD_RESOURCE_KIND[kind]
     if (childKind) this.#askFor(childKind, new Set([...own.values()].flatMap(({ children }) => children)))
     return true
   }

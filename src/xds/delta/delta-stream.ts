@@ -11,11 +11,11 @@
  */
 import { isMeshSecret } from '../resources/issuer-secrets.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { CHILD_KIND } from './encoder.ts'
+import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'
-import type { IsolationProbe, ResourceCodec } from './isolation.ts'
-import { isListenerOrRouteKind, PROBE_LISTENER } from './resource-parts.ts'
+import type { NackIsolationProbe, ResourceCodec } from './isolation.ts'
+import { isListenerOrRouteKind, VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
 import { Subscription } from './subscription.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
@@ -26,7 +26,7 @@ const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secret
 /** How long intention updates and further cluster changes wait for the CDS ACK. */
 export const CDS_ACK_WAIT_MS = 250
 /** How long other resources wait for a new cluster to warm. */
-export const WARMING_TIMEOUT_MS = 10_000
+export const CLUSTER_WARMING_TIMEOUT_MS = 10_000
 /**
  * How long a new cluster is left warming while its endpoints are pending. A starting Envoy is not ready until this wait
  * ends.
@@ -219,7 +219,8 @@ export class DeltaStream {
     if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
     const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
     return (
-      inFlight.length < MAX_CDS_IN_FLIGHT && !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + WARMING_TIMEOUT_MS))
+      inFlight.length < MAX_CDS_IN_FLIGHT &&
+      !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS))
     )
   }
 
@@ -285,7 +286,8 @@ export class DeltaStream {
     const { known, accepted } = subscription
     const ready = unsent.filter((each) => !this.#waitsForClusters(each, all))
     const closed = [...known.keys()].filter((name) => this.#fallbacks.isClosed(kind, subscription, name))
-    const isGone = (name: string) => !all[kind].has(name) && !(name === PROBE_LISTENER && this.#fallbacks.isSearching)
+    const isGone = (name: string) =>
+      !all[kind].has(name) && !(name === VALIDATION_PROBE_LISTENER_NAME && this.#fallbacks.isSearching)
     const gone = [...known.keys()].filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
@@ -303,7 +305,7 @@ export class DeltaStream {
     subscription: Subscription,
     resources: readonly EncodedResource[],
     removed: readonly string[],
-    trial?: IsolationProbe,
+    trial?: NackIsolationProbe,
   ): DeltaResponse {
     if (!trial) this.#expectChildren(kind, resources)
     const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
@@ -316,7 +318,7 @@ export class DeltaStream {
    * cluster or listener update, even if it already has them.
    */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
-    const childKind = CHILD_KIND[kind]
+    const childKind = CHILD_RESOURCE_KIND[kind]
     const children = childKind && this.#subscriptions.get(childKind)
     for (const resource of resources) for (const name of resource.children) children?.expect(name)
   }
@@ -398,7 +400,7 @@ export class DeltaStream {
     }
     const endpoints = this.#subscriptions.get('endpoints')?.inFlight ?? []
     const isFresh = [...clusters.inFlight, ...endpoints].some(
-      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + WARMING_TIMEOUT_MS),
+      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS),
     )
     if (isFresh) return true
     return clusters.inFlight.some(

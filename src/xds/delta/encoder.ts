@@ -6,23 +6,23 @@
  * are memoized and kept in an LRU cache.
  */
 import { createHash, hash } from 'node:crypto'
-import { messageOf } from '#base'
-import { MessageWriter } from '../messages.ts'
+import { errorMessageOf } from '#base'
+import { EnvoyMessageCodec } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import { LoadAssignmentWriter } from './load-assignment.ts'
-import { referencesOf } from './references.ts'
+import { LoadAssignmentEncoder } from './load-assignment.ts'
+import { findResourceReferences } from './references.ts'
 import {
   isListenerOrRouteKind,
   type ListenerOrRouteConfig,
+  replaceUnencodableParts,
   splitResource,
-  withEncodableParts,
 } from './resource-parts.ts'
-import type { EncodedResource, EncodedResources, FallbackPolicy, ListenerOrRouteKind, Nack } from './types.ts'
-import { extractMessageBytes, resourceBytes } from './wire.ts'
+import type { EncodedResource, EncodedResources, ListenerOrRouteKind, Nack, ResourceFallbackPolicy } from './types.ts'
+import { encodeDeltaResource, extractMessageBytes } from './wire.ts'
 
 /** The child resource type of each type: EDS for clusters, RDS for listeners. */
-export const CHILD_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> = {
+export const CHILD_RESOURCE_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> = {
   clusters: 'endpoints',
   listeners: 'routes',
 }
@@ -35,7 +35,7 @@ const MAX_CACHED_BYTES = 32 * 1024 * 1024
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
   /** The protobuf message encoder, which is also used to parse user-supplied messages. */
-  readonly messages: MessageWriter
+  readonly messages: EnvoyMessageCodec
   /** Memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
   /** LRU cache by version, most recently used last. */
@@ -43,15 +43,15 @@ export class ResourceEncoder {
   #cachedBytes = 0
   /** The most recently encoded set of resources, keyed by its first resource. */
   readonly #last = new WeakMap<EncodedResource, ReadonlyMap<string, EncodedResource>>()
-  readonly #assignments: LoadAssignmentWriter
+  readonly #assignments: LoadAssignmentEncoder
 
-  private constructor(messages: MessageWriter) {
+  private constructor(messages: EnvoyMessageCodec) {
     this.messages = messages
-    this.#assignments = new LoadAssignmentWriter(messages)
+    this.#assignments = new LoadAssignmentEncoder(messages)
   }
 
   static async load(): Promise<ResourceEncoder> {
-    return new ResourceEncoder(await MessageWriter.load())
+    return new ResourceEncoder(await EnvoyMessageCodec.load())
   }
 
   /**
@@ -90,7 +90,7 @@ export class ResourceEncoder {
       try {
         all.set(name, this.#encoded(kind, name, resource))
       } catch (error) {
-        onProblem({ kind, names: [name], reason: messageOf(error) })
+        onProblem({ kind, names: [name], reason: errorMessageOf(error) })
         const earlier = before?.[kind].get(name)
         const instead = isListenerOrRouteKind(kind)
           ? this.#fallback(kind, resource as ListenerOrRouteConfig, earlier, policy)
@@ -122,12 +122,12 @@ export class ResourceEncoder {
     kind: ListenerOrRouteKind,
     resource: ListenerOrRouteConfig,
     earlier: EncodedResource | undefined,
-    { failsClosed, isShared }: FallbackPolicy,
+    { failsClosed, isShared }: ResourceFallbackPolicy,
   ): EncodedResource | undefined {
     const lastGood = earlier && !failsClosed(kind, earlier) ? earlier : undefined
     if (lastGood && kind === 'routes' && !isShared(lastGood.name)) return lastGood
     const write = (each: ListenerOrRouteConfig) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
-    const rest = withEncodableParts(splitResource(kind, resource), write)
+    const rest = replaceUnencodableParts(splitResource(kind, resource), write)
     return rest ? this.encodeOne(kind, rest) : lastGood
   }
 
@@ -175,7 +175,12 @@ export class ResourceEncoder {
     resource: object,
     message: readonly Uint8Array[] = [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
   ): EncodedResource {
-    return { name, version, ...referencesOf(kind, name, resource), bytes: resourceBytes(kind, name, version, message) }
+    return {
+      name,
+      version,
+      ...findResourceReferences(kind, name, resource),
+      bytes: encodeDeltaResource(kind, name, version, message),
+    }
   }
 }
 

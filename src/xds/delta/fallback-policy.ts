@@ -2,27 +2,27 @@
  * Derives the fallback policy from a proxy config: which rejected resources fail closed, which are shared by several
  * services, and which are placeholders.
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
-import { directionOf } from '../extensions/direction.ts'
-import { allUpstreams, routeConfigName, routeConfigNames } from '../resources/outbound.ts'
-import type { FallbackPolicy } from './types.ts'
+import { extensionListenerDirection } from '../extensions/direction.ts'
+import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound.ts'
+import type { ResourceFallbackPolicy } from './types.ts'
 
 const NO_NAMES: ReadonlySet<string> = new Set()
 
 /** The conservative default policy. */
-export const FAIL_CLOSED_POLICY: FallbackPolicy = {
+export const FAIL_CLOSED_POLICY: ResourceFallbackPolicy = {
   failsClosed: (kind, { enforces }) => kind === 'listeners' || enforces,
   isShared: () => true,
   pending: NO_NAMES,
 }
 
-export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
+export function buildResourceFallbackPolicy(proxyConfig: ProxyConfig): ResourceFallbackPolicy {
   const required = 'Extensions' in proxyConfig ? proxyConfig.Extensions.filter(({ Required }) => Required) : []
   // If an extension is required, a rejected listener must fail closed, because the listener's last good version may
   // lack the extension that is meant to protect the listener.
   const closesAll = required.some(
-    (each) => proxyConfig.Kind !== 'connect-proxy' || directionOf(each, '') === 'outbound',
+    (each) => proxyConfig.Kind !== 'connect-proxy' || extensionListenerDirection(each, '') === 'outbound',
   )
   const pending = 'Clusters' in proxyConfig ? pendingOf(proxyConfig.Clusters) : NO_NAMES
   const invalid = closesAll ? [] : invalidOf(proxyConfig)
@@ -30,7 +30,7 @@ export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
     failsClosed: (kind, { enforces }) => enforces || (closesAll && kind === 'listeners'),
     isShared: (routes) =>
       proxyConfig.Kind !== 'connect-proxy' ||
-      !allUpstreams(proxyConfig).some((each) => routeConfigNames(each).includes(routes)),
+      !allUpstreams(proxyConfig).some((each) => candidateRouteConfigNames(each).includes(routes)),
     pending: invalid.length === 0 ? pending : new Set([...pending, ...invalid]),
   }
 }
@@ -43,7 +43,7 @@ const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
       )
     : []
 
-const pendingNames = new IdentityMemo<ReadonlySet<string>>()
+const pendingNames = new ObjectIdentityMemo<ReadonlySet<string>>()
 
 /**
  * Returns the names of the targets with pending endpoints. If no target is pending, always returns the same empty set.

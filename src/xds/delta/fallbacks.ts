@@ -8,16 +8,16 @@
  *   route configuration that enforces intentions is replaced by a route configuration that responds with 503.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { FaultIsolation, type IsolationProbe, type ResourceCodec } from './isolation.ts'
+import { NackFaultIsolation, type NackIsolationProbe, type ResourceCodec } from './isolation.ts'
 import { isListenerOrRouteKind, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
 import type { Subscription } from './subscription.ts'
 import type {
   DeltaResponse,
   EncodedResource,
   EncodedResources,
-  FallbackPolicy,
   ListenerOrRouteKind,
   Nack,
+  ResourceFallbackPolicy,
 } from './types.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
@@ -25,20 +25,20 @@ type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 /**
  * How long stale intentions may stay in effect while the server bisects a NACKed resource to find its invalid parts.
  */
-export const FAULT_ISOLATION_TIMEOUT_MS = 400
+export const NACK_FAULT_ISOLATION_TIMEOUT_MS = 400
 
 /** The desired state of a proxy. */
 interface Desired {
   readonly resources: EncodedResources
   readonly substitutes: EncodedResources | undefined
-  readonly policy: FallbackPolicy
+  readonly policy: ResourceFallbackPolicy
   readonly codec: ResourceCodec | undefined
 }
 
 interface Isolated {
   readonly kind: ListenerOrRouteKind
   readonly name: string
-  readonly isolation: FaultIsolation
+  readonly isolation: NackFaultIsolation
   /** The last version that was offered. */
   version?: string | undefined
   searchingSinceMs?: number | undefined
@@ -119,7 +119,7 @@ export class NackFallbacks {
    */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
     const { isolation, searchingSinceMs = Infinity } = isolated
-    if (this.#nowMs < searchingSinceMs + FAULT_ISOLATION_TIMEOUT_MS) return undefined
+    if (this.#nowMs < searchingSinceMs + NACK_FAULT_ISOLATION_TIMEOUT_MS) return undefined
     const { interim } = isolation
     if (!interim) return undefined
     isolated.version = interim.version
@@ -156,7 +156,7 @@ export class NackFallbacks {
     const isWhole =
       kind === 'routes' ? !failsClosed && accepted.has(name) && !policy.isShared(name) : !isShared(wanted, codec)
     if (isWhole) return undefined
-    const isolation = new FaultIsolation(kind, codec, versions)
+    const isolation = new NackFaultIsolation(kind, codec, versions)
     const isolated = { kind, name, isolation, reported: new Set<string>(), hasNewFaults: false }
     this.#isolated.set(keyOf(kind, name), isolated)
     return isolated
@@ -185,7 +185,7 @@ export class NackFallbacks {
    * Returns the next probe that may be sent. Probes that search for invalid parts take priority over probes that retry
    * known invalid parts, and resources that enforce intentions come first.
    */
-  nextTrial(maySend: (probe: EncodedResource) => boolean): IsolationProbe | undefined {
+  nextTrial(maySend: (probe: EncodedResource) => boolean): NackIsolationProbe | undefined {
     const rank = ({ kind, name, isolation }: Isolated) =>
       (isolation.isSearching ? 0 : 2) + (this.#desired?.resources[kind].get(name)?.enforces ? 0 : 1)
     for (const isolated of [...this.#isolated.values()].sort((a, b) => rank(a) - rank(b))) {

@@ -3,14 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tcpProxyWithRetries } from '../resources/http-manager.ts'
+import { tcpProxyFilterWithRetries } from '../resources/http-manager.ts'
 import type { Listener } from '../resources/kinds.ts'
-import { addressOf } from '../resources/values.ts'
+import { buildEnvoyAddress } from '../resources/values.ts'
 import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import { FAULT_ISOLATION_TIMEOUT_MS } from './fallbacks.ts'
-import { PROBE_LISTENER } from './resource-parts.ts'
+import { NACK_FAULT_ISOLATION_TIMEOUT_MS } from './fallbacks.ts'
+import { VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
 
 const ROUND_TRIP_MS = 20
 const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const
@@ -25,10 +25,14 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
   /** Sends a listener with these chains. @returns each version that Envoy has ACKed, and when */
   const tell = (names: readonly string[], rejectedInProbes = 'bad') => {
     const listener: Listener = {
-      ...{ name: 'gateway', address: addressOf({ Address: '127.0.0.1', Port: 1 }), traffic_direction: 'INBOUND' },
+      ...{
+        name: 'gateway',
+        address: buildEnvoyAddress({ Address: '127.0.0.1', Port: 1 }),
+        traffic_direction: 'INBOUND',
+      },
       filter_chains: names.map((name, at) => ({
         filter_chain_match: { server_names: [`service-${at}`] },
-        filters: [tcpProxyWithRetries(name, { cluster: 'any' })],
+        filters: [tcpProxyFilterWithRetries(name, { cluster: 'any' })],
       })),
     }
     const all = { secrets: [], clusters: [], endpoints: [], listeners: [listener], routes: [] }
@@ -42,9 +46,10 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
         ({ filters }) => filters?.[0]?.typed_config?.['stat_prefix'] ?? 'closed',
       )
       const isRejected =
-        chains.includes('bad') || (resource?.name === PROBE_LISTENER && chains.includes(rejectedInProbes))
+        chains.includes('bad') ||
+        (resource?.name === VALIDATION_PROBE_LISTENER_NAME && chains.includes(rejectedInProbes))
       const refusal = isRejected ? 'bad' : undefined
-      if (resource?.name === PROBE_LISTENER) probes++
+      if (resource?.name === VALIDATION_PROBE_LISTENER_NAME) probes++
       else if (resource && !refusal) acked.push({ afterMs: nowMs - startMs, chains })
       nowMs += ROUND_TRIP_MS
       stream.request({ ...REQUEST, responseNonce: response.nonce, errorDetail: refusal })
@@ -67,7 +72,7 @@ test('many faults are isolated with few probes, and stale intentions do not stay
       [...many('closed'), 'denies', 'unchanged'],
     ],
   )
-  assert.ok(acked[0]!.afterMs < 2 * FAULT_ISOLATION_TIMEOUT_MS)
+  assert.ok(acked[0]!.afterMs < 2 * NACK_FAULT_ISOLATION_TIMEOUT_MS)
   assert.ok(probes() < 600, `${probes()} probes`)
   assert.equal(stream.nacks.length, 100)
 })

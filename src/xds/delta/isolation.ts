@@ -12,12 +12,12 @@
 import { hash } from 'node:crypto'
 import type { ResourceEncoder } from './encoder.ts'
 import {
-  PROBE_LISTENER,
-  probeListenerFor,
+  buildValidationProbeListener,
   type ResourcePart,
   type SplitResource,
   servesTraffic,
   splitResource,
+  VALIDATION_PROBE_LISTENER_NAME,
 } from './resource-parts.ts'
 import type { EncodedResource, ListenerOrRouteKind } from './types.ts'
 
@@ -36,7 +36,7 @@ interface Variant {
  * The versions of a NACKed resource. If a part of `wanted` is invalid, the other versions supply replacements for that
  * part.
  */
-export interface ResourceVersions {
+export interface NackedResourceVersions {
   readonly wanted: EncodedResource
   /** The desired version without access logs and optional extensions. */
   readonly plain: EncodedResource | undefined
@@ -50,7 +50,7 @@ export interface ResourceVersions {
  * A probe listener that tests whether Envoy accepts some parts of a resource, and the callback that records Envoy's
  * response.
  */
-export interface IsolationProbe {
+export interface NackIsolationProbe {
   readonly probe: EncodedResource
   /**
    * @param reason - undefined for an ACK
@@ -72,7 +72,7 @@ interface Analysis extends SplitResource {
 const analyses = new WeakMap<EncodedResource, Analysis>()
 
 /** Envoy's error starts with the probe listener's name, which would be confusing in a report. */
-const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${PROBE_LISTENER}: `)
+const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${VALIDATION_PROBE_LISTENER_NAME}: `)
 
 const hashOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
 
@@ -87,10 +87,10 @@ function numbered(texts: readonly string[]): string[] {
 }
 
 /** The fault isolation state of one resource on one stream. */
-export class FaultIsolation {
+export class NackFaultIsolation {
   readonly #kind: ListenerOrRouteKind
   readonly #codec: ResourceCodec
-  #versions: ResourceVersions
+  #versions: NackedResourceVersions
   #analysis: Analysis
   /**
    * The variants of each part, best first. A part is omitted from the resource if Envoy accepts none of the part's
@@ -123,7 +123,7 @@ export class FaultIsolation {
    */
   #verified: string | undefined
 
-  constructor(kind: ListenerOrRouteKind, codec: ResourceCodec, versions: ResourceVersions) {
+  constructor(kind: ListenerOrRouteKind, codec: ResourceCodec, versions: NackedResourceVersions) {
     this.#kind = kind
     this.#codec = codec
     this.#versions = versions
@@ -132,7 +132,7 @@ export class FaultIsolation {
   }
 
   /** Updates the versions of the resource, and keeps the probe results for parts that have not changed. */
-  update(versions: ResourceVersions): void {
+  update(versions: NackedResourceVersions): void {
     const before = this.#versions
     const { wanted, plain, accepted, keepsLastGood } = versions
     const isSame = wanted === before.wanted && plain === before.plain && keepsLastGood === before.keepsLastGood
@@ -208,7 +208,7 @@ export class FaultIsolation {
   }
 
   /** Returns the next probe; undefined if there is nothing to test. */
-  nextTrial(): IsolationProbe | undefined {
+  nextTrial(): NackIsolationProbe | undefined {
     const chosen = this.#chosen()
     if (this.#span === undefined) return this.#retrial(chosen)
     if (this.#span === 0 && chosen[0] && this.#valid.size > 0) {
@@ -241,7 +241,7 @@ export class FaultIsolation {
     })
   }
 
-  #retrial(chosen: readonly (Variant | undefined)[]): IsolationProbe | undefined {
+  #retrial(chosen: readonly (Variant | undefined)[]): NackIsolationProbe | undefined {
     if (this.#due.size === 0) return undefined
     for (const [index, variants] of this.#variants.entries()) {
       const variant = variants.find((each) => each === chosen[index] || this.#due.has(each.id))
@@ -260,12 +260,15 @@ export class FaultIsolation {
     chosen: readonly (Variant | undefined)[],
     tried: readonly number[],
     onRejected: (reason: string) => boolean,
-  ): IsolationProbe {
+  ): NackIsolationProbe {
     const added = new Set([0, ...tried, ...tried.map((index) => this.#analysis.parts[index]?.parent ?? 0)])
     const choice = chosen.map((variant, at) =>
       variant && (added.has(at) || this.#valid.has(variant.id)) ? variant.value : undefined,
     )
-    const probe = this.#codec.encodeOne('listeners', probeListenerFor(this.#kind, this.#analysis.assemble(choice)))
+    const probe = this.#codec.encodeOne(
+      'listeners',
+      buildValidationProbeListener(this.#kind, this.#analysis.assemble(choice)),
+    )
     const settle = (reason: string | undefined): boolean => {
       // If Envoy ACKs one half of the unverified parts, the invalid part is in the other half, so the probe size stays
       // the same.

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResolvedEndpoint } from '#mesh'
-import { MessageWriter } from '../messages.ts'
+import { EnvoyMessageCodec } from '../messages.ts'
 import { edsResourcesOf } from '../resources/discovery.ts'
-import { LoadAssignmentWriter } from './load-assignment.ts'
+import { LoadAssignmentEncoder } from './load-assignment.ts'
 
 test('changing endpoints encode to the same bytes with and without the cache', async () => {
-  const messages = await MessageWriter.load()
-  const writer = new LoadAssignmentWriter(messages)
+  const messages = await EnvoyMessageCodec.load()
+  const writer = new LoadAssignmentEncoder(messages)
   const random = seededRandom(1)
   const endpoint = (): ResolvedEndpoint => ({
     Address: random.int(2) === 0 ? `10.0.0.${random.int(255)}` : `fd00::${random.int(9_999)}`,

@@ -8,8 +8,8 @@
  * (LocalityLbEndpoints.lb_endpoints).
  */
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { ChunkedMemo } from '#base'
-import type { Message, MessageWriter } from '../messages.ts'
+import { ChunkedListMemo } from '#base'
+import type { EnvoyMessageCodec, Message } from '../messages.ts'
 import type { LoadAssignment } from '../resources/kinds.ts'
 import { totalByteLength } from './wire.ts'
 
@@ -23,15 +23,15 @@ const head = (bytes: number): Uint8Array =>
   new BinaryWriter().tag(ENDPOINTS_FIELD_NUMBER, WireType.LengthDelimited).uint32(bytes).finish()
 
 /** Encodes ClusterLoadAssignment messages. */
-export class LoadAssignmentWriter {
-  readonly #messages: MessageWriter
+export class LoadAssignmentEncoder {
+  readonly #messages: EnvoyMessageCodec
   /** Memoized bytes of each endpoint, including its tag and length. */
   readonly #endpoints = new WeakMap<object, Uint8Array>()
-  readonly #chunks = new ChunkedMemo((endpoints: readonly LbEndpoint[]) => [
+  readonly #chunks = new ChunkedListMemo((endpoints: readonly LbEndpoint[]) => [
     Buffer.concat(endpoints.map((each) => this.#endpoint(each))),
   ])
 
-  constructor(messages: MessageWriter) {
+  constructor(messages: EnvoyMessageCodec) {
     this.#messages = messages
   }
 

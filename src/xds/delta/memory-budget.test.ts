@@ -14,11 +14,22 @@ import { GrpcTestCall, grpcSession } from '../../net/testing/grpc-fixture.ts'
 import { proxyWatcherFor } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { typeUrlOf } from '../messages.ts'
-import { DELTA_PATH } from '../on-demand.ts'
+import { DELTA_ADS_METHOD_PATH } from '../on-demand.ts'
 import { ResourceEncoder } from './encoder.ts'
-import { ANONYMOUS_LIMITS, AUTHENTICATED_LIMITS, MemoryBudget, StreamBudgets, StreamMemory } from './memory-budget.ts'
-import { serveDelta } from './serve-delta.ts'
-import { MAX_NAMES_PER_REQUEST, MAX_NODE_TEXT_BYTES, MAX_REASON_BYTES, readRequest } from './wire.ts'
+import {
+  ANONYMOUS_MEMORY_LIMITS,
+  AUTHENTICATED_MEMORY_LIMITS,
+  MemoryBudget,
+  StreamMemoryTracker,
+  XdsMemoryBudgets,
+} from './memory-budget.ts'
+import { serveDeltaXds } from './serve-delta.ts'
+import {
+  decodeDeltaRequest,
+  MAX_ENVOY_NODE_FIELD_BYTES,
+  MAX_NACK_MESSAGE_BYTES,
+  MAX_RESOURCE_NAMES_PER_REQUEST,
+} from './wire.ts'
 
 const text = (field: number, value: string | Uint8Array) =>
   new BinaryWriter().tag(field, WireType.LengthDelimited).bytes(Buffer.from(value)).finish()
@@ -36,8 +47,8 @@ async function served(context: TestContext) {
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
   const encoder = ResourceEncoder.load()
   const dependencies = { proxyConfigs, proxies, encoder: () => encoder, clock, log: silentLogger }
-  const options = { remote: { address: '127.0.0.1', port: 0 }, streamed: new Set([DELTA_PATH]) }
-  const server = createServer((socket) => serveGrpc(socket, (call) => serveDelta(dependencies, call), options))
+  const options = { remote: { address: '127.0.0.1', port: 0 }, streamed: new Set([DELTA_ADS_METHOD_PATH]) }
+  const server = createServer((socket) => serveGrpc(socket, (call) => serveDeltaXds(dependencies, call), options))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   context.after(() => {
     server.close()
@@ -47,7 +58,7 @@ async function served(context: TestContext) {
   return (token = '') => {
     const session = grpcSession(connect((server.address() as AddressInfo).port, '127.0.0.1'))
     context.after(() => session.destroy())
-    return new GrpcTestCall(session, DELTA_PATH, undefined, { 'x-consul-token': token })
+    return new GrpcTestCall(session, DELTA_ADS_METHOD_PATH, undefined, { 'x-consul-token': token })
   }
 }
 
@@ -65,13 +76,13 @@ test('anonymous streams are closed at their limits, and a large authenticated En
   assert.equal((await subscribing.end()).status, EXHAUSTED)
 
   const announced = Buffer.from([0, 0, 0, 0, 0])
-  announced.writeUInt32BE(ANONYMOUS_LIMITS.streamBytes, 1)
+  announced.writeUInt32BE(ANONYMOUS_MEMORY_LIMITS.streamBytes, 1)
   const unfinished = Array.from({ length: 5 }, () => open())
   for (const { stream } of unfinished) stream.write(announced)
   assert.equal((await Promise.race(unfinished.map((each) => each.end()))).status, EXHAUSTED)
 
   const named = open('proxy')
-  named.send(request('x'.repeat(MAX_NODE_TEXT_BYTES + 1)))
+  named.send(request('x'.repeat(MAX_ENVOY_NODE_FIELD_BYTES + 1)))
   assert.equal((await named.end()).status, String(GRPC_STATUS.invalidArgument))
 
   large.stream.end()
@@ -79,8 +90,11 @@ test('anonymous streams are closed at their limits, and a large authenticated En
 })
 
 test('the number of names in a request is limited, and a NACK reason is truncated', () => {
-  assert.throws(() => readRequest(Buffer.concat(Array(MAX_NAMES_PER_REQUEST + 1).fill(text(3, '')))), /more than/)
-  assert.equal(readRequest(text(7, text(2, 'x'.repeat(100_000)))).errorDetail?.length, MAX_REASON_BYTES)
+  assert.throws(
+    () => decodeDeltaRequest(Buffer.concat(Array(MAX_RESOURCE_NAMES_PER_REQUEST + 1).fill(text(3, '')))),
+    /more than/,
+  )
+  assert.equal(decodeDeltaRequest(text(7, text(2, 'x'.repeat(100_000)))).errorDetail?.length, MAX_NACK_MESSAGE_BYTES)
 })
 
 test('the client that holds the most memory has a stream evicted for another client, and cannot open more', () => {
@@ -97,8 +111,8 @@ test('the client that holds the most memory has a stream evicted for another cli
 })
 
 test('a proxy is not charged for the names of its own configuration, but for others', () => {
-  const memory = new StreamMemory(new StreamBudgets(), 'proxy', true, () => assert.fail('it is alone'))
+  const memory = new StreamMemoryTracker(new XdsMemoryBudgets(), 'proxy', true, () => assert.fail('it is alone'))
   memory.onGranted(100_000)
-  memory.onProcessed(2 * AUTHENTICATED_LIMITS.streamBytes)
-  assert.throws(() => memory.onProcessed(5 * AUTHENTICATED_LIMITS.streamBytes), /too much memory/)
+  memory.onProcessed(2 * AUTHENTICATED_MEMORY_LIMITS.streamBytes)
+  assert.throws(() => memory.onProcessed(5 * AUTHENTICATED_MEMORY_LIMITS.streamBytes), /too much memory/)
 })

@@ -9,7 +9,7 @@ import { GRPC_STATUS, GrpcError } from '#net'
 
 const MB = 1024 * 1024
 
-export interface BudgetLimits {
+export interface MemoryBudgetLimits {
   readonly totalBytes: number
   readonly streamBytes: number
   /** The minimum number of bytes charged for each stream. This minimum limits the number of streams. */
@@ -20,20 +20,28 @@ export interface BudgetLimits {
  * Limits for a client whose token has no `service:write` permission on any service. The limits apply until the client
  * is authorized to receive a proxy config, and allow at most 256 streams.
  */
-export const ANONYMOUS_LIMITS: BudgetLimits = { totalBytes: 16 * MB, streamBytes: 4 * MB, floorBytes: 64 * 1024 }
+export const ANONYMOUS_MEMORY_LIMITS: MemoryBudgetLimits = {
+  totalBytes: 16 * MB,
+  streamBytes: 4 * MB,
+  floorBytes: 64 * 1024,
+}
 /**
  * Limits for authenticated clients. Each stream has room for the `initial_resource_versions` that a large Envoy sends
  * for every resource type.
  */
-export const AUTHENTICATED_LIMITS: BudgetLimits = { totalBytes: 128 * MB, streamBytes: 32 * MB, floorBytes: 0 }
+export const AUTHENTICATED_MEMORY_LIMITS: MemoryBudgetLimits = {
+  totalBytes: 128 * MB,
+  streamBytes: 32 * MB,
+  floorBytes: 0,
+}
 
 interface Client {
   bytes: number
-  readonly accounts: Set<MemoryAccount>
+  readonly accounts: Set<MemoryBudgetAccount>
 }
 
 /** Tracks one xDS stream's usage of a MemoryBudget. */
-export interface MemoryAccount {
+export interface MemoryBudgetAccount {
   readonly bytes: number
   /**
    * Sets the stream's current usage.
@@ -48,18 +56,18 @@ const exhausted = () =>
   new GrpcError(GRPC_STATUS.resourceExhausted, 'the xDS requests of this client use too much memory')
 
 export class MemoryBudget {
-  readonly #limits: BudgetLimits
+  readonly #limits: MemoryBudgetLimits
   /** The clients whose memory usage is not zero. */
   readonly #clients = new Map<string, Client>()
-  readonly #evictions = new WeakMap<MemoryAccount, (error: GrpcError) => void>()
+  readonly #evictions = new WeakMap<MemoryBudgetAccount, (error: GrpcError) => void>()
   #bytes = 0
 
-  constructor(limits: BudgetLimits) {
+  constructor(limits: MemoryBudgetLimits) {
     this.#limits = limits
   }
 
   /** @param evict - closes the stream when its memory is needed for another stream */
-  open(client: string, evict: (error: GrpcError) => void): MemoryAccount {
+  open(client: string, evict: (error: GrpcError) => void): MemoryBudgetAccount {
     let isClosed = false
     const set = (bytes: number) => {
       this.#add(client, account, bytes - account.bytes, bytes > 0)
@@ -81,7 +89,7 @@ export class MemoryBudget {
     return account
   }
 
-  #add(name: string, account: MemoryAccount, bytes: number, holds: boolean): void {
+  #add(name: string, account: MemoryBudgetAccount, bytes: number, holds: boolean): void {
     if (bytes === 0) return
     const client = this.#clients.get(name) ?? { bytes: 0, accounts: new Set() }
     client.bytes += bytes
@@ -96,7 +104,7 @@ export class MemoryBudget {
    * Evicts the largest streams until usage is within the limit. On a tie the newest stream is evicted, so that older
    * streams can finish.
    */
-  #makeRoom(grown: MemoryAccount): void {
+  #makeRoom(grown: MemoryBudgetAccount): void {
     while (this.#bytes > this.#limits.totalBytes) {
       const victim = largest(largest(this.#clients.values()).accounts)
       victim.close()
@@ -110,9 +118,9 @@ const largest = <T extends { readonly bytes: number }>(all: Iterable<T>): T =>
   [...all].reduce((found, each) => (each.bytes >= found.bytes ? each : found))
 
 /** A server's memory budgets. */
-export class StreamBudgets {
-  readonly anonymous = new MemoryBudget(ANONYMOUS_LIMITS)
-  readonly authenticated = new MemoryBudget(AUTHENTICATED_LIMITS)
+export class XdsMemoryBudgets {
+  readonly anonymous = new MemoryBudget(ANONYMOUS_MEMORY_LIMITS)
+  readonly authenticated = new MemoryBudget(AUTHENTICATED_MEMORY_LIMITS)
 }
 
 /**
@@ -124,11 +132,11 @@ const BYTES_PER_RESOURCE = 1_024
 const ORDINARY_REQUEST_BYTES = 128 * 1024
 
 /** Memory accounting for one stream. */
-export class StreamMemory {
-  readonly #budgets: StreamBudgets
+export class StreamMemoryTracker {
+  readonly #budgets: XdsMemoryBudgets
   readonly #client: string
   readonly #evict: (error: GrpcError) => void
-  #account: MemoryAccount
+  #account: MemoryBudgetAccount
   #isAnonymous: boolean
   #keptBytes = 0
   #incomingBytes = 0
@@ -136,7 +144,7 @@ export class StreamMemory {
   #allowedBytes: number | undefined
 
   /** @throws GrpcError if there is no room for the stream */
-  constructor(budgets: StreamBudgets, client: string, isAnonymous: boolean, evict: (error: GrpcError) => void) {
+  constructor(budgets: XdsMemoryBudgets, client: string, isAnonymous: boolean, evict: (error: GrpcError) => void) {
     this.#budgets = budgets
     this.#client = client
     this.#evict = evict

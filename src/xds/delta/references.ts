@@ -3,25 +3,28 @@
  * sent. References are found by field name, so that resources from extensions and escape-hatch overrides are covered
  * too.
  */
-import { readsFiles } from '../resources/certificate-files.ts'
+import { isFileBackedSecret } from '../resources/certificate-files.ts'
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
-import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
 type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces' | 'readsFiles'>
 
 const NONE: References = { children: [], clusters: [], enforces: false }
 
-export function referencesOf(kind: ResourceKind, name: string, resource: object): References {
+export function findResourceReferences(kind: ResourceKind, name: string, resource: object): References {
   if (kind === 'endpoints') return NONE
-  if (kind === 'secrets') return readsFiles(resource) ? { ...NONE, readsFiles: true } : NONE
+  if (kind === 'secrets') return isFileBackedSecret(resource) ? { ...NONE, readsFiles: true } : NONE
   if (kind === 'clusters') {
     const { type, eds_cluster_config: eds, cluster_type: custom }: Cluster = resource
     return { ...findReferences(custom), children: type === 'EDS' ? [eds?.service_name || name] : NONE.children }
   }
   const { traffic_direction: direction }: Listener = resource
   const references = findReferences(resource)
-  return { ...references, enforces: references.enforces || direction === 'INBOUND' || name === REVOCATION_LISTENER }
+  return {
+    ...references,
+    enforces: references.enforces || direction === 'INBOUND' || name === CONNECTION_REVOCATION_LISTENER,
+  }
 }
 
 function findReferences(root: unknown): References {

@@ -5,10 +5,10 @@
  * A closed part keeps its match condition, so that its traffic is rejected instead of falling through to another
  * service. If the match condition itself is invalid, only its valid portion is kept.
  */
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import { CLOSE_CONNECTION_FILTER } from '../resources/http-manager.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
-import { addressOf } from '../resources/values.ts'
+import { buildEnvoyAddress } from '../resources/values.ts'
 import type { ListenerOrRouteKind } from './types.ts'
 
 export type ListenerOrRouteConfig = Listener | RouteConfiguration
@@ -33,13 +33,13 @@ export interface ResourcePart {
 }
 
 /** The variant chosen for each part, by index; undefined omits the part. */
-export type PartChoice = readonly (object | undefined)[]
+export type ResourcePartVariants = readonly (object | undefined)[]
 
 export interface SplitResource {
   readonly parts: readonly ResourcePart[]
-  readonly assemble: (choice: PartChoice) => ListenerOrRouteConfig
+  readonly assemble: (choice: ResourcePartVariants) => ListenerOrRouteConfig
   /** Whether sending the resource with this choice of parts is better than sending no resource at all. */
-  readonly serves: (choice: PartChoice) => boolean
+  readonly serves: (choice: ResourcePartVariants) => boolean
 }
 
 export const splitResource = (kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): SplitResource =>
@@ -55,7 +55,7 @@ export const servesTraffic = ({ closed }: ResourcePart, form: object | undefined
  * Returns the resource with its unencodable parts replaced by variants that reject all traffic. A part is unencodable
  * if `write` throws for it. Returns undefined if nothing usable remains.
  */
-export function withEncodableParts(
+export function replaceUnencodableParts(
   { parts, assemble, serves }: SplitResource,
   write: (resource: ListenerOrRouteConfig) => unknown,
 ): ListenerOrRouteConfig | undefined {
@@ -136,7 +136,7 @@ function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration
     }
     return { at, end: parts.length }
   })
-  const hostOf = (choice: PartChoice, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
+  const hostOf = (choice: ResourcePartVariants, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
     const host = choice[at]
     if (!servesTraffic(parts[at]!, host)) return host ? [host] : []
     const routes = choice.slice(at + 1, end).filter((each) => each !== undefined)
@@ -210,33 +210,37 @@ function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>)
  * The name of the probe listener, which receives no traffic. It is sent only to find out whether Envoy accepts parts of
  * a resource.
  */
-export const PROBE_LISTENER = 'hanse_validation_probe'
+export const VALIDATION_PROBE_LISTENER_NAME = 'hanse_validation_probe'
 
 /** The probe binds no socket and receives no connections, so it does not affect traffic. */
 const PROBE_LISTENER_FIELDS = {
-  name: PROBE_LISTENER,
-  address: addressOf({ Address: '127.255.255.254', Port: 1 }),
+  name: VALIDATION_PROBE_LISTENER_NAME,
+  address: buildEnvoyAddress({ Address: '127.255.255.254', Port: 1 }),
   bind_to_port: false,
 }
 
 /** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
-export function probeListenerFor(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): Listener {
+export function buildValidationProbeListener(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): Listener {
   if (kind === 'listeners') {
     const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
     return {
       ...frame,
       ...PROBE_LISTENER_FIELDS,
-      filter_chains: chains.length > 0 ? chains : [{ name: PROBE_LISTENER, filters: [CLOSE_CONNECTION_FILTER] }],
+      filter_chains:
+        chains.length > 0 ? chains : [{ name: VALIDATION_PROBE_LISTENER_NAME, filters: [CLOSE_CONNECTION_FILTER] }],
     }
   }
   const routes: RouteConfiguration = resource
-  const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
-    stat_prefix: PROBE_LISTENER,
+  const manager = packAny('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
+    stat_prefix: VALIDATION_PROBE_LISTENER_NAME,
     // `validate_clusters` defaults to true for inline routes. Use the RDS default, so that the probe is validated like
     // the real resource.
     route_config: { validate_clusters: false, ...routes },
     http_filters: [
-      { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },
+      {
+        name: 'envoy.filters.http.router',
+        typed_config: packAny('envoy.extensions.filters.http.router.v3.Router', {}),
+      },
     ],
   })
   const filters = [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }]

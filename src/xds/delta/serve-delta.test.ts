@@ -6,16 +6,16 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { systemClock as clock, Metrics, silentLogger } from '#base'
-import { entryFromValue, normalizeAndHashEntry } from '#mesh'
+import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
-import { DELTA_PATH } from '../on-demand.ts'
-import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { DELTA_ADS_METHOD_PATH } from '../on-demand.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { ResourceEncoder } from './encoder.ts'
-import { serveDelta } from './serve-delta.ts'
+import { serveDeltaXds } from './serve-delta.ts'
 
 test('a stream fails with UNAVAILABLE if the server began to shut down while the handler was loading', {
   timeout: 10_000,
@@ -29,10 +29,13 @@ test('a stream fails with UNAVAILABLE if the server began to shut down while the
   messages.write(Buffer.from(new BinaryWriter().tag(1, WireType.LengthDelimited).bytes(node).finish()))
   const stops = new GrpcError(GRPC_STATUS.unavailable, 'this server stops')
   const call: GrpcCall = {
-    ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
+    ...{ path: DELTA_ADS_METHOD_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
     ...{ signal: AbortSignal.abort(stops), remote: { address: '127.0.0.1', port: 1 } },
   }
-  const answers = serveDelta({ proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }, call)
+  const answers = serveDeltaXds(
+    { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger },
+    call,
+  )
   await assert.rejects(answers.next(), stops)
   assert.equal(proxies.count, 0)
 })
@@ -75,14 +78,18 @@ test('denied connections are closed even if the stream broke right after the new
   /** Subscribes to the route table that closes connections, and ACKs each version when the next one is requested. */
   async function* tables(initialVersion?: Buffer) {
     const messages = new PassThrough({ objectMode: true })
-    const initial = initialVersion ? [[5, message([1, REVOCATION_LISTENER], [2, initialVersion])] as const] : []
-    messages.write(message([1, message([1, 'web-sidecar-proxy'])], type, [3, REVOCATION_LISTENER], ...initial))
+    const initial = initialVersion
+      ? [[5, message([1, CONNECTION_REVOCATION_LISTENER], [2, initialVersion])] as const]
+      : []
+    messages.write(
+      message([1, message([1, 'web-sidecar-proxy'])], type, [3, CONNECTION_REVOCATION_LISTENER], ...initial),
+    )
     const call: GrpcCall = {
-      ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
+      ...{ path: DELTA_ADS_METHOD_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
       ...{ signal: stop.signal, remote: { address: '127.0.0.1', port: 1 } },
     }
     const dependencies = { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }
-    for await (const response of serveDelta(dependencies, call)) {
+    for await (const response of serveDeltaXds(dependencies, call)) {
       for (const resource of fieldsOf(response, 2)) {
         yield { version: fieldsOf(resource, 1)[0], closes: resource.includes('/web') }
       }
@@ -93,7 +100,7 @@ test('denied connections are closed even if the stream broke right after the new
   const first = tables()
   await first.next()
   const deny = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'guest', Action: 'deny' }] }
-  await dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(entryFromValue(deny))))
+  await dc1.state.write((tx) => tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(deny))))
   const { value: last } = await first.next()
   assert.equal(last?.closes, false)
   await first.return()

@@ -9,30 +9,36 @@ import { aclError } from '#acl'
 import {
   type Clock,
   clientNetworkKey,
+  errorMessageOf,
   HanseError,
-  IdentityMemo,
   type Logger,
-  messageOf,
+  ObjectIdentityMemo,
   sleep,
   type Timer,
 } from '#base'
 import { meshError, type ProxyConfig } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
-import type { NamedProxy, ProxyConfigSnapshot, ProxyConfigWatcher, TrustLedgerSession } from '#proxy-watch'
+import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, TrustLedgerSession } from '#proxy-watch'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
-import { endpointsOnlyUpdate, type RenderedEndpoints } from '../endpoints-fast-path.ts'
+import { type RenderedEndpoints, tryEndpointsOnlyUpdate } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
-import { fallbackResourcesFor, resourcesFor } from '../resources-for.ts'
-import { Revocation, withRevocation } from '../revocation/revocation.ts'
-import { REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { renderDesiredResources, renderFallbackResources } from '../resources-for.ts'
+import { ConnectionRevoker, withConnectionRevocation } from '../revocation/revocation.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
-import { fallbackPolicyOf } from './fallback-policy.ts'
-import { StreamBudgets, StreamMemory } from './memory-budget.ts'
-import type { DeltaResponse, EncodedResources, FallbackPolicy, Nack } from './types.ts'
-import { type DecodedRequest, type EnvoyNode, readNode, readRequest, responseBytes } from './wire.ts'
+import { buildResourceFallbackPolicy } from './fallback-policy.ts'
+import { StreamMemoryTracker, XdsMemoryBudgets } from './memory-budget.ts'
+import type { DeltaResponse, EncodedResources, Nack, ResourceFallbackPolicy } from './types.ts'
+import {
+  type DecodedDeltaRequest,
+  decodeDeltaRequest,
+  decodeEnvoyNode,
+  type EnvoyNode,
+  encodeDeltaResponse,
+} from './wire.ts'
 
 /** Timeout of one blocking query for the proxy config. The token is authorized again after each query. */
 const CONFIG_WAIT_MS = 300_000
@@ -43,10 +49,10 @@ const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
 /** Maximum number of streams. Further streams are rejected with an error that advises trying another server. */
-export const MAX_STREAMS = 5_000
+export const MAX_XDS_STREAMS = 5_000
 
 /** The dependencies of the stream handler. */
-export interface DeltaDependencies {
+export interface DeltaXdsDependencies {
   readonly proxyConfigs: ProxyConfigWatcher
   readonly proxies: ConnectedProxies
   /** Loads the encoder lazily, on the first stream. */
@@ -57,18 +63,18 @@ export interface DeltaDependencies {
 }
 
 /** State shared by all streams of a server, created with the first stream. */
-const shared = new IdentityMemo<{ readonly budgets: StreamBudgets; readonly warnings: RateLimitedLog }>()
-const sharedOf = ({ proxies, log, clock }: DeltaDependencies) =>
-  shared.get([proxies], () => ({ budgets: new StreamBudgets(), warnings: new RateLimitedLog(log, clock) }))
+const shared = new ObjectIdentityMemo<{ readonly budgets: XdsMemoryBudgets; readonly warnings: RateLimitedLog }>()
+const sharedOf = ({ proxies, log, clock }: DeltaXdsDependencies) =>
+  shared.get([proxies], () => ({ budgets: new XdsMemoryBudgets(), warnings: new RateLimitedLog(log, clock) }))
 
 /** Starts memory accounting for a stream, before any of its requests is read. @throws GrpcError */
 async function memoryOf(
-  dependencies: DeltaDependencies,
+  dependencies: DeltaXdsDependencies,
   call: GrpcCall,
   evict: (error: GrpcError) => void,
-): Promise<StreamMemory> {
+): Promise<StreamMemoryTracker> {
   const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
-  const memory = new StreamMemory(
+  const memory = new StreamMemoryTracker(
     sharedOf(dependencies).budgets,
     writer || clientNetworkKey(call.remote.address),
     writer === undefined,
@@ -79,8 +85,8 @@ async function memoryOf(
 }
 
 /** Serves one delta xDS stream. @throws GrpcError */
-export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCall): AsyncGenerator<Buffer> {
-  if (dependencies.proxies.count >= MAX_STREAMS) {
+export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: GrpcCall): AsyncGenerator<Buffer> {
+  if (dependencies.proxies.count >= MAX_XDS_STREAMS) {
     throw new GrpcError(GRPC_STATUS.resourceExhausted, 'this server has too many xDS streams open, please try another')
   }
   const ended = new AbortController()
@@ -91,7 +97,7 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
   if (call.signal.aborted) onGone()
   const requests = call.messages[Symbol.asyncIterator]()
   let session: DeltaSession | undefined
-  let memory: StreamMemory | undefined
+  let memory: StreamMemoryTracker | undefined
   const { signal } = ended
   try {
     memory = await memoryOf(dependencies, call, end)
@@ -102,11 +108,11 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
       signal.addEventListener('abort', () => session?.wake(), { once: true })
       // Avoid `yield*` on another generator: the inner generator would keep each response in memory until the next
       // response is sent.
-      while (!signal.aborted) for (const response of await session.next(signal)) yield responseBytes(response)
+      while (!signal.aborted) for (const response of await session.next(signal)) yield encodeDeltaResponse(response)
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
   } catch (error) {
-    throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), messageOf(error), error)
+    throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), errorMessageOf(error), error)
   } finally {
     end(undefined)
     call.signal.removeEventListener('abort', onGone)
@@ -120,14 +126,14 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
  * size, is not retained by a long-lived stack frame.
  */
 async function openSession(
-  dependencies: DeltaDependencies,
+  dependencies: DeltaXdsDependencies,
   requests: AsyncIterator<Buffer>,
-  memory: StreamMemory,
+  memory: StreamMemoryTracker,
   signal: AbortSignal,
 ): Promise<DeltaSession | undefined> {
   const first = await firstRequest(requests, signal)
   if (!first) return undefined
-  const node = decodeOrReject(() => readNode(first.node ?? new Uint8Array()))
+  const node = decodeOrReject(() => decodeEnvoyNode(first.node ?? new Uint8Array()))
   if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first xDS request has no node ID')
   const session = new DeltaSession(dependencies, node, memory)
   try {
@@ -140,8 +146,8 @@ async function openSession(
 }
 
 /** @returns undefined if the stream closes before the first request is complete */
-function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<DecodedRequest | undefined> {
-  const { promise, resolve, reject } = Promise.withResolvers<DecodedRequest | undefined>()
+function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<DecodedDeltaRequest | undefined> {
+  const { promise, resolve, reject } = Promise.withResolvers<DecodedDeltaRequest | undefined>()
   const onEnd = () => resolve(undefined)
   if (signal.aborted) onEnd()
   signal.addEventListener('abort', onEnd, { once: true })
@@ -153,18 +159,22 @@ function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Pro
  * Identifies the proxy from Envoy's `node` message. If the proxy is not registered with this server's agent, the
  * message includes the proxy's catalog node name.
  */
-const nameOf = ({ id, nodeName: node }: EnvoyNode): NamedProxy => (node === '' ? { id } : { id, node })
+const nameOf = ({ id, nodeName: node }: EnvoyNode): RegisteredProxyRef => (node === '' ? { id } : { id, node })
 
-async function nextRequest(requests: AsyncIterator<Buffer>): Promise<DecodedRequest | undefined> {
+async function nextRequest(requests: AsyncIterator<Buffer>): Promise<DecodedDeltaRequest | undefined> {
   const { value, done } = await requests.next()
-  return done ? undefined : decodeOrReject(() => readRequest(value))
+  return done ? undefined : decodeOrReject(() => decodeDeltaRequest(value))
 }
 
 function decodeOrReject<T>(read: () => T): T {
   try {
     return read()
   } catch (error) {
-    throw new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the xDS request: ${messageOf(error)}`, error)
+    throw new GrpcError(
+      GRPC_STATUS.invalidArgument,
+      `failed to decode the xDS request: ${errorMessageOf(error)}`,
+      error,
+    )
   }
 }
 
@@ -181,17 +191,17 @@ interface RenderedConfig {
 
 /** One open stream. Requests and config updates arrive concurrently; next() returns the responses in order. */
 class DeltaSession {
-  readonly #dependencies: DeltaDependencies
-  readonly #name: NamedProxy
+  readonly #dependencies: DeltaXdsDependencies
+  readonly #name: RegisteredProxyRef
   readonly #envoy: EnvoyBuild
   readonly #presence: StreamRegistration
-  readonly #memory: StreamMemory
+  readonly #memory: StreamMemoryTracker
   readonly #stream = new DeltaStream()
   /** Resources that failed to render or encode. */
   #problems: readonly Nack[] = []
   #endpoints: RenderedEndpoints | undefined
   #desired: EncodedResources | undefined
-  readonly #revocation = new Revocation()
+  readonly #revocation = new ConnectionRevoker()
   #trust: TrustLedgerSession | undefined
   #revocationTimer: Timer | undefined
   /** Fires when the stream should stop waiting for clusters or endpoints to warm. */
@@ -205,7 +215,7 @@ class DeltaSession {
   /** Whether next() must wait for a change before it can send anything. */
   #waits = false
 
-  constructor(dependencies: DeltaDependencies, node: EnvoyNode, memory: StreamMemory) {
+  constructor(dependencies: DeltaXdsDependencies, node: EnvoyNode, memory: StreamMemoryTracker) {
     this.#dependencies = dependencies
     this.#memory = memory
     this.#name = nameOf(node)
@@ -226,7 +236,7 @@ class DeltaSession {
   }
 
   /** @throws GrpcError if the stream exceeds its memory budget */
-  handleRequest({ kind, typeUrl, ...request }: DecodedRequest): void {
+  handleRequest({ kind, typeUrl, ...request }: DecodedDeltaRequest): void {
     const { log } = this.#dependencies
     const nack = kind && this.#stream.request({ kind, ...request })
     const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
@@ -246,7 +256,7 @@ class DeltaSession {
     }
     if (!this.#hasSubstitutes && this.#stream.hasNacks) this.#rerender?.()
     if (kind === 'routes') {
-      this.#revocation.resumeFrom(request.initialVersions[REVOCATION_LISTENER])
+      this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
     }
     this.#changed.resolve()
@@ -261,11 +271,12 @@ class DeltaSession {
 
   #update(proxyConfig: ProxyConfig, encoder: ResourceEncoder): void {
     const context = { envoy: this.#envoy, messages: encoder.messages }
-    const fallbackPolicy = fallbackPolicyOf(proxyConfig)
+    const fallbackPolicy = buildResourceFallbackPolicy(proxyConfig)
     const { desired, problems } =
       this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
     const onProblem = () => undefined
-    const plain = () => withRevocation(proxyConfig, fallbackResourcesFor(proxyConfig, { ...context, onProblem }))
+    const plain = () =>
+      withConnectionRevocation(proxyConfig, renderFallbackResources(proxyConfig, { ...context, onProblem }))
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
     this.#hasSubstitutes = substitutes !== undefined
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
@@ -277,14 +288,18 @@ class DeltaSession {
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
   }
 
-  #renderAll(proxyConfig: ProxyConfig, encoder: ResourceEncoder, fallbackPolicy: FallbackPolicy): RenderedConfig {
+  #renderAll(
+    proxyConfig: ProxyConfig,
+    encoder: ResourceEncoder,
+    fallbackPolicy: ResourceFallbackPolicy,
+  ): RenderedConfig {
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
-    const rendered = resourcesFor(proxyConfig, context, this.#dependencies.telemetry)
+    const rendered = renderDesiredResources(proxyConfig, context, this.#dependencies.telemetry)
     const previous = this.#endpoints?.proxyConfig
     const quiet = { ...context, onProblem: () => undefined }
-    if (previous) this.#revocation.configChanged(previous, proxyConfig, () => resourcesFor(previous, quiet))
+    if (previous) this.#revocation.configChanged(previous, proxyConfig, () => renderDesiredResources(previous, quiet))
     const resources = this.#revocation.apply(proxyConfig, rendered)
     this.#endpoints = { proxyConfig, endpoints: resources.endpoints }
     return { desired: encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), problems }
@@ -292,7 +307,7 @@ class DeltaSession {
 
   /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
   #withNewEndpoints(proxyConfig: ProxyConfig, encoder: ResourceEncoder): RenderedConfig | undefined {
-    const endpoints = this.#endpoints && endpointsOnlyUpdate(proxyConfig, this.#endpoints)
+    const endpoints = this.#endpoints && tryEndpointsOnlyUpdate(proxyConfig, this.#endpoints)
     if (!endpoints || !this.#desired) return undefined
     let isEncoded = true
     const encoded = encoder.encodeKind('endpoints', endpoints, undefined, () => {
@@ -305,7 +320,7 @@ class DeltaSession {
 
   /** @returns whether Envoy missed a change of intentions while it was disconnected */
   #catchUp(): boolean {
-    const version = this.#desired?.routes.get(REVOCATION_LISTENER)?.version
+    const version = this.#desired?.routes.get(CONNECTION_REVOCATION_LISTENER)?.version
     return this.#endpoints !== undefined && this.#revocation.catchUp(this.#endpoints.proxyConfig, version)
   }
 
@@ -314,7 +329,7 @@ class DeltaSession {
     proxyConfig: ProxyConfig,
     encoder: ResourceEncoder,
   ): EncodedResources {
-    const table = desired.routes.has(REVOCATION_LISTENER) && this.#revocation.activeRoutes(proxyConfig)
+    const table = desired.routes.has(CONNECTION_REVOCATION_LISTENER) && this.#revocation.activeRoutes(proxyConfig)
     if (!table) return desired
     const encoded = encoder.encodeKind('routes', [table], undefined, () => undefined)
     return { ...desired, routes: new Map([...desired.routes, ...encoded]) }
@@ -324,7 +339,10 @@ class DeltaSession {
   #stepRevocation(): boolean {
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
-    const { changed, nextMs } = this.#revocation.step(nowMs, this.#stream.isAcked('routes', REVOCATION_LISTENER))
+    const { changed, nextMs } = this.#revocation.step(
+      nowMs,
+      this.#stream.isAcked('routes', CONNECTION_REVOCATION_LISTENER),
+    )
     this.#revocationTimer?.cancel()
     this.#revocationTimer = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.wake())
     if (changed === 'nothing') return false
@@ -368,7 +386,7 @@ class DeltaSession {
         if (error instanceof HanseError && error.status === 403) throw error
         if (meshError.is(error, 'UNKNOWN_PROXY')) await proxyConfigs.waitUntilRegistered(this.#name, signal)
         else {
-          const facts = { proxy: this.#name.id, error: messageOf(error) }
+          const facts = { proxy: this.#name.id, error: errorMessageOf(error) }
           sharedOf(this.#dependencies).warnings.warn(
             facts.proxy,
             'failed to build the xDS configuration for Envoy',

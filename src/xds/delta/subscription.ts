@@ -2,7 +2,7 @@
  * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or NACKed. Pure.
  */
 
-import type { IsolationProbe } from './isolation.ts'
+import type { NackIsolationProbe } from './isolation.ts'
 import { isListenerOrRouteKind } from './resource-parts.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
@@ -13,7 +13,7 @@ const UNCERTAIN = ''
 const ENTRY_BYTES = 64
 
 /** A version of a resource that Envoy has NACKed. */
-export interface Rejection {
+export interface NackedVersion {
   readonly version: string
   readonly reason: string
   /** Whether a retry is due. The rejection is reported until Envoy ACKs the version. */
@@ -26,7 +26,7 @@ export interface InFlightResponse {
   readonly sentMs: number
   /** The names of the resources in this response that Envoy cannot use, in any version, until it ACKs the response. */
   readonly fresh: ReadonlySet<string>
-  readonly trial?: IsolationProbe
+  readonly trial?: NackIsolationProbe
 }
 
 export class Subscription {
@@ -46,7 +46,7 @@ export class Subscription {
    * endpoints are pending.
    */
   readonly leaving = new Map<string, EncodedResource>()
-  readonly rejections = new Map<string, readonly Rejection[]>()
+  readonly rejections = new Map<string, readonly NackedVersion[]>()
   /**
    * Names from a NACKed response, for bisection. Each group is sent in its own response until the invalid resource is
    * isolated.
@@ -130,7 +130,7 @@ export class Subscription {
     this.awaited.add(name)
   }
 
-  send(response: DeltaResponse, sentMs: number, trial?: IsolationProbe): void {
+  send(response: DeltaResponse, sentMs: number, trial?: NackIsolationProbe): void {
     const { resources, removed } = response
     // Other resources wait for the ACK of an updated EDS cluster, because it warms within one round trip. They do not
     // wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps serving.

@@ -26,7 +26,7 @@ export interface EncodedResource {
 export type ListenerOrRouteKind = Extract<ResourceKind, 'listeners' | 'routes'>
 
 /** How one proxy's resources are handled when they are incomplete or Envoy rejects them. */
-export interface FallbackPolicy {
+export interface ResourceFallbackPolicy {
   /** Whether a rejected listener or route configuration must fail closed instead of keeping its last good version. */
   readonly failsClosed: (kind: ListenerOrRouteKind, resource: EncodedResource) => boolean
   /** Whether a route configuration contains the routes of several services. */

@@ -8,7 +8,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { DENIAL_LOG_EXTENSIONS, REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
+import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
@@ -25,7 +25,7 @@ export interface EnvoyNode {
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
-export interface DecodedRequest extends Omit<DeltaRequest, 'kind'> {
+export interface DecodedDeltaRequest extends Omit<DeltaRequest, 'kind'> {
   /** The requested resource type; undefined if this server does not serve that type. */
   readonly kind: ResourceKind | undefined
   readonly typeUrl: string
@@ -40,14 +40,14 @@ const KIND_OF_URL = new Map(
  * Maximum number of resource names in one request. A legitimate request of the maximum size has about 40,000 names, but
  * a request filled with empty names could have millions.
  */
-export const MAX_NAMES_PER_REQUEST = 100_000
+export const MAX_RESOURCE_NAMES_PER_REQUEST = 100_000
 /** Maximum size of the proxy ID and of each metadata string that is read. */
-export const MAX_NODE_TEXT_BYTES = 2_048
+export const MAX_ENVOY_NODE_FIELD_BYTES = 2_048
 /**
  * Maximum size of a NACK's error message. A limit is needed because Envoy appends the whole resource to some error
  * messages.
  */
-export const MAX_REASON_BYTES = 2_048
+export const MAX_NACK_MESSAGE_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
 
 /** Truncates before decoding, because a string slice would keep the whole string in memory. */
@@ -56,8 +56,9 @@ const truncated = (bytes: Uint8Array, maxBytes: number): string =>
 
 function nodeText(reader: BinaryReader, what: string): string {
   const bytes = reader.bytes()
-  if (bytes.length > MAX_NODE_TEXT_BYTES) throw new Error(`${what} is longer than ${MAX_NODE_TEXT_BYTES} bytes`)
-  return truncated(bytes, MAX_NODE_TEXT_BYTES)
+  if (bytes.length > MAX_ENVOY_NODE_FIELD_BYTES)
+    throw new Error(`${what} is longer than ${MAX_ENVOY_NODE_FIELD_BYTES} bytes`)
+  return truncated(bytes, MAX_ENVOY_NODE_FIELD_BYTES)
 }
 
 type Fields = Readonly<Record<number, (reader: BinaryReader) => void>>
@@ -78,7 +79,7 @@ function readFields(bytes: Uint8Array, fields: Fields): void {
  *
  * @throws Error if the bytes are malformed
  */
-export function readRequest(bytes: Uint8Array): DecodedRequest {
+export function decodeDeltaRequest(bytes: Uint8Array): DecodedDeltaRequest {
   let node: Uint8Array | undefined
   let typeUrl = ''
   let responseNonce = ''
@@ -88,8 +89,8 @@ export function readRequest(bytes: Uint8Array): DecodedRequest {
   const initialVersions: Record<string, string> = {}
   let names = 0
   const counted = (reader: BinaryReader) => {
-    if (++names > MAX_NAMES_PER_REQUEST)
-      throw new Error(`the request lists more than ${MAX_NAMES_PER_REQUEST} resources`)
+    if (++names > MAX_RESOURCE_NAMES_PER_REQUEST)
+      throw new Error(`the request lists more than ${MAX_RESOURCE_NAMES_PER_REQUEST} resources`)
     return reader
   }
   readFields(bytes, {
@@ -108,7 +109,7 @@ export function readRequest(bytes: Uint8Array): DecodedRequest {
     6: (reader) => (responseNonce = reader.string()),
     7: (reader) => {
       errorDetail = ''
-      readFields(reader.bytes(), { 2: (each) => (errorDetail = truncated(each.bytes(), MAX_REASON_BYTES)) })
+      readFields(reader.bytes(), { 2: (each) => (errorDetail = truncated(each.bytes(), MAX_NACK_MESSAGE_BYTES)) })
     },
   })
   return {
@@ -128,7 +129,7 @@ export function readRequest(bytes: Uint8Array): DecodedRequest {
  *
  * @throws Error if the bytes are malformed
  */
-export function readNode(bytes: Uint8Array): EnvoyNode {
+export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let id = ''
   let nodeName = ''
   const numbers = [0, 0, 0]
@@ -140,7 +141,7 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
     3: (reader) => {
       const metadata = reader.bytes()
       nodeName = structText(metadata, 'node_name')
-      reports = structText(metadata, REPORTS_METADATA_KEY) === 'true'
+      reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
       readFields(reader.bytes(), {
@@ -194,7 +195,7 @@ export function readBytesField(message: Uint8Array, number: number): Uint8Array 
 }
 
 /**
- * Extracts the encoded Envoy message from the output of resourceBytes(). The message is nested three levels deep: in
+ * Extracts the encoded Envoy message from the output of encodeDeltaResource(). The message is nested three levels deep: in
  * the response's `Resource`, in that resource's `Any`, and in the `value` field of the `Any`.
  */
 export const extractMessageBytes = (resource: Uint8Array): Uint8Array =>
@@ -226,7 +227,7 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
  *
  * @param message - the encoded message in chunks. It can be large, so it is written last and copied only once
  */
-export function resourceBytes(
+export function encodeDeltaResource(
   kind: ResourceKind,
   name: string,
   version: string,
@@ -246,7 +247,7 @@ export function resourceBytes(
 }
 
 /** Encodes a response around resources that are already encoded. */
-export function responseBytes({ kind, nonce, resources, removed }: DeltaResponse): Buffer {
+export function encodeDeltaResponse({ kind, nonce, resources, removed }: DeltaResponse): Buffer {
   writer.tag(4, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   writer.tag(5, WireType.LengthDelimited).string(nonce)
   for (const name of removed) writer.tag(6, WireType.LengthDelimited).string(name)

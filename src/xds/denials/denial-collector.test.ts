@@ -19,9 +19,9 @@ import {
 } from '#codec'
 import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { DenialCollector, LOG_BYTES_PER_SECOND } from './denial-collector.ts'
+import { DenialCollector, MAX_DENIAL_LOG_BYTES_PER_SECOND } from './denial-collector.ts'
 import { deniedCallFromLogEntry } from './inbound-denials.ts'
-import { MAX_LOG_ENTRIES, readLogMessage } from './log-entries.ts'
+import { decodeAccessLogEntries, MAX_LOG_ENTRIES_PER_MESSAGE } from './log-entries.ts'
 
 const field = (number: number, ...parts: readonly (string | Uint8Array)[]) =>
   new BinaryWriter()
@@ -102,7 +102,7 @@ test('a caller that the issuer policy rejects was not denied by an intention', (
   const issuers = { Enforced: true, Issuers, RevokedSubjects: ['CN=dc2.0'], RevokedDatacenters: ['dc4'] }
   const facts = { trustDomain: 'mesh.consul', issuers, ownService: String, allowsConnection: () => false }
   const counts = (datacenter: string, issuer: string) =>
-    readLogMessage(http(request('api', idOf('web', datacenter), undefined, issuer))).some((entry) =>
+    decodeAccessLogEntries(http(request('api', idOf('web', datacenter), undefined, issuer))).some((entry) =>
       deniedCallFromLogEntry(entry, facts),
     )
   assert.deepEqual(
@@ -138,12 +138,12 @@ test('malformed and oversized messages are rejected', async (context) => {
   const { collect } = await setUp(context)
   assert.throws(() => collect(http(request('api', idOf('web'))).subarray(0, -1)), /premature EOF/)
   assert.throws(() => collect(Buffer.alloc(50_000, 0x0b)), /is a group/)
-  assert.throws(() => collect(tcp(...Array(MAX_LOG_ENTRIES + 1).fill(field(1)))), /more than 1000 entries/)
+  assert.throws(() => collect(tcp(...Array(MAX_LOG_ENTRIES_PER_MESSAGE + 1).fill(field(1)))), /more than 1000 entries/)
 })
 
 test("a flood of denials is dropped, and does not displace another service's", async (context) => {
   const { clock, metrics, collect } = await setUp(context)
-  const padding = field(9, Buffer.alloc(LOG_BYTES_PER_SECOND.perService))
+  const padding = field(9, Buffer.alloc(MAX_DENIAL_LOG_BYTES_PER_SECOND.perService))
   const flood = (service: string) => collect(Buffer.concat([http(request(service, idOf('web'))), padding]), service)
   assert.deepEqual([flood('api').length, flood('api').length], [1, 0])
   assert.equal(metrics.counters.get('hanse.traffic.denial_logs_dropped')?.sum, 1)

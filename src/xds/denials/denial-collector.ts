@@ -4,26 +4,26 @@
  * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
  */
 import { type Clock, foldCase, type Metrics } from '#base'
-import { trustDomainOf } from '#ca'
+import { trustDomainForClusterId } from '#ca'
 import { TrafficSample } from '#codec'
-import { DeniedDestinationResolver, entrySource, gatewayLinks } from '#endpoints'
+import { configEntrySourceForReads, DeniedDestinationResolver, listGatewayLinks } from '#endpoints'
 import { checkIntention } from '#mesh'
 import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import type { TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
 import { deniedCallFromLogEntry, type InboundDenialContext } from './inbound-denials.ts'
-import { type LogEntry, readLogMessage } from './log-entries.ts'
+import { type AccessLogEntry, decodeAccessLogEntries } from './log-entries.ts'
 
 /**
  * Rate limits for decoding denial logs, in bytes per second. One entry is about 700 bytes. Each service may use
  * `perService`, or only `floor` once the server has reached `total`. Excess messages are dropped, because backpressure
  * would make Envoy buffer them.
  */
-export const LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 << 20, floor: 64 << 10 }
+export const MAX_DENIAL_LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 << 20, floor: 64 << 10 }
 
 /** The dependencies of a `DenialCollector`. */
-export interface DenialDependencies {
+export interface DenialCollectorDependencies {
   readonly state: State
   readonly sink: Pick<TrafficSink, 'reportDenials'>
   /** Whether a call that no intention covers is allowed. */
@@ -36,7 +36,7 @@ export interface DenialDependencies {
 function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
   const { service, rights } = proxy
   if (service.Kind === 'terminating-gateway') {
-    const links = gatewayLinks(tx, service.Service).filter(({ GatewayKind }) => GatewayKind === service.Kind)
+    const links = listGatewayLinks(tx, service.Service).filter(({ GatewayKind }) => GatewayKind === service.Kind)
     return links.map(({ Service }) => Service.Name).filter((name) => rights.allows.serviceWrite(name))
   }
   const node = tx.nodes.get(proxy.node)
@@ -47,12 +47,12 @@ function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
 
 /** Converts Envoy's gRPC access log messages into traffic samples that count denied calls. */
 export class DenialCollector {
-  readonly #dependencies: DenialDependencies
+  readonly #dependencies: DenialCollectorDependencies
   readonly #addresses: DeniedDestinationResolver
   /** The bytes that have been decoded in the current second. */
   #spent = { second: 0, total: 0, byService: new Map<string, number>() }
 
-  constructor(dependencies: DenialDependencies) {
+  constructor(dependencies: DenialCollectorDependencies) {
     this.#dependencies = dependencies
     this.#addresses = new DeniedDestinationResolver(dependencies.state, dependencies.defaultAllow)
   }
@@ -65,7 +65,7 @@ export class DenialCollector {
       return
     }
     // Group identical entries and evaluate each group once, because a retrying client produces many duplicates.
-    const alike = Map.groupBy(readLogMessage(message), (entry) => JSON.stringify(entry))
+    const alike = Map.groupBy(decodeAccessLogEntries(message), (entry) => JSON.stringify(entry))
     const counted = state.read((tx) => {
       const facts = this.#factsOf(tx, proxy)
       return [...alike.values()].flatMap((same) => this.#sampleOf(same[0]!, same.length, proxy, facts) ?? [])
@@ -81,7 +81,7 @@ export class DenialCollector {
   #admits(service: string, bytes: number): boolean {
     const second = Math.floor(this.#dependencies.clock.nowMs() / 1_000)
     if (second !== this.#spent.second) this.#spent = { second, total: 0, byService: new Map() }
-    const { perService, total, floor } = LOG_BYTES_PER_SECOND
+    const { perService, total, floor } = MAX_DENIAL_LOG_BYTES_PER_SECOND
     const own = this.#spent.byService.get(service) ?? 0
     if (own >= (this.#spent.total < total ? perService : floor)) return false
     this.#spent.byService.set(service, own + bytes)
@@ -93,15 +93,15 @@ export class DenialCollector {
     const { state, defaultAllow } = this.#dependencies
     const services = new Map(servicesOf(tx, proxy).map((name) => [foldCase(name), name]))
     return {
-      trustDomain: trustDomainOf(tx.caRoots()?.ClusterID ?? ''),
+      trustDomain: trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''),
       issuers: readIssuerPolicy(state, tx, state.datacenter),
       ownService: (name) => services.get(foldCase(name)),
       allowsConnection: ({ service: destination, caller: source, callerDatacenter: datacenter }) =>
-        checkIntention(entrySource(tx), { source, datacenter, destination, defaultAllow }).allowed,
+        checkIntention(configEntrySourceForReads(tx), { source, datacenter, destination, defaultAllow }).allowed,
     }
   }
 
-  #sampleOf(entry: LogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
+  #sampleOf(entry: AccessLogEntry, Denied: number, { service: proxy }: ReportingProxy, facts: InboundDenialContext) {
     const call = deniedCallFromLogEntry(entry, facts)
     if (call) {
       const counts = { Denied, Requests: entry.isHttp ? Denied : 0 }

@@ -12,11 +12,11 @@
  * The logs depend on no intention and contain no token, so they never cause a listener update.
  */
 import type { ProxyConfig } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import { isMeshTls } from '../resources/issuer-secrets.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
-import { ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
+import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 
@@ -26,7 +26,7 @@ type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
 /** Prefix of Envoy's response code details or connection termination details after an RBAC denial. */
 export const RBAC_DENIAL_PREFIX = 'rbac_access_denied'
 /** Substring of the TLS failure reason when Envoy rejects the client's certificate. */
-export const HANDSHAKE_DENIAL = 'CERTIFICATE_VERIFY_FAILED'
+export const CLIENT_CERT_FAILURE_TEXT = 'CERTIFICATE_VERIFY_FAILED'
 /** The size of a TLS alert, which is all that a sidecar sends to a client that speaks plaintext. */
 const TLS_ALERT_BYTES = 7
 
@@ -39,13 +39,13 @@ const common_config = {
 const connectionLog = (filter: LogFilter): AccessLog => ({
   name: 'hanse_denials',
   filter,
-  typed_config: typed('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', { common_config }),
+  typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', { common_config }),
 })
 
 const cel = (expression: string): LogFilter => ({
   extension_filter: {
     name: CEL_FILTER,
-    typed_config: typed('envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter', { expression }),
+    typed_config: packAny('envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter', { expression }),
   },
 })
 
@@ -65,7 +65,7 @@ const DENIED_REQUESTS: AccessLog = {
       match_if_key_not_found: false,
     },
   },
-  typed_config: typed('envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig', { common_config }),
+  typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig', { common_config }),
 }
 
 /**
@@ -74,7 +74,7 @@ const DENIED_REQUESTS: AccessLog = {
  */
 const DENIED_CONNECTIONS = connectionLog(
   cel(
-    `connection.transport_failure_reason.contains('${HANDSHAKE_DENIAL}') || ` +
+    `connection.transport_failure_reason.contains('${CLIENT_CERT_FAILURE_TEXT}') || ` +
       `connection.termination_details.startsWith('${RBAC_DENIAL_PREFIX}')`,
   ),
 )
@@ -109,7 +109,7 @@ function withLogs(listener: Listener): Listener {
       isMeshTls(chain.transport_socket) ? withLog(chain, DENIED_REQUESTS, isManager) : chain,
     )
   }
-  const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DESTINATION.name)
+  const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DST_FILTER.name)
   if (listener.traffic_direction !== 'OUTBOUND' || !isRedirected) return listener
   return {
     ...logging(listener, UNMATCHED_CONNECTIONS),

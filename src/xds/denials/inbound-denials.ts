@@ -4,8 +4,8 @@
  */
 import { foldCase } from '#base'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
-import { HANDSHAKE_DENIAL, RBAC_DENIAL_PREFIX } from './denial-logs.ts'
-import type { LogEntry } from './log-entries.ts'
+import { CLIENT_CERT_FAILURE_TEXT, RBAC_DENIAL_PREFIX } from './denial-logs.ts'
+import type { AccessLogEntry } from './log-entries.ts'
 
 /** A call to one of the proxy's own services. */
 export interface InboundCall {
@@ -40,7 +40,7 @@ function hasRejectedIssuer(policy: ProxyIssuerPolicy, issuer: string, datacenter
 }
 
 /** Returns the call that an entry describes, if an intention denied it. */
-export function deniedCallFromLogEntry(entry: LogEntry, facts: InboundDenialContext): InboundCall | undefined {
+export function deniedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDenialContext): InboundCall | undefined {
   const { trustDomain, issuers } = facts
   const [callee, caller] = [parseServiceSpiffeId(entry.localUri), parseServiceSpiffeId(entry.peerUri)]
   if (!callee || !caller || foldCase(caller.trustDomain) !== foldCase(trustDomain)) return undefined
@@ -50,7 +50,7 @@ export function deniedCallFromLogEntry(entry: LogEntry, facts: InboundDenialCont
   if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, callerDatacenter)) return undefined
   const call = { service, caller: caller.service, callerDatacenter }
   if (entry.details.startsWith(RBAC_DENIAL_PREFIX)) return call
-  if (!entry.tlsFailure.includes(HANDSHAKE_DENIAL)) return undefined
+  if (!entry.tlsFailure.includes(CLIENT_CERT_FAILURE_TEXT)) return undefined
   if (DENIED_NAME.test(entry.tlsFailure)) return call
   // An untrusted chain can be an intention denial only if issuers are enforced. An L4 port then stops trusting the CA
   // of any datacenter whose services are all denied (issuer-secrets.ts).

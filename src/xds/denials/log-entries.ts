@@ -7,12 +7,12 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
 
 /** Maximum entries in one message. Envoy sends a message once it has buffered 16 kB, which is about 100 entries. */
-export const MAX_LOG_ENTRIES = 1_000
+export const MAX_LOG_ENTRIES_PER_MESSAGE = 1_000
 /** Strings are truncated to this length, which exceeds any valid SPIFFE ID, subject or address. */
 const MAX_TEXT_BYTES = 1_024
 
 /** One request or connection that may have been denied. Missing fields are empty strings. */
-export interface LogEntry {
+export interface AccessLogEntry {
   readonly isHttp: boolean
   /** The first URI SAN of the certificate that the proxy presented. */
   readonly localUri: string
@@ -51,7 +51,7 @@ function fieldsOf(message: Uint8Array | undefined): readonly (Uint8Array | undef
 const text = (bytes: Uint8Array | undefined): string =>
   bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, MAX_TEXT_BYTES) : ''
 
-function readEntry(bytes: Uint8Array, isHttp: boolean): LogEntry {
+function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: commonProperties, 4: response } = fieldsOf(bytes)
   const { 3: localAddress, 4: tls, 25: termination, 28: tlsFailure } = fieldsOf(commonProperties)
   const { 4: localCertificate, 5: peerCertificate } = fieldsOf(tls)
@@ -72,12 +72,13 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): LogEntry {
  *
  * @throws Error if the bytes are malformed, or hold too many entries
  */
-export function readLogMessage(bytes: Uint8Array): readonly LogEntry[] {
+export function decodeAccessLogEntries(bytes: Uint8Array): readonly AccessLogEntry[] {
   const { 2: http, 3: tcp } = fieldsOf(bytes)
-  const entries: LogEntry[] = []
+  const entries: AccessLogEntry[] = []
   eachField(http ?? tcp, (number, entry) => {
     if (number !== 1) return
-    if (entries.length === MAX_LOG_ENTRIES) throw new Error(`the message has more than ${MAX_LOG_ENTRIES} entries`)
+    if (entries.length === MAX_LOG_ENTRIES_PER_MESSAGE)
+      throw new Error(`the message has more than ${MAX_LOG_ENTRIES_PER_MESSAGE} entries`)
     entries.push(readEntry(entry, http !== undefined))
   })
   return entries

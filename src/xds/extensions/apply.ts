@@ -5,7 +5,7 @@
  * because those listeners may rely on the extension for protection. An optional extension that fails changes nothing.
  */
 
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import {
   exposedPathsAndChecks,
   type IngressConfig,
@@ -15,33 +15,40 @@ import {
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
-import { hasCustomListener, type InboundGroup, inboundGroups, portClusterName } from '../resources/inbound-groups.ts'
+import {
+  groupInboundPorts,
+  hasCustomListener,
+  type InboundPortGroup,
+  inboundPortClusterName,
+} from '../resources/inbound-groups.ts'
 import { ingressRouteConfigNames } from '../resources/ingress-routes.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { allUpstreams, routeConfigNames } from '../resources/outbound.ts'
+import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/pod-listeners.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
-import { directionOf, directionsOf } from './direction.ts'
-import { extAuthz } from './ext-authz.ts'
-import type { ClassifiedResource, Extension, ExtensionContext } from './extension.ts'
-import { lambda } from './lambda.ts'
-import { lua } from './lua.ts'
-import { otelAccessLogging } from './otel-access-logging.ts'
-import { propertyOverride } from './property-override.ts'
-import { localRateLimit } from './rate-limit.ts'
-import { supportsWasm, wasm } from './wasm.ts'
+import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
+import { createExtAuthzExtension } from './ext-authz.ts'
+import type { Extension, ExtensionContext, ResourceWithDirection } from './extension.ts'
+import { createLambdaExtension } from './lambda.ts'
+import { createLuaExtension } from './lua.ts'
+import { createOtelAccessLogExtension } from './otel-access-logging.ts'
+import { createPropertyOverrideExtension } from './property-override.ts'
+import { createLocalRateLimitExtension } from './rate-limit.ts'
+import { createWasmExtension, supportsWasm } from './wasm.ts'
 
 /**
- * Describes a sidecar for applying Envoy extensions. Covers its upstreams and its first InboundGroup of ports.
+ * Describes a sidecar for applying Envoy extensions. Covers its upstreams and its first InboundPortGroup of ports.
  *
  * @param publicListener - the name of the inbound mTLS listener
  */
 export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListener: string): ExtensionContext {
-  const [group] = inboundGroups(proxyConfig)
+  const [group] = groupInboundPorts(proxyConfig)
   // Skip inbound extensions, even required ones, if the sidecar accepts no inbound traffic.
   const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
   return {
-    extensions: proxyConfig.Extensions.filter((each) => hasInbound || directionsOf(each).includes('outbound')),
+    extensions: proxyConfig.Extensions.filter(
+      (each) => hasInbound || extensionAffectedDirections(each).includes('outbound'),
+    ),
     upstreams: allUpstreams(proxyConfig),
     clusters: proxyConfig.Clusters,
     listeners: new Set([publicListener]),
@@ -58,11 +65,11 @@ export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListen
 }
 
 /**
- * Like sidecarExtensionContext(), for an additional InboundGroup. The group's extensions may call the sidecar's upstreams, but
+ * Like sidecarExtensionContext(), for an additional InboundPortGroup. The group's extensions may call the sidecar's upstreams, but
  * cannot modify the upstreams' resources.
  */
-export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: InboundGroup): ExtensionContext {
-  const extensions = group.service.Extensions.filter((each) => directionsOf(each).includes('inbound'))
+export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: InboundPortGroup): ExtensionContext {
+  const extensions = group.service.Extensions.filter((each) => extensionAffectedDirections(each).includes('inbound'))
   const upstreams = extensions.length === 0 ? [] : allUpstreams(proxyConfig)
   return {
     extensions,
@@ -81,10 +88,12 @@ export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: 
  * Returns the local application clusters that extensions may modify. A single-service sidecar excludes the clusters of
  * secondary L4 ports.
  */
-const extendedClusters = ({ service, ports }: InboundGroup): readonly string[] =>
-  ports.filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || service.Public.Shared).map(portClusterName)
+const extendedClusters = ({ service, ports }: InboundPortGroup): readonly string[] =>
+  ports
+    .filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || service.Public.Shared)
+    .map(inboundPortClusterName)
 
-const clusterSuffixOf = ({ service }: InboundGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
+const clusterSuffixOf = ({ service }: InboundPortGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
 
 /**
  * Describes a gateway for applying Envoy extensions. The listeners and routes for traffic from outside the mesh are
@@ -154,8 +163,8 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
   const { classifier, context, upstream } = scope
   const fail = (kind: ResourceKind, names: readonly string[], reason: string) =>
     context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
-  const isClosed = (placed: ClassifiedResource) =>
-    placed.kind === 'listeners' && placed.direction === directionOf(configured, upstream)
+  const isClosed = (placed: ResourceWithDirection) =>
+    placed.kind === 'listeners' && placed.direction === extensionListenerDirection(configured, upstream)
   const withoutEffect = (reason: string): ProxyResources => {
     const closed = configured.Required
       ? resources.listeners.filter((each) => classifier.some('listeners', each, isClosed))
@@ -182,7 +191,7 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
   try {
     extension = extensionOf(read.extension, configured.Required, scope)
   } catch (error) {
-    return withoutEffect(messageOf(error))
+    return withoutEffect(errorMessageOf(error))
   }
   let isUsed = false
   const changed = <K extends ResourceKind>(kind: K): ProxyResources[K] =>
@@ -194,7 +203,7 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
         isUsed ||= next !== resource
         return [next]
       } catch (error) {
-        fail(kind, [nameOf(resource)], messageOf(error))
+        fail(kind, [nameOf(resource)], errorMessageOf(error))
         isUsed = true
         return configured.Required ? [] : [resource]
       }
@@ -216,22 +225,22 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
   const { proxy, context, upstream } = scope
   switch (read.name) {
     case 'builtin/lua':
-      return lua(read.arguments)
+      return createLuaExtension(read.arguments)
     case 'builtin/ext-authz':
-      return extAuthz(read.arguments, proxy, isRequired)
+      return createExtAuthzExtension(read.arguments, proxy, isRequired)
     case 'builtin/http/localratelimit':
-      return localRateLimit(read.arguments)
+      return createLocalRateLimitExtension(read.arguments)
     case 'builtin/wasm':
-      return wasm(read.arguments, proxy, isRequired)
+      return createWasmExtension(read.arguments, proxy, isRequired)
     case 'builtin/aws/lambda':
-      return lambda(
+      return createLambdaExtension(
         read.arguments,
         proxy.upstreams.filter(({ Name }) => Name === upstream),
       )
     case 'builtin/otel-access-logging':
-      return otelAccessLogging(read.arguments, proxy)
+      return createOtelAccessLogExtension(read.arguments, proxy)
     default:
-      return propertyOverride(read.arguments.Patches ?? [], context.messages)
+      return createPropertyOverrideExtension(read.arguments.Patches ?? [], context.messages)
   }
 }
 
@@ -273,26 +282,26 @@ class ResourceClassifier {
       const { Name, Listener, ClusterOfNode } = upstream
       const clusters = Object.values(ClusterOfNode)
       const members = clusters.flatMap((name) => targets.get(name) ?? [])
-      for (const each of [...routeConfigNames(upstream), Listener.Name, ...clusters, ...members])
+      for (const each of [...candidateRouteConfigNames(upstream), Listener.Name, ...clusters, ...members])
         this.#upstreams.set(each, Name)
     }
   }
 
   /** Returns undefined for a resource that is neither inbound nor outbound, such as a JWKS cluster. */
-  of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): ClassifiedResource | undefined {
+  of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): ResourceWithDirection | undefined {
     const name = nameOf(resource)
     const upstream = this.#upstreams.get(name)
     const isInbound = (kind === 'listeners' ? this.#proxy.listeners : this.#proxy.inbound).has(name)
     const isOutbound =
       upstream !== undefined || ('traffic_direction' in resource && resource.traffic_direction === 'OUTBOUND')
     if (!isInbound && !isOutbound) return undefined
-    return { kind, resource, direction: isInbound ? 'inbound' : 'outbound', upstream } as ClassifiedResource
+    return { kind, resource, direction: isInbound ? 'inbound' : 'outbound', upstream } as ResourceWithDirection
   }
 
   some<K extends ResourceKind>(
     kind: K,
     resource: ProxyResources[K][number],
-    fits: (placed: ClassifiedResource) => boolean,
+    fits: (placed: ResourceWithDirection) => boolean,
   ): boolean {
     const placed = this.of(kind, resource)
     return placed !== undefined && fits(placed)

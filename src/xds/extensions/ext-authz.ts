@@ -2,18 +2,18 @@
  * `builtin/ext-authz`: checks each connection or request with an external authorization service, after intentions have
  * allowed it.
  */
-import type { ExtAuthzArguments, TextMatch } from '#codec'
-import { type Message, typed } from '../messages.ts'
+import type { ExtAuthzArguments, ExtensionStringMatcher } from '#codec'
+import { type Message, packAny } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
 import {
+  buildGrpcServiceConfig,
+  createListenerExtension,
   type Extension,
   type ExtensionContext,
-  grpcService,
+  type ExtensionTargetCluster,
   insertBeforeTerminalFilter,
-  listenerExtension,
   resolveTargetCluster,
-  type TargetCluster,
-  withHttpFilters,
+  updateHttpFilters,
   withNetworkFilter,
 } from './extension.ts'
 
@@ -29,7 +29,7 @@ const STAT_PREFIX = 'response'
  * Creates the `builtin/ext-authz` extension.
  * @param isRequired - whether to fail closed while the authorization service is unavailable
  */
-export function extAuthz(
+export function createExtAuthzExtension(
   { ListenerType, InsertOptions, Config }: ExtAuthzArguments,
   proxy: ExtensionContext,
   isRequired: boolean,
@@ -43,21 +43,21 @@ export function extAuthz(
   const filter = requestFilter(Config, service, isRequired)
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
   const change = (listener: Listener): Listener => {
-    const changed = withHttpFilters(listener, insert)
+    const changed = updateHttpFilters(listener, insert)
     return changed === listener ? withConnections(listener, Config, service, isRequired) : changed
   }
   return {
-    ...listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', change),
+    ...createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', change),
     clusters: service.clusters,
   }
 }
 
-function requestFilter(config: Config, service: TargetCluster, isRequired: boolean): HttpFilter {
+function requestFilter(config: Config, service: ExtensionTargetCluster, isRequired: boolean): HttpFilter {
   const { WithRequestBody: body } = config
   return {
     name: 'envoy.filters.http.ext_authz',
-    typed_config: typed('envoy.extensions.filters.http.ext_authz.v3.ExtAuthz', {
-      ...(config.GrpcService ? { grpc_service: grpcService(config.GrpcService, service) } : {}),
+    typed_config: packAny('envoy.extensions.filters.http.ext_authz.v3.ExtAuthz', {
+      ...(config.GrpcService ? { grpc_service: buildGrpcServiceConfig(config.GrpcService, service) } : {}),
       ...(config.HttpService ? { http_service: httpService(config.HttpService, service) } : {}),
       ...(isRequired ? {} : { failure_mode_allow: true }),
       ...(config.StatusOnError === 0
@@ -86,7 +86,10 @@ function requestFilter(config: Config, service: TargetCluster, isRequired: boole
   }
 }
 
-function httpService(service: NonNullable<Config['HttpService']>, { cluster, timeout }: TargetCluster): HttpService {
+function httpService(
+  service: NonNullable<Config['HttpService']>,
+  { cluster, timeout }: ExtensionTargetCluster,
+): HttpService {
   const { AuthorizationRequest: request, AuthorizationResponse: response, PathPrefix, Target } = service
   const answered: HttpService['authorization_response'] = {
     ...matchers('allowed_upstream_headers', response.AllowedUpstreamHeaders),
@@ -108,8 +111,10 @@ function httpService(service: NonNullable<Config['HttpService']>, { cluster, tim
   }
 }
 
-const matchers = (field: string, all: readonly TextMatch[] | null): { readonly [field: string]: Matchers } =>
-  all?.length ? { [field]: { patterns: all.map(matcher) } } : {}
+const matchers = (
+  field: string,
+  all: readonly ExtensionStringMatcher[] | null,
+): { readonly [field: string]: Matchers } => (all?.length ? { [field]: { patterns: all.map(matcher) } } : {})
 
 function matcher({
   Contains,
@@ -118,7 +123,7 @@ function matcher({
   Prefix,
   SafeRegex,
   Suffix,
-}: TextMatch): Message<'envoy.type.matcher.v3.StringMatcher'> {
+}: ExtensionStringMatcher): Message<'envoy.type.matcher.v3.StringMatcher'> {
   const found =
     Exact !== ''
       ? { exact: Exact }
@@ -137,13 +142,18 @@ function matcher({
  *
  * @throws Error if no gRPC service is configured
  */
-function withConnections(listener: Listener, config: Config, service: TargetCluster, isRequired: boolean): Listener {
+function withConnections(
+  listener: Listener,
+  config: Config,
+  service: ExtensionTargetCluster,
+  isRequired: boolean,
+): Listener {
   if (!config.GrpcService) throw new Error('a TCP (L4) listener requires a GrpcService')
   return withNetworkFilter(listener, {
     name: 'envoy.filters.network.ext_authz',
-    typed_config: typed('envoy.extensions.filters.network.ext_authz.v3.ExtAuthz', {
+    typed_config: packAny('envoy.extensions.filters.network.ext_authz.v3.ExtAuthz', {
       stat_prefix: config.StatPrefix || STAT_PREFIX,
-      grpc_service: grpcService(config.GrpcService, service),
+      grpc_service: buildGrpcServiceConfig(config.GrpcService, service),
       failure_mode_allow: !isRequired,
       include_peer_certificate: config.IncludePeerCertificate,
       transport_api_version: 'V3',

@@ -1,14 +1,14 @@
 /**
  * Building blocks for Envoy extensions: changes to individual resources, and the clusters that extensions need.
  */
-import type { ExtensionTarget, GrpcTarget } from '#codec'
+import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
 import { http2Options } from '../resources/local-cluster.ts'
-import { addressOf, seconds } from '../resources/values.ts'
-import type { Direction } from './direction.ts'
+import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
+import type { ListenerDirection } from './direction.ts'
 
 /** The information about a proxy that is needed to apply its Envoy extensions. */
 export interface ExtensionContext {
@@ -37,11 +37,11 @@ export interface ExtensionContext {
 }
 
 /** A resource with its direction and upstream. */
-export type ClassifiedResource = {
+export type ResourceWithDirection = {
   readonly [K in ResourceKind]: {
     readonly kind: K
     readonly resource: ProxyResources[K][number]
-    readonly direction: Direction
+    readonly direction: ListenerDirection
     /** The upstream that the resource belongs to; undefined if the resource is not specific to one upstream. */
     readonly upstream: string | undefined
   }
@@ -54,7 +54,7 @@ export interface Extension {
    *
    * @throws Error if the change cannot be applied
    */
-  change<P extends ClassifiedResource>(placed: P): P['resource']
+  change<P extends ResourceWithDirection>(placed: P): P['resource']
   readonly clusters?: readonly Cluster[]
 }
 
@@ -64,8 +64,8 @@ const TIMEOUT_MS = 1_000
 export const nanosToMillis = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
 /** Creates a change that applies only to the listeners of one direction. */
-export const listenerExtension = (
-  direction: Direction,
+export const createListenerExtension = (
+  direction: ListenerDirection,
   change: (listener: Listener, upstream: string | undefined) => Listener,
 ): Pick<Extension, 'change'> => ({
   change: (placed) =>
@@ -75,7 +75,7 @@ export const listenerExtension = (
 })
 
 /** Changes a listener's HTTP filters. An L4 listener is returned unchanged, as the same object. */
-export function withHttpFilters(
+export function updateHttpFilters(
   listener: Listener,
   change: (filters: readonly HttpFilter[], manager: Filter) => readonly HttpFilter[],
 ): Listener {
@@ -114,7 +114,7 @@ export const withNetworkFilter = (listener: Listener, added: Filter, includesL7 
  * The service that an extension calls: the service's cluster name, and any cluster that must be added to reach the
  * service.
  */
-export interface TargetCluster {
+export interface ExtensionTargetCluster {
   readonly cluster: string
   readonly timeout: string
   readonly clusters: readonly Cluster[]
@@ -131,8 +131,8 @@ export function resolveTargetCluster(
   { Service, URI, Timeout }: ExtensionTarget,
   { upstreams, clusterSuffix = '' }: ExtensionContext,
   { local, protocol }: { readonly local: string; readonly protocol: 'http' | 'grpc' },
-): TargetCluster {
-  const timeout = seconds(nanosToMillis(Timeout) || TIMEOUT_MS)
+): ExtensionTargetCluster {
+  const timeout = msToProtoDuration(nanosToMillis(Timeout) || TIMEOUT_MS)
   if (Service?.Name) {
     const upstream = upstreams.find(({ Name }) => Name === Service.Name)
     const [cluster] = Object.values(upstream?.ClusterOfNode ?? {})
@@ -142,7 +142,7 @@ export function resolveTargetCluster(
   const { hostname, port, protocol: scheme } = new URL(URI.includes('://') ? URI : `http://${URI}`)
   const Address = hostname === 'localhost' ? '127.0.0.1' : hostname.replace(/^\[|\]$/g, '')
   // URL omits the port if it is the scheme's default.
-  const address = addressOf({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
+  const address = buildEnvoyAddress({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
   const name = local + clusterSuffix
   const cluster: Cluster = {
     name,
@@ -155,9 +155,9 @@ export function resolveTargetCluster(
 }
 
 /** Builds Envoy's GrpcService message for a target. */
-export const grpcService = (
-  { Authority, InitialMetadata }: GrpcTarget,
-  { cluster, timeout }: TargetCluster,
+export const buildGrpcServiceConfig = (
+  { Authority, InitialMetadata }: ExtensionGrpcService,
+  { cluster, timeout }: ExtensionTargetCluster,
 ): Message<'envoy.config.core.v3.GrpcService'> => ({
   envoy_grpc: { cluster_name: cluster, ...(Authority === '' ? {} : { authority: Authority }) },
   timeout,

@@ -3,14 +3,14 @@
  * requests with the AWS credentials of their host or container.
  */
 import type { LambdaArguments } from '#codec'
-import { LAMBDA_ARN, type ResolvedUpstream } from '#mesh'
-import { typed } from '../messages.ts'
+import { LAMBDA_ARN_PATTERN, type ResolvedUpstream } from '#mesh'
+import { packAny } from '../messages.ts'
 import type { Cluster, Filter } from '../resources/kinds.ts'
 import { connectionManagerOf } from '../resources/listener-settings.ts'
-import { routeConfigNames } from '../resources/outbound.ts'
-import { publicTls } from '../resources/tls.ts'
-import { addressOf, seconds } from '../resources/values.ts'
-import { type Extension, insertBeforeTerminalFilter, withHttpFilters } from './extension.ts'
+import { candidateRouteConfigNames } from '../resources/outbound.ts'
+import { externalServerTlsSocket } from '../resources/tls.ts'
+import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
+import { type Extension, insertBeforeTerminalFilter, updateHttpFilters } from './extension.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -18,18 +18,18 @@ const CONNECT_TIMEOUT_MS = 5_000
  * Creates the `builtin/aws/lambda` extension from its arguments.
  * @param upstreams - all upstreams that point to the function's service
  */
-export function lambda(
+export function createLambdaExtension(
   { ARN, PayloadPassthrough, InvocationMode, Region }: LambdaArguments,
   upstreams: readonly ResolvedUpstream[],
 ): Extension {
   // One listener may serve many upstreams, which are distinguished by their route configuration names.
-  const routes = new Set(upstreams.flatMap(routeConfigNames))
+  const routes = new Set(upstreams.flatMap(candidateRouteConfigNames))
   const clusters = new Set(upstreams.flatMap(ownClusters))
-  const region = Region || (LAMBDA_ARN.exec(ARN)?.[1] ?? '')
+  const region = Region || (LAMBDA_ARN_PATTERN.exec(ARN)?.[1] ?? '')
   const host = `lambda.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
   const filter = {
     name: 'envoy.filters.http.aws_lambda',
-    typed_config: typed('envoy.extensions.filters.http.aws_lambda.v3.Config', {
+    typed_config: packAny('envoy.extensions.filters.http.aws_lambda.v3.Config', {
       arn: ARN,
       payload_passthrough: PayloadPassthrough,
       invocation_mode: InvocationMode.toLowerCase() === 'asynchronous' ? 'ASYNCHRONOUS' : 'SYNCHRONOUS',
@@ -41,7 +41,7 @@ export function lambda(
       if (placed.kind === 'clusters' && clusters.has(placed.resource.name ?? ''))
         return functionCluster(placed.resource, host)
       if (placed.kind !== 'listeners' || placed.direction !== 'outbound') return placed.resource
-      return withHttpFilters(placed.resource, (filters, manager) =>
+      return updateHttpFilters(placed.resource, (filters, manager) =>
         routes.has(routesNameOf(manager)) ? insertBeforeTerminalFilter(filters, filter) : filters,
       )
     },
@@ -68,12 +68,12 @@ const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: str
   name,
   alt_stat_name,
   type: 'LOGICAL_DNS',
-  connect_timeout: seconds(CONNECT_TIMEOUT_MS),
+  connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
   load_assignment: {
     cluster_name: name,
-    endpoints: [{ lb_endpoints: [{ endpoint: { address: addressOf({ Address: host, Port: 443 }) } }] }],
+    endpoints: [{ lb_endpoints: [{ endpoint: { address: buildEnvoyAddress({ Address: host, Port: 443 }) } }] }],
   },
-  transport_socket: publicTls(host),
+  transport_socket: externalServerTlsSocket(host),
   // This metadata tells the filter that the cluster is a Lambda endpoint.
   metadata: { filter_metadata: { 'com.amazonaws.lambda': { egress_gateway: true } } },
 })

@@ -2,18 +2,18 @@
  * `builtin/otel-access-logging`: sends access logs to an OpenTelemetry collector.
  */
 import type { OtelAccessLoggingArguments } from '#codec'
-import { type AnyMessage, typed, typeUrlOf } from '../messages.ts'
+import { type AnyMessage, packAny, typeUrlOf } from '../messages.ts'
 import { mapFilterChains } from '../resources/listener-settings.ts'
-import { seconds } from '../resources/values.ts'
+import { msToProtoDuration } from '../resources/values.ts'
 import {
+  buildGrpcServiceConfig,
+  createListenerExtension,
   type Extension,
   type ExtensionContext,
-  grpcService,
-  listenerExtension,
   nanosToMillis,
   resolveTargetCluster,
 } from './extension.ts'
-import { retryPolicy } from './wasm.ts'
+import { buildExtensionRetryPolicy } from './wasm.ts'
 
 const LOCAL_CLUSTER = 'local_otel_collector'
 const LOG_NAME = 'otel-logs'
@@ -23,7 +23,7 @@ const LOGGING_FILTER_TYPES: ReadonlySet<string> = new Set([
   typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'),
 ])
 
-export function otelAccessLogging(
+export function createOtelAccessLogExtension(
   { ListenerType, Config: config }: OtelAccessLoggingArguments,
   proxy: ExtensionContext,
 ): Extension {
@@ -32,17 +32,17 @@ export function otelAccessLogging(
   const flushMs = nanosToMillis(config.BufferFlushInterval)
   const log = {
     name: 'envoy.access_loggers.open_telemetry',
-    typed_config: typed('envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig', {
+    typed_config: packAny('envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig', {
       common_config: {
         log_name: config.LogName || LOG_NAME,
-        grpc_service: grpcService(config.GrpcService, collector),
+        grpc_service: buildGrpcServiceConfig(config.GrpcService, collector),
         transport_api_version: 'V3',
-        ...(flushMs > 0 ? { buffer_flush_interval: seconds(flushMs) } : {}),
+        ...(flushMs > 0 ? { buffer_flush_interval: msToProtoDuration(flushMs) } : {}),
         ...(config.BufferSizeBytes > 0 ? { buffer_size_bytes: config.BufferSizeBytes } : {}),
         ...(config.FilterStateObjectsToLog?.length
           ? { filter_state_objects_to_log: config.FilterStateObjectsToLog }
           : {}),
-        ...(config.RetryPolicy ? { grpc_stream_retry_policy: retryPolicy(config.RetryPolicy) } : {}),
+        ...(config.RetryPolicy ? { grpc_stream_retry_policy: buildExtensionRetryPolicy(config.RetryPolicy) } : {}),
       },
     }),
   }
@@ -50,7 +50,7 @@ export function otelAccessLogging(
     ...filterConfig,
     access_log: [...(Array.isArray(filterConfig['access_log']) ? filterConfig['access_log'] : []), log],
   })
-  const change = listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  const change = createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     mapFilterChains(listener, (chain) => ({
       ...chain,
       filters: (chain.filters ?? []).map((filter) =>

@@ -4,9 +4,9 @@
  * Repeated fields cannot be patched. That includes all filter lists, so intentions cannot be removed.
  */
 import type { PropertyPatch } from '#codec'
-import type { MessageWriter } from '../messages.ts'
+import type { EnvoyMessageCodec } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import type { ClassifiedResource, Extension } from './extension.ts'
+import type { Extension, ResourceWithDirection } from './extension.ts'
 
 const KIND_OF_TYPE: Readonly<Record<string, ResourceKind>> = {
   cluster: 'clusters',
@@ -15,9 +15,9 @@ const KIND_OF_TYPE: Readonly<Record<string, ResourceKind>> = {
   route: 'routes',
 }
 
-export function propertyOverride(
+export function createPropertyOverrideExtension(
   patches: readonly PropertyPatch[],
-  messages: Pick<MessageWriter, 'patched'>,
+  messages: Pick<EnvoyMessageCodec, 'patched'>,
 ): Extension {
   return {
     change: (placed) =>
@@ -38,7 +38,7 @@ export function propertyOverride(
 
 function appliesTo(
   { ResourceFilter: filter }: PropertyPatch,
-  { kind, direction, upstream }: ClassifiedResource,
+  { kind, direction, upstream }: ResourceWithDirection,
 ): boolean {
   const names = (filter.Services ?? []).map(({ Name }) => Name)
   return (

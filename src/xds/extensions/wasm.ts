@@ -3,18 +3,18 @@
  */
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
 import { isL7Protocol, type ProxyExtension } from '#mesh'
-import { type AnyMessage, type Message, typed } from '../messages.ts'
+import { type AnyMessage, type Message, packAny } from '../messages.ts'
 import { isVersionAtLeast } from '../resources/render-context.ts'
-import { seconds } from '../resources/values.ts'
+import { msToProtoDuration } from '../resources/values.ts'
 import {
+  createListenerExtension,
   type Extension,
   type ExtensionContext,
+  type ExtensionTargetCluster,
   insertBeforeTerminalFilter,
-  listenerExtension,
   nanosToMillis,
   resolveTargetCluster,
-  type TargetCluster,
-  withHttpFilters,
+  updateHttpFilters,
   withNetworkFilter,
 } from './extension.ts'
 
@@ -40,7 +40,7 @@ export const supportsWasm = (version: string, extension: ProxyExtension): boolea
  * Creates the `builtin/wasm` extension from its arguments.
  * @param isRequired - whether to fail closed while the module is not running
  */
-export function wasm(
+export function createWasmExtension(
   { Protocol, ListenerType, PluginConfig }: WasmArguments,
   proxy: ExtensionContext,
   isRequired: boolean,
@@ -50,19 +50,19 @@ export function wasm(
     ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL_CLUSTER, protocol: 'http' })
     : undefined
   const config = pluginOf(PluginConfig, source, isRequired)
-  const change = listenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  const change = createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'
-      ? withHttpFilters(listener, (filters) =>
+      ? updateHttpFilters(listener, (filters) =>
           insertBeforeTerminalFilter(filters, {
             name: 'envoy.filters.http.wasm',
-            typed_config: typed('envoy.extensions.filters.http.wasm.v3.Wasm', { config }),
+            typed_config: packAny('envoy.extensions.filters.http.wasm.v3.Wasm', { config }),
           }),
         )
       : withNetworkFilter(
           listener,
           {
             name: 'envoy.filters.network.wasm',
-            typed_config: typed('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
+            typed_config: packAny('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
           },
           ListenerType !== 'outbound' && proxy.filtersL7Connections,
         ),
@@ -70,7 +70,7 @@ export function wasm(
   return { ...change, clusters: source?.clusters ?? [] }
 }
 
-function pluginOf(plugin: PluginArguments, source: TargetCluster | undefined, isRequired: boolean): Plugin {
+function pluginOf(plugin: PluginArguments, source: ExtensionTargetCluster | undefined, isRequired: boolean): Plugin {
   const { Name, RootID, VmConfig, Configuration, CapabilityRestrictionConfiguration: capabilities } = plugin
   const { VmID, Runtime, Code, EnvironmentVariables: variables } = VmConfig
   const allowed = Object.keys(capabilities.AllowedCapabilities ?? {})
@@ -107,24 +107,24 @@ const textValue = (value: string): AnyMessage => ({ '@type': 'type.googleapis.co
 
 const remoteCode = (
   { HttpURI, SHA256, RetryPolicy }: NonNullable<PluginArguments['VmConfig']['Code']['Remote']>,
-  { cluster, timeout }: TargetCluster,
+  { cluster, timeout }: ExtensionTargetCluster,
 ): Message<'envoy.config.core.v3.RemoteDataSource'> => ({
   http_uri: { uri: HttpURI.URI, cluster, timeout },
   sha256: SHA256,
-  ...(RetryPolicy ? { retry_policy: retryPolicy(RetryPolicy) } : {}),
+  ...(RetryPolicy ? { retry_policy: buildExtensionRetryPolicy(RetryPolicy) } : {}),
 })
 
 const BASE_MS = 1_000
 const MAX_MS = 10_000
 
 /** Builds the retry policy for a call that Envoy makes itself. */
-export const retryPolicy = ({
+export const buildExtensionRetryPolicy = ({
   NumRetries,
   RetryBackOff,
 }: ExtensionRetryPolicy): Message<'envoy.config.core.v3.RetryPolicy'> => ({
   ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
   retry_back_off: {
-    base_interval: seconds(nanosToMillis(RetryBackOff?.BaseInterval ?? 0) || BASE_MS),
-    max_interval: seconds(nanosToMillis(RetryBackOff?.MaxInterval ?? 0) || MAX_MS),
+    base_interval: msToProtoDuration(nanosToMillis(RetryBackOff?.BaseInterval ?? 0) || BASE_MS),
+    max_interval: msToProtoDuration(nanosToMillis(RetryBackOff?.MaxInterval ?? 0) || MAX_MS),
   },
 })

@@ -2,7 +2,7 @@
  * Envoy access logs, as configured in the `AccessLogs` of `proxy-defaults`.
  */
 import type { AccessLogs } from '#codec'
-import { type AnyMessage, type Message, typed } from '../messages.ts'
+import { type AnyMessage, type Message, packAny } from '../messages.ts'
 import type { Listener } from './kinds.ts'
 
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
@@ -37,7 +37,7 @@ const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
 }
 
 /** Returns the access log for a filter's connections or requests; empty if logging is disabled. */
-export const filterAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
+export const networkFilterAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
   logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs) }] : []
 
 /** Returns the listener's access log, for connections that match no filter chain. */
@@ -57,21 +57,21 @@ export const listenerAccessLogs = (logs: AccessLogs): Pick<Listener, 'access_log
 function loggerOf(logs: AccessLogs): AnyMessage {
   const log_format = formatOf(logs)
   if (logs.Type === 'file') {
-    return typed('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: logs.Path, log_format })
+    return packAny('envoy.extensions.access_loggers.file.v3.FileAccessLog', { path: logs.Path, log_format })
   }
   return logs.Type === 'stderr'
-    ? typed('envoy.extensions.access_loggers.stream.v3.StderrAccessLog', { log_format })
-    : typed('envoy.extensions.access_loggers.stream.v3.StdoutAccessLog', { log_format })
+    ? packAny('envoy.extensions.access_loggers.stream.v3.StderrAccessLog', { log_format })
+    : packAny('envoy.extensions.access_loggers.stream.v3.StdoutAccessLog', { log_format })
 }
 
 function formatOf({ JSONFormat, TextFormat }: AccessLogs): Format {
   // Envoy does not append a newline.
   if (TextFormat !== '') return { text_format_source: { inline_string: TextFormat.replace(/\n?$/, '\n') } }
-  return { json_format: jsonObject(JSONFormat) ?? DEFAULT_JSON_FORMAT }
+  return { json_format: tryParseJsonObject(JSONFormat) ?? DEFAULT_JSON_FORMAT }
 }
 
 /** Parses a JSON object; returns undefined for anything else. */
-export function jsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
+export function tryParseJsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(text)
     return typeof value === 'object' && value !== null && !Array.isArray(value) ? { ...value } : undefined

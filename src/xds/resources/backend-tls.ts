@@ -8,16 +8,16 @@
  */
 import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
-import type { IngressConfig, ResolvedUpstream, TableTarget } from '#mesh'
-import { typed } from '../messages.ts'
+import type { IngressConfig, ResolvedUpstream, RouteTableTarget } from '#mesh'
+import { packAny } from '../messages.ts'
 import { serviceImportTcpRetries } from './cluster-set.ts'
-import { tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import { tcpProxyFilterWithRetries, weightedTcpDestination } from './http-manager.ts'
 import { certificateSecretName } from './ingress-tls.ts'
 import type { Cluster, ProxyResources, TransportSocket } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
 import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
 import { RETRY_BUDGET } from './upstream-limits.ts'
-import { ADS, addressOf, seconds } from './values.ts'
+import { ADS_CONFIG_SOURCE, buildEnvoyAddress, msToProtoDuration } from './values.ts'
 
 const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32)
 
@@ -29,7 +29,7 @@ export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBack
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
-export type GatewayBackendTarget = TableTarget & { readonly IsGrpc: boolean }
+export type GatewayBackendTarget = RouteTableTarget & { readonly IsGrpc: boolean }
 
 /** Returns the clusters and listeners that originate TLS to a gateway's backends. Backends without `TLS` need none. */
 export function backendTlsResources(
@@ -40,7 +40,7 @@ export function backendTlsResources(
   // The socket name depends on the proxy ID, because gateways in the same network namespace share abstract socket
   // names.
   const socketOf = ({ ID }: ResolvedUpstream) =>
-    addressOf({ Address: '', Port: 0, SocketPath: `@hanse-backend-tls-${digest(Node, ProxyID, ID)}` })
+    buildEnvoyAddress({ Address: '', Port: 0, SocketPath: `@hanse-backend-tls-${digest(Node, ProxyID, ID)}` })
   const clusters = new Map<string, Cluster>()
   const called = new Set<ResolvedUpstream>()
   for (const { Upstream, TLS, IsGrpc } of targets) {
@@ -52,7 +52,7 @@ export function backendTlsResources(
     clusters.set(name, {
       name,
       type: 'STATIC',
-      connect_timeout: seconds(CONNECT_TIMEOUT_MS),
+      connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
       load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
       circuit_breakers: { thresholds: [RETRY_BUDGET] },
       transport_socket: applicationTls(TLS, ClientCertificate),
@@ -67,8 +67,8 @@ export function backendTlsResources(
     filter_chains: [
       {
         filters: [
-          tcpProxyWithRetries('backend_tls', {
-            ...tcpDestination(upstream.Splits),
+          tcpProxyFilterWithRetries('backend_tls', {
+            ...weightedTcpDestination(upstream.Splits),
             ...serviceImportTcpRetries([upstream]),
           }),
         ],
@@ -84,10 +84,10 @@ function applicationTls(tls: GatewayBackendTls, clientCertificate: string): Tran
     ...(DNSNames ?? []).map((exact) => ({ san_type: 'DNS', matcher: { exact } }) as const),
     ...(URIs ?? []).map((exact) => ({ san_type: 'URI', matcher: { exact } }) as const),
   ]
-  const certificate = { name: certificateSecretName(clientCertificate), sds_config: ADS }
+  const certificate = { name: certificateSecretName(clientCertificate), sds_config: ADS_CONFIG_SOURCE }
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
         tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
         ...(clientCertificate === '' ? {} : { tls_certificate_sds_secret_configs: [certificate] }),

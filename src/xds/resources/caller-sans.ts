@@ -6,7 +6,12 @@
  * service whose name has unusual characters passes the handshake and is evaluated by RBAC.
  */
 import { DEFAULT_NAMESPACE, intentionNamespace, isNamespaceWildcard, namespaceWildcard } from '#base'
-import { CallerMatrix, type CallerPolicy, MALFORMED_QUALIFIED_NAME, OTHER_CALLERS } from '#mesh'
+import {
+  type InboundIntentionPolicy,
+  IntentionDecisionTable,
+  MALFORMED_QUALIFIED_NAME_REGEX,
+  UNLISTED_SOURCE_PLACEHOLDER,
+} from '#mesh'
 import type { SanMatchers } from './tls.ts'
 
 const ANY = '[^/]*'
@@ -26,8 +31,8 @@ export const anyServiceSanMatchers = (trustDomain: string): SanMatchers => [
 ]
 
 /** Returns the SAN matchers for the downstream services that the TLS handshake admits. */
-export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): SanMatchers {
-  const callers = new CallerMatrix(policy)
+export function callerSanMatchers(policy: InboundIntentionPolicy, trustDomain: string): SanMatchers {
+  const callers = new IntentionDecisionTable(policy)
   /** Groups datacenters by the regex for their allowed services. */
   const datacenters = new Map<string, string[]>()
   for (const datacenter of callers.datacenters) {
@@ -38,7 +43,7 @@ export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): Sa
   const expressions = [...datacenters].flatMap(([services, alike]) => {
     if (services === '') return []
     const others = [...callers.datacenters].filter((each) => !alike.includes(each))
-    const place = alike.includes(OTHER_CALLERS) ? allBut(others) : oneOf(alike)
+    const place = alike.includes(UNLISTED_SOURCE_PLACEHOLDER) ? allBut(others) : oneOf(alike)
     return [`^spiffe://${quoted(trustDomain)}/ns/default/dc/(?i:${place})/svc/(?i:${services})$`]
   })
   if (expressions.length === 0) return NOBODY
@@ -46,9 +51,9 @@ export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): Sa
 }
 
 /** Returns a regex for a datacenter's allowed services; empty if none is allowed. */
-function servicesIn(callers: CallerMatrix, datacenter: string): string {
+function servicesIn(callers: IntentionDecisionTable, datacenter: string): string {
   if ([...callers.services].some(isNamespaceWildcard)) return servicesByNamespace(callers, datacenter)
-  const areOthersAllowed = callers.allows(OTHER_CALLERS, datacenter)
+  const areOthersAllowed = callers.allows(UNLISTED_SOURCE_PLACEHOLDER, datacenter)
   const different = [...callers.services].filter((name) => callers.allows(name, datacenter) !== areOthersAllowed)
   return areOthersAllowed ? allBut(different.filter((name) => URI_SAFE_NAME.test(name))) : oneOf(different)
 }
@@ -57,9 +62,9 @@ function servicesIn(callers: CallerMatrix, datacenter: string): string {
  * Like `servicesIn()`, for rules with namespace wildcards. A name that contains `_` but is not a qualified name passes
  * the handshake if the default namespace's wildcard is allowed, and is then evaluated by RBAC.
  */
-function servicesByNamespace(callers: CallerMatrix, datacenter: string): string {
+function servicesByNamespace(callers: IntentionDecisionTable, datacenter: string): string {
   const allows = (name: string) => callers.allows(name, datacenter)
-  const sources = [...callers.services].filter((name) => name !== OTHER_CALLERS)
+  const sources = [...callers.services].filter((name) => name !== UNLISTED_SOURCE_PLACEHOLDER)
   const named = sources.filter((name) => !isNamespaceWildcard(name))
   const denied = named.filter((name) => !allows(name) && URI_SAFE_NAME.test(name))
   const namespaces = [...new Set([DEFAULT_NAMESPACE, ...sources.map(intentionNamespace)])]
@@ -72,8 +77,8 @@ function servicesByNamespace(callers: CallerMatrix, datacenter: string): string 
   return [
     oneOf(named.filter(allows)),
     ...namespaces.filter((namespace) => allows(namespaceWildcard(namespace))).map(inNamespace),
-    ...(allows(namespaceWildcard(DEFAULT_NAMESPACE)) ? [allBut(unqualified, '_'), MALFORMED_QUALIFIED_NAME] : []),
-    ...(allows(OTHER_CALLERS) ? [`${allBut(namespaces, '_')}_${ANY}`] : []),
+    ...(allows(namespaceWildcard(DEFAULT_NAMESPACE)) ? [allBut(unqualified, '_'), MALFORMED_QUALIFIED_NAME_REGEX] : []),
+    ...(allows(UNLISTED_SOURCE_PLACEHOLDER) ? [`${allBut(namespaces, '_')}_${ANY}`] : []),
   ]
     .filter((regex) => regex !== '')
     .join('|')

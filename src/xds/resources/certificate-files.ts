@@ -16,7 +16,7 @@ import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 const MIN_WATCHED_DIRECTORY_VERSION = [1, 40]
 
 /** Whether Envoy reads a secret from files. */
-export const readsFiles = ({ tls_certificate, validation_context }: Secret): boolean =>
+export const isFileBackedSecret = ({ tls_certificate, validation_context }: Secret): boolean =>
   Boolean(tls_certificate?.private_key?.filename || validation_context?.trusted_ca?.filename)
 
 function withPaths(resources: ProxyResources, change: (path: string) => string, keepsWatch: boolean): ProxyResources {
@@ -28,7 +28,7 @@ function withPaths(resources: ProxyResources, change: (path: string) => string, 
         .map(([key, value]) => [key, value?.filename ? { filename: change(value.filename) } : value]),
     ) as T
   const secrets = resources.secrets.map((secret): Secret => {
-    if (!readsFiles(secret)) return secret
+    if (!isFileBackedSecret(secret)) return secret
     const { tls_certificate: own, validation_context: ca = {} } = secret
     return own ? { ...secret, tls_certificate: changed(own) } : { ...secret, validation_context: changed(ca) }
   })

@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto'
 import type { DiscoveryGraphNode } from '#codec'
 import {
-  clusterSetPolicyOf,
+  getClusterSetLbPolicy,
   type ResolvedCluster,
   type ResolvedTarget,
   type ResolvedUpstream,
@@ -25,7 +25,7 @@ const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
  * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
  * the datacenter should receive all calls while it has a usable endpoint.
  */
-export function exporterTrafficShare(
+export function exportOverprovisioningFactor(
   { ClusterSet: policy, Targets }: ResolvedCluster,
   target: ResolvedTarget,
 ): Pick<LoadAssignment, 'policy'> | undefined {
@@ -57,7 +57,7 @@ export function orderAggregateClusterMembers(
  * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
  * are not used, because gRPC servers disconnect clients that send them.
  */
-export const exporterClusterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
+export const serviceExportClusterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
   ...PANIC_IF_ALL_EJECTED,
   ...(!isLocal(target) &&
     http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
@@ -71,12 +71,12 @@ export const exporterClusterSettings = (target: ResolvedTarget, protocol: string
 export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
 
 /** Whether a discovery chain node is the resolver node of a ServiceImport. */
-export const isServiceImportNode = (node: DiscoveryGraphNode | null): boolean =>
-  node !== null && clusterSetPolicyOf(node) !== undefined
+export const isServiceImportResolverNode = (node: DiscoveryGraphNode | null): boolean =>
+  node !== null && getClusterSetLbPolicy(node) !== undefined
 
 /** Whether an upstream calls a ServiceImport. */
 export const isServiceImportUpstream = (upstream: ResolvedUpstream | undefined): boolean =>
-  Object.values(upstream?.Chain.Nodes ?? {}).some(isServiceImportNode)
+  Object.values(upstream?.Chain.Nodes ?? {}).some(isServiceImportResolverNode)
 
 /**
  * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main

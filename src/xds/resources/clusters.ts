@@ -1,23 +1,23 @@
 /**
  * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import {
-  exporterClusterSettings,
-  exporterTrafficShare,
+  exportOverprovisioningFactor,
   orderAggregateClusterMembers,
   PANIC_IF_ALL_EJECTED,
+  serviceExportClusterSettings,
 } from './cluster-set.ts'
-import { clusterDiscoverySettings, edsResourcesOf, withPriorities } from './discovery.ts'
+import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { http2Options } from './local-cluster.ts'
-import { isRemote, targetOutlierDetection } from './outlier-detection.ts'
-import { upstreamTls } from './tls.ts'
-import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
-import { PANIC_MODE_DISABLED, seconds } from './values.ts'
+import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
+import { upstreamMtlsSocket } from './tls.ts'
+import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
+import { msToProtoDuration, PANIC_MODE_DISABLED } from './values.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
 type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
@@ -72,13 +72,13 @@ function clustersOf(
     (target, index): Cluster => ({
       ...targetCluster(proxyConfig, target, upstream, balancer),
       outlier_detection: outliers[index]!,
-      ...(cluster.ClusterSet && exporterClusterSettings(target, upstream.Protocol)),
+      ...(cluster.ClusterSet && serviceExportClusterSettings(target, upstream.Protocol)),
     }),
   )
   if (!isAggregate(cluster)) return targets
   const aggregate: Cluster = {
     name: cluster.Name,
-    connect_timeout: seconds(cluster.ConnectTimeoutMs),
+    connect_timeout: msToProtoDuration(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
     ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
@@ -87,7 +87,7 @@ function clustersOf(
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
     cluster_type: {
       name: 'envoy.clusters.aggregate',
-      typed_config: typed('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
+      typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
         clusters: orderAggregateClusterMembers(proxyConfig, cluster).map(({ Name }) => Name),
       }),
     },
@@ -107,7 +107,7 @@ const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
 
 const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
   ...assignment,
-  ...(exporterTrafficShare(cluster, target) ?? NO_SPILLOVER),
+  ...(exportOverprovisioningFactor(cluster, target) ?? NO_SPILLOVER),
 })
 
 function targetCluster(
@@ -117,16 +117,19 @@ function targetCluster(
   balancer: LoadBalancer | null,
 ): Cluster {
   const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
-  const thresholds = { ...upstreamLimits(upstream), ...(isRemote(Datacenter, target) ? RETRY_BUDGET : {}) }
+  const thresholds = {
+    ...circuitBreakerThresholds(upstream),
+    ...(isInRemoteDatacenter(Datacenter, target) ? RETRY_BUDGET : {}),
+  }
   const discovery = clusterDiscoverySettings(Name, Endpoints)
   return {
     name: Name,
     ...discovery,
     ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
-    connect_timeout: seconds(ConnectTimeoutMs),
+    connect_timeout: msToProtoDuration(ConnectTimeoutMs),
     ...loadBalancingConfig(balancer),
     circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
-    transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
+    transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
     ...PANIC_MODE_DISABLED,
     alt_stat_name: Name,
     ...http2Options(upstream.Protocol),
@@ -147,9 +150,9 @@ export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clu
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
 const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssignment =>
-  Tiers ? { ...withPriorities(assignment, Tiers), ...NO_SPILLOVER } : assignment
+  Tiers ? { ...withLocalityPriorities(assignment, Tiers), ...NO_SPILLOVER } : assignment
 
-const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()
+const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>

@@ -6,7 +6,7 @@
  * addresses are outside the chains, so they can change without closing a connection.
  */
 import type { AddressPort } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
 
 type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
@@ -23,7 +23,7 @@ export interface FilterChainWithAddresses {
   readonly addressPorts: readonly AddressPort[]
 }
 
-export type ListenerRouting = Pick<Listener, 'filter_chains' | 'filter_chain_matcher'>
+export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_chain_matcher'>
 
 /**
  * Returns the filter chains that can be selected, and their matcher. If two chains list the same address, or the same
@@ -31,10 +31,10 @@ export type ListenerRouting = Pick<Listener, 'filter_chains' | 'filter_chain_mat
  *
  * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
  */
-export function buildDestinationChainMatcher(
+export function buildOriginalDstChainMatcher(
   inMesh: readonly FilterChainWithAddresses[],
   external: readonly FilterChain[],
-): ListenerRouting {
+): FilterChainsWithMatcher {
   const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
     const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
     const addressPorts = ranges.map(({ address_prefix: Address = '' }) => ({ Address, Port }))
@@ -96,7 +96,7 @@ function predicateOf({ serverName, match }: NamedChain): Predicate {
 
 const inputOf = (name: Input) => ({
   name,
-  typed_config: typed(`envoy.extensions.matching.common_inputs.network.v3.${name}Input`, {}),
+  typed_config: packAny(`envoy.extensions.matching.common_inputs.network.v3.${name}Input`, {}),
 })
 
 const matches = (input: Input, value_match: Message<'xds.type.matcher.v3.StringMatcher'>): Predicate => ({

@@ -2,11 +2,11 @@
  * Service discovery type of a cluster: EDS for IP addresses, and DNS resolution by Envoy for host names.
  */
 import { isIP } from 'node:net'
-import { ChunkedMemo } from '#base'
+import { ChunkedListMemo } from '#base'
 import type { ResolvedEndpoint } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
-import { ADS, addressOf } from './values.ts'
+import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from './values.ts'
 
 /**
  * How a host name with several addresses is treated: as one endpoint per address (STRICT_DNS), or as a single endpoint
@@ -23,7 +23,7 @@ export function dnsDiscoveryType(
   return configured === 'STRICT_DNS' || configured === 'LOGICAL_DNS' ? configured : otherwise
 }
 
-const named = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) =>
+const named = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) =>
   endpoints.filter(({ Address }) => isIP(Address) === 0),
 )
 const hasHostNames = (endpoints: readonly ResolvedEndpoint[]) => named.get(endpoints).length > 0
@@ -33,9 +33,9 @@ export function clusterDiscoverySettings(
   name: string,
   endpoints: readonly ResolvedEndpoint[],
   dnsType: DnsDiscoveryType = 'STRICT_DNS',
-  lookUp: (dnsType: DnsDiscoveryType, endpoints: LoadAssignment) => Partial<Cluster> = dnsCluster,
+  lookUp: (dnsType: DnsDiscoveryType, endpoints: LoadAssignment) => Partial<Cluster> = dnsClusterSettings,
 ): Partial<Cluster> {
-  if (!hasHostNames(endpoints)) return { type: 'EDS', eds_cluster_config: { eds_config: ADS } }
+  if (!hasHostNames(endpoints)) return { type: 'EDS', eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE } }
   return lookUp(endpoints.length === 1 ? dnsType : 'STRICT_DNS', loadAssignment(name, endpoints))
 }
 
@@ -43,7 +43,7 @@ export function clusterDiscoverySettings(
 const DNS_LOOKUP_FAMILY = 'V4_PREFERRED'
 
 /** Settings for a cluster that Envoy resolves with DNS. */
-export const dnsCluster = (
+export const dnsClusterSettings = (
   type: DnsDiscoveryType,
   load_assignment: LoadAssignment,
 ): Pick<Cluster, 'type' | 'load_assignment' | 'dns_lookup_family'> => ({
@@ -53,10 +53,13 @@ export const dnsCluster = (
 })
 
 /** Settings for a DNS cluster whose addresses change frequently: Envoy resolves the host name every second. */
-export const fastDnsCluster = (dnsType: DnsDiscoveryType, load_assignment: LoadAssignment): Partial<Cluster> => ({
+export const fastRefreshDnsClusterSettings = (
+  dnsType: DnsDiscoveryType,
+  load_assignment: LoadAssignment,
+): Partial<Cluster> => ({
   cluster_type: {
     name: 'envoy.clusters.dns',
-    typed_config: typed('envoy.extensions.clusters.dns.v3.DnsCluster', {
+    typed_config: packAny('envoy.extensions.clusters.dns.v3.DnsCluster', {
       dns_refresh_rate: '1s',
       dns_lookup_family: DNS_LOOKUP_FAMILY,
       all_addresses_in_single_endpoint: dnsType === 'LOGICAL_DNS',
@@ -76,7 +79,7 @@ function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.
   const known = lbEndpointCache.get(endpoint)
   if (known) return known
   const lb = {
-    endpoint: { address: addressOf(endpoint) },
+    endpoint: { address: buildEnvoyAddress(endpoint) },
     health_status: endpoint.Healthy ? ('HEALTHY' as const) : ('UNHEALTHY' as const),
     load_balancing_weight: endpoint.Weight,
   }
@@ -84,13 +87,13 @@ function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.
   return lb
 }
 
-const lbEndpoints = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
+const lbEndpoints = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
 
 /**
  * Converts a target's locality tiers (endpoints grouped by distance) to Envoy priority levels. Envoy uses a level when
  * all nearer levels have no usable endpoint.
  */
-export const withPriorities = (
+export const withLocalityPriorities = (
   assignment: LoadAssignment,
   tiers: readonly (readonly ResolvedEndpoint[])[],
 ): LoadAssignment => ({

@@ -8,7 +8,7 @@
 import { isIPv6 } from 'node:net'
 import type { SidecarConfig } from '#mesh'
 import type { Listener } from './kinds.ts'
-import { addressOf } from './values.ts'
+import { buildEnvoyAddress } from './values.ts'
 
 /**
  * Also binds the listener in the other IP family: to the loopback address for a loopback listener, otherwise to the
@@ -19,5 +19,5 @@ export function withDualStack({ Config }: SidecarConfig, listener: Listener): Li
   if (String(Config['dual_stack']) !== 'true' || address === '') return listener
   const [loopback, all] = isIPv6(address) ? ['127.0.0.1', '0.0.0.0'] : ['::1', '::']
   const Address = address === '::1' || address.startsWith('127.') ? loopback : all
-  return { ...listener, additional_addresses: [{ address: addressOf({ Address, Port }) }] }
+  return { ...listener, additional_addresses: [{ address: buildEnvoyAddress({ Address, Port }) }] }
 }

@@ -5,19 +5,26 @@
  * user's filters. An override that cannot be parsed is dropped. The generated resource is then not used either, because
  * the override may have been more restrictive than the intentions.
  */
-import { messageOf } from '#base'
-import { ANY_SNI, inboundPorts, isL7Protocol, type PublicListener, type SidecarConfig, sniRules } from '#mesh'
-import { type MessageName, typed } from '../messages.ts'
+import { errorMessageOf } from '#base'
+import {
+  ANY_SNI,
+  buildInboundSniRules,
+  inboundPorts,
+  isL7Protocol,
+  type PublicListener,
+  type SidecarConfig,
+} from '#mesh'
+import { type EnvoyMessageName, packAny } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { alpnProtocols, denyNamedPortChains } from './inbound.ts'
-import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
-import { selectsBySni } from './inbound-selection.ts'
+import { alpnProtocols, filterChainsDenyingNamedPorts } from './inbound.ts'
+import { RESERVED_FILTER_NAMES, withIntentionsAndHttpSettings } from './inbound-http.ts'
+import { selectsInboundPortBySni } from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
 import type { Cluster, Filter, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
-import { connectionManagerOf, type Manager, mapFilterChains } from './listener-settings.ts'
+import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 import type { RenderContext } from './render-context.ts'
-import { downstreamTls } from './tls.ts'
+import { downstreamMtlsSocket } from './tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
 
 const LISTENER = 'envoy.config.listener.v3.Listener'
@@ -38,7 +45,7 @@ export function withEscapeHatches(
   const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
 
   /** @param change - adjusts the override before it replaces the named resource */
-  const replace = <N extends MessageName, T extends object>(
+  const replace = <N extends EnvoyMessageName, T extends object>(
     [kind, type, all]: readonly ['listeners' | 'clusters', N, Map<string, T>],
     name: string,
     text: unknown,
@@ -52,7 +59,7 @@ export function withEscapeHatches(
       all.set('name' in own ? String(own.name) : name, own)
       return own
     } catch (error) {
-      context.onProblem({ kind, names: [name], reason: messageOf(error) })
+      context.onProblem({ kind, names: [name], reason: errorMessageOf(error) })
       return undefined
     }
   }
@@ -104,7 +111,7 @@ const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
  */
 function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   const { Public, Service, TLS, TrustDomain } = proxyConfig
-  const reserved = RESERVED_FILTERS.find((name) => hasKey(own, name))
+  const reserved = RESERVED_FILTER_NAMES.find((name) => hasKey(own, name))
   if (reserved) throw new Error(`"${reserved}" is reserved for the filters that enforce intentions`)
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
     throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
@@ -115,9 +122,9 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
-      transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
+      transport_socket: downstreamMtlsSocket(Service, alpnProtocols(Public), TLS.Incoming, callers),
       filters: [
-        ...(selectsBySni(proxyConfig) ? [otherSniFilter(proxyConfig)] : []),
+        ...(selectsInboundPortBySni(proxyConfig) ? [otherSniFilter(proxyConfig)] : []),
         networkRbacFilter(Public, hasL7Filter),
         ...filters.map((filter) => {
           const manager = connectionManagerOf(filter)
@@ -127,8 +134,8 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     }
   })
   // A custom listener does not serve named ports, so connections that select a named port are denied.
-  if (!selectsBySni(proxyConfig)) return enforced
-  const closed = own.filter_chain_matcher ? [] : denyNamedPortChains(proxyConfig)
+  if (!selectsInboundPortBySni(proxyConfig)) return enforced
+  const closed = own.filter_chain_matcher ? [] : filterChainsDenyingNamedPorts(proxyConfig)
   return {
     ...enforced,
     filter_chains: [...(enforced.filter_chains ?? []), ...closed],
@@ -142,13 +149,13 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
  */
 function otherSniFilter(proxyConfig: SidecarConfig): Filter {
   const main = inboundPorts(proxyConfig).flatMap((port) => (port.isMain ? [{ ...port, names: [] }] : []))
-  const permissions = sniRules(proxyConfig, main).flatMap(({ pattern, port }) => {
+  const permissions = buildInboundSniRules(proxyConfig, main).flatMap(({ pattern, port }) => {
     const named = { requested_server_name: { safe_regex: { regex: `(?i)${pattern}` } } }
     return pattern === ANY_SNI ? [] : [port ? named : { not_rule: named }]
   })
   return {
     name: 'envoy.filters.network.rbac',
-    typed_config: typed('envoy.extensions.filters.network.rbac.v3.RBAC', {
+    typed_config: packAny('envoy.extensions.filters.network.rbac.v3.RBAC', {
       stat_prefix: 'main_port',
       rules: { policies: { main_port: { permissions, principals: [{ any: true }] } } },
     }),
@@ -158,11 +165,14 @@ function otherSniFilter(proxyConfig: SidecarConfig): Filter {
 /**
  * Inserts the intention filters before all other HTTP filters, including the separate filters of upgraded connections.
  */
-function intentionOverrides(manager: Manager, listener: PublicListener): Manager {
+function intentionOverrides(
+  manager: HttpConnectionManagerConfig,
+  listener: PublicListener,
+): HttpConnectionManagerConfig {
   if (manager.rds || manager.scoped_routes) {
     throw new Error('routes must be inline in the listener: routes from RDS could disable intentions')
   }
-  return inboundOverrides(manager, listener)
+  return withIntentionsAndHttpSettings(manager, listener)
 }
 
 function hasKey(value: unknown, key: string): boolean {

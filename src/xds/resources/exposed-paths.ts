@@ -10,17 +10,17 @@ import {
 } from '#mesh'
 import { httpConnectionManager } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from './kinds.ts'
-import { LOCAL_APP_CLUSTER, localAppAtPort, localCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
-import { configuredPodListeners, exposedListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
-import { addressOf, speaksHttp2 } from './values.ts'
+import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
+import { configuredPodListeners, exposedPathListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
+import { buildEnvoyAddress, speaksHttp2 } from './values.ts'
 
 /** Returns the clusters of the exposed paths that cannot use the main application cluster. */
-export function exposedClusters(proxyConfig: SidecarConfig): Cluster[] {
+export function exposedPathClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Public } = proxyConfig
   const others = plainPaths(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
   const clusters = [...ports].map(([port, protocol]) => ({
-    ...localCluster(exposedCluster(port), localAppAtPort(Public.LocalApp, port), protocol),
+    ...localAppCluster(exposedCluster(port), localAppAtPort(Public.LocalApp, port), protocol),
     ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
   }))
   return [...clusters, ...podListenerClusters(proxyConfig)]
@@ -49,14 +49,14 @@ const usesLocalAppCluster = ({ LocalApp, Protocol, Shared }: PublicListener, pat
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
 
 /** Returns one listener per exposed path. These paths are reachable without mTLS. */
-export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
+export function exposedPathListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Public } = proxyConfig
   const listeners = plainPaths(proxyConfig).map((path): Listener => {
     const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
     const name = `exposed_path_filter_${short}_${path.ListenerPort}`
     return {
-      name: exposedListenerName(path.Path, Public.Address, path.ListenerPort),
-      address: addressOf({ Address: Public.Address, Port: path.ListenerPort }),
+      name: exposedPathListenerName(path.Path, Public.Address, path.ListenerPort),
+      address: buildEnvoyAddress({ Address: Public.Address, Port: path.ListenerPort }),
       filter_chains: [{ ...callersOf(path), filters: [exposedFilter(path, name, Public)] }],
       traffic_direction: 'INBOUND',
     }

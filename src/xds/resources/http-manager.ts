@@ -2,9 +2,9 @@
  * Envoy's terminal network filters: the HTTP connection manager (L7) and the TCP proxy (L4).
  */
 import type { WeightedCluster } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Filter, HttpFilter, RouteConfiguration } from './kinds.ts'
-import { ADS, speaksHttp2 } from './values.ts'
+import { ADS_CONFIG_SOURCE, speaksHttp2 } from './values.ts'
 
 type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 
@@ -21,17 +21,17 @@ export interface HttpConnectionManagerOptions {
 
 const ROUTER: HttpFilter = {
   name: 'envoy.filters.http.router',
-  typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}),
+  typed_config: packAny('envoy.extensions.filters.http.router.v3.Router', {}),
 }
 /** Adds per-method gRPC statistics, and a bridge for HTTP/1.1 clients without trailer support. */
 const GRPC_FILTERS: readonly HttpFilter[] = [
   {
     name: 'envoy.filters.http.grpc_stats',
-    typed_config: typed('envoy.extensions.filters.http.grpc_stats.v3.FilterConfig', { stats_for_all_methods: true }),
+    typed_config: packAny('envoy.extensions.filters.http.grpc_stats.v3.FilterConfig', { stats_for_all_methods: true }),
   },
   {
     name: 'envoy.filters.http.grpc_http1_bridge',
-    typed_config: typed('envoy.extensions.filters.http.grpc_http1_bridge.v3.Config', {}),
+    typed_config: packAny('envoy.extensions.filters.http.grpc_http1_bridge.v3.Config', {}),
   },
 ]
 
@@ -45,10 +45,10 @@ export function httpConnectionManager({
 }: HttpConnectionManagerOptions): Filter {
   return {
     name: 'envoy.filters.network.http_connection_manager',
-    typed_config: typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
+    typed_config: packAny('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
       stat_prefix: statPrefix,
       ...(typeof routes === 'string'
-        ? { rds: { config_source: ADS, route_config_name: routes } }
+        ? { rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: routes } }
         : { route_config: routes }),
       http_filters: [...(protocol === 'grpc' ? GRPC_FILTERS : []), ...filters, ROUTER],
       tracing: { random_sampling: {} },
@@ -62,7 +62,7 @@ export function httpConnectionManager({
 /** A terminal filter that closes every connection. */
 export const CLOSE_CONNECTION_FILTER: Filter = {
   name: 'envoy.filters.network.direct_response',
-  typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+  typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
 }
 
 /** The destination of a TCP proxy. */
@@ -72,7 +72,7 @@ export type TcpDestination = Pick<
 >
 
 /** Returns the destination for clusters whose weights are in percent. */
-export function tcpDestination(splits: readonly WeightedCluster[]): TcpDestination {
+export function weightedTcpDestination(splits: readonly WeightedCluster[]): TcpDestination {
   if (splits.length === 1) return { cluster: splits[0]!.Cluster }
   return {
     weighted_clusters: {
@@ -82,9 +82,9 @@ export function tcpDestination(splits: readonly WeightedCluster[]): TcpDestinati
 }
 
 /** Builds a TCP proxy filter. */
-export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filter => ({
+export const tcpProxyFilter = (statPrefix: string, destination: TcpDestination): Filter => ({
   name: 'envoy.filters.network.tcp_proxy',
-  typed_config: typed('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', {
+  typed_config: packAny('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', {
     stat_prefix: statPrefix,
     ...destination,
   }),
@@ -97,8 +97,8 @@ export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filte
 const CONNECT_ATTEMPTS = 4
 
 /** Builds a TCP proxy filter that retries failed connects on other endpoints. */
-export const tcpProxyWithRetries = (statPrefix: string, destination: TcpDestination): Filter =>
-  tcpProxy(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
+export const tcpProxyFilterWithRetries = (statPrefix: string, destination: TcpDestination): Filter =>
+  tcpProxyFilter(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
 
 /** Builds a route configuration that sends all requests to one cluster. */
 export const singleClusterRoutes = (

@@ -9,14 +9,14 @@ import {
   isL7Protocol,
   type SidecarConfig,
 } from '#mesh'
-import { directionsOf } from '../extensions/direction.ts'
+import { extensionAffectedDirections } from '../extensions/direction.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 
 /**
  * A group of one service's inbound ports. The service's Envoy extensions are applied to the group's filter chains as a
  * unit.
  */
-export interface InboundGroup {
+export interface InboundPortGroup {
   readonly service: InboundService
   /** The protocol that decides whether extensions add HTTP filters or network filters. */
   readonly protocol: string
@@ -36,7 +36,7 @@ export const usesPerServiceResourceNames = (service: InboundService): boolean =>
   service.Public.Shared && !hasEscapeHatch(service)
 
 /** The name of a port's cluster. */
-export function portClusterName({ service, port, protocol, isMain, names }: InboundPort): string {
+export function inboundPortClusterName({ service, port, protocol, isMain, names }: InboundPort): string {
   if (usesPerServiceResourceNames(service)) return `${LOCAL_APP_CLUSTER}_${service.Service}_${port}_${protocol}`
   return isMain ? LOCAL_APP_CLUSTER : `${LOCAL_APP_CLUSTER}_${names[0]}`
 }
@@ -52,7 +52,7 @@ export const servicesDisabledByEscapeHatch = (proxyConfig: SidecarConfig): reado
  * Splits a sidecar's inbound ports into groups. The first group contains the primary service's main port, if that
  * service has one.
  */
-export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGroup, ...InboundGroup[]] {
+export function groupInboundPorts(proxyConfig: SidecarConfig): readonly [InboundPortGroup, ...InboundPortGroup[]] {
   const overridden = servicesDisabledByEscapeHatch(proxyConfig)
   const [first, ...others] = inboundServices(proxyConfig)
     .filter((each) => !overridden.includes(each))
@@ -61,16 +61,18 @@ export function inboundGroups(proxyConfig: SidecarConfig): readonly [InboundGrou
 }
 
 /** Returns all inbound ports that Envoy serves, assuming that every extension can be applied. */
-export const servedPorts = (proxyConfig: SidecarConfig): readonly InboundPort[] =>
-  inboundGroups(proxyConfig).flatMap(({ ports }) => ports)
+export const servedInboundPorts = (proxyConfig: SidecarConfig): readonly InboundPort[] =>
+  groupInboundPorts(proxyConfig).flatMap(({ ports }) => ports)
 
 /**
  * An extension adds either HTTP filters or network filters, so the L7 ports of an L4 service form their own group.
  * If the service has a required inbound extension, its secondary L4 ports are not served, because the extension might
  * not protect them.
  */
-function groupsOf(service: InboundService): readonly InboundGroup[] {
-  const isGuarded = service.Extensions.some((each) => each.Required && directionsOf(each).includes('inbound'))
+function groupsOf(service: InboundService): readonly InboundPortGroup[] {
+  const isGuarded = service.Extensions.some(
+    (each) => each.Required && extensionAffectedDirections(each).includes('inbound'),
+  )
   const ports = inboundPorts(service).filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || !isGuarded)
   const { Protocol: protocol } = service.Public
   if (isL7Protocol(protocol)) return [{ service, protocol, ports }]

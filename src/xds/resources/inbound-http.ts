@@ -6,21 +6,21 @@
 import type { PublicListener } from '#mesh'
 import { type HttpConnectionManagerOptions, httpConnectionManager } from './http-manager.ts'
 import { httpRbacFilter, type RbacInputs } from './intentions.ts'
-import { ISSUER_FILTER } from './issuer-rbac.ts'
+import { ISSUER_FILTER_NAME } from './issuer-rbac.ts'
 import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import type { Manager } from './listener-settings.ts'
+import type { HttpConnectionManagerConfig } from './listener-settings.ts'
 import { INTENTION_LUA_FILTER_NAME, intentionLuaFilter } from './request-reader.ts'
 
 /** The HTTP settings of the `mesh` config entry. */
-export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
+export type MeshHttpSettings = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
 /**
  * Options for one inbound HTTP listener or filter chain. The filters in `filters` run after the filters that enforce
  * intentions.
  */
 export interface InboundConnectionManagerOptions extends Omit<HttpConnectionManagerOptions, 'more'> {
-  readonly mesh: MeshHttp
+  readonly mesh: MeshHttpSettings
   /** The destination service's intentions; undefined if the clients are outside the mesh. */
   readonly access: RbacInputs | undefined
   /**
@@ -47,7 +47,11 @@ export function inboundConnectionManager({
 /** The RBAC filter's name in an escape-hatch listener. */
 const ESCAPE_HATCH_RBAC_FILTER = 'connect_authz'
 /** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
-export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, INTENTION_LUA_FILTER_NAME, ISSUER_FILTER]
+export const RESERVED_FILTER_NAMES: readonly string[] = [
+  ESCAPE_HATCH_RBAC_FILTER,
+  INTENTION_LUA_FILTER_NAME,
+  ISSUER_FILTER_NAME,
+]
 
 /**
  * Applies intentions and the HTTP settings of the `mesh` config entry to the connection manager of an escape-hatch
@@ -55,7 +59,10 @@ export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, IN
  *
  * @returns the fields to override
  */
-export function inboundOverrides(manager: Manager, listener: RbacInputs & MeshHttp): Manager {
+export function withIntentionsAndHttpSettings(
+  manager: HttpConnectionManagerConfig,
+  listener: RbacInputs & MeshHttpSettings,
+): HttpConnectionManagerConfig {
   const access = accessFilters(listener, ESCAPE_HATCH_RBAC_FILTER)
   const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
   const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
@@ -82,7 +89,7 @@ function accessFilters(access: RbacInputs, rbacName?: string): HttpFilter[] {
   ]
 }
 
-const APPEND_CALLER: Manager = {
+const APPEND_CALLER: HttpConnectionManagerConfig = {
   forward_client_cert_details: 'APPEND_FORWARD',
   set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
 }
@@ -90,7 +97,7 @@ const APPEND_CALLER: Manager = {
 const SLASHES = ['KEEP_UNCHANGED', 'REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'] as const
 const UNDERSCORES = ['ALLOW', 'REJECT_REQUEST', 'DROP_HEADER'] as const
 
-function normalization(settings: MeshHttp['Normalization']): Manager {
+function normalization(settings: MeshHttpSettings['Normalization']): HttpConnectionManagerConfig {
   const slashes = SLASHES.find((action) => action === settings.PathWithEscapedSlashesAction)
   const underscores = UNDERSCORES.find((action) => action === settings.HeadersWithUnderscoresAction)
   return {

@@ -5,11 +5,11 @@
  * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
  * when any of its fields changes, but replaces the matcher without draining anything.
  */
-import { ANY_SNI, type InboundPort, inboundServices, type SidecarConfig, sniRules } from '#mesh'
-import { type Message, typed } from '../messages.ts'
-import { portClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
+import { ANY_SNI, buildInboundSniRules, type InboundPort, inboundServices, type SidecarConfig } from '#mesh'
+import { type Message, packAny } from '../messages.ts'
+import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import type { FilterChain, Listener } from './kinds.ts'
-import { ORIGINAL_DESTINATION, TLS_INSPECTOR } from './values.ts'
+import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from './values.ts'
 
 type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
 type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
@@ -21,23 +21,23 @@ export const CLOSE_CONNECTION_CHAIN: FilterChain = {
   filters: [
     {
       name: 'envoy.filters.network.direct_response',
-      typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+      typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
     },
   ],
 }
 
 /** Whether the listener reads the SNI. Otherwise it serves only the main port. */
-export const selectsBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
+export const selectsInboundPortBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
 
 /**
  * The name of a port's filter chain, which is also the suffix of its route table's name. A single-service sidecar's
  * main port is named `0`, which gives it the same route table as on a listener with unnamed chains. Its open
  * connections therefore keep receiving intention updates when named ports are added.
  */
-export const chainName = (port: InboundPort): string =>
-  port.isMain && !usesPerServiceResourceNames(port.service) ? '0' : portClusterName(port)
+export const inboundFilterChainName = (port: InboundPort): string =>
+  port.isMain && !usesPerServiceResourceNames(port.service) ? '0' : inboundPortClusterName(port)
 
-export const permissiveChainName = (port: InboundPort): string => `permissive_${portClusterName(port)}`
+export const permissiveFilterChainName = (port: InboundPort): string => `permissive_${inboundPortClusterName(port)}`
 
 /**
  * Whether clients outside the mesh may connect to a port. Permissive mode opens all ports only on pods with
@@ -53,19 +53,21 @@ export function inboundFilterChainMatching(
   ports: readonly InboundPort[],
 ): Pick<Listener, 'listener_filters' | 'filter_chain_matcher'> {
   const { Public } = proxyConfig
-  const plaintext = new Map(ports.filter(acceptsPlaintext).map((each) => [each.port, permissiveChainName(each)]))
+  const plaintext = new Map(ports.filter(acceptsPlaintext).map((each) => [each.port, permissiveFilterChainName(each)]))
   const opened = [...plaintext.keys()].sort((a, b) => a - b)
   // A change of the listener filters drains all connections. If every service is permissive, the filters need not list
   // the ports, and so stay the same when a service is added.
   const isAllPermissive = Public.Shared && inboundServices(proxyConfig).every((each) => each.Public.Permissive)
   const uninspected = isAllPermissive ? { not_match: portRange(Public.Port) } : anyPortOf(opened)
-  const rules = sniRules(proxyConfig, ports).map(({ pattern, port }) => ({
+  const rules = buildInboundSniRules(proxyConfig, ports).map(({ pattern, port }) => ({
     pattern,
-    on_match: selectChain(port ? chainName(port) : CLOSED),
+    on_match: selectFilterChainAction(port ? inboundFilterChainName(port) : CLOSED),
   }))
   const matchers = [
-    ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: selectChain(name) })),
-    ...(isAllPermissive ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: selectChain(CLOSED) }] : []),
+    ...[...plaintext].map(([port, name]) => ({ predicate: hasPort(port), on_match: selectFilterChainAction(name) })),
+    ...(isAllPermissive
+      ? [{ predicate: { not_matcher: hasPort(Public.Port) }, on_match: selectFilterChainAction(CLOSED) }]
+      : []),
     ...rules.flatMap(({ pattern, on_match }) =>
       pattern === ANY_SNI ? [] : [{ predicate: sniPredicate(pattern), on_match }],
     ),
@@ -74,7 +76,7 @@ export function inboundFilterChainMatching(
     // Disable the TLS inspector on plaintext ports. It waits for the client's first bytes, which would stall a
     // server-first protocol.
     listener_filters: uninspected
-      ? [ORIGINAL_DESTINATION, { ...TLS_INSPECTOR, filter_disabled: uninspected }]
+      ? [ORIGINAL_DST_FILTER, { ...TLS_INSPECTOR, filter_disabled: uninspected }]
       : [TLS_INSPECTOR],
     filter_chain_matcher: { matcher_list: { matchers }, on_no_match: rules.at(-1)!.on_match },
   }
@@ -89,7 +91,7 @@ function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
 }
 
 /** The action of a `filter_chain_matcher` that selects a filter chain by its name. */
-export const selectChain = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
+export const selectFilterChainAction = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
   action: { name: value, typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value } },
 })
 
@@ -97,7 +99,7 @@ const hasPort = (port: number): Predicate => ({
   single_predicate: {
     input: {
       name: 'port',
-      typed_config: typed('envoy.extensions.matching.common_inputs.network.v3.DestinationPortInput', {}),
+      typed_config: packAny('envoy.extensions.matching.common_inputs.network.v3.DestinationPortInput', {}),
     },
     value_match: { exact: String(port) },
   },
@@ -108,7 +110,7 @@ export const sniPredicate = (pattern: string): Predicate => ({
   single_predicate: {
     input: {
       name: 'sni',
-      typed_config: typed('envoy.extensions.matching.common_inputs.network.v3.ServerNameInput', {}),
+      typed_config: packAny('envoy.extensions.matching.common_inputs.network.v3.ServerNameInput', {}),
     },
     value_match: { safe_regex: { google_re2: {}, regex: `(?i)${pattern}` } },
   },

@@ -2,27 +2,33 @@
  * A sidecar's inbound resources: the public mTLS listener and the clusters for the local application.
  */
 import { type InboundPort, inboundServices, isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
-import { exposedClusters } from './exposed-paths.ts'
-import { singleClusterRoutes, tcpProxy } from './http-manager.ts'
-import { inboundGroups, portClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
+import { exposedPathClusters } from './exposed-paths.ts'
+import { singleClusterRoutes, tcpProxyFilter } from './http-manager.ts'
+import { groupInboundPorts, inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import {
   acceptsPlaintext,
   CLOSE_CONNECTION_CHAIN,
-  chainName,
   inboundFilterChainMatching,
-  permissiveChainName,
-  selectsBySni,
+  inboundFilterChainName,
+  permissiveFilterChainName,
+  selectsInboundPortBySni,
 } from './inbound-selection.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from './kinds.ts'
-import { LOCAL_APP_CLUSTER, localAppAtPort, localCluster } from './local-cluster.ts'
+import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-cluster.ts'
 import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
-import { downstreamTls } from './tls.ts'
-import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2 } from './values.ts'
+import { downstreamMtlsSocket } from './tls.ts'
+import {
+  buildEnvoyAddress,
+  connectionBalanceConfig,
+  msToProtoDuration,
+  ORIGINAL_DST_FILTER,
+  speaksHttp2,
+} from './values.ts'
 
 const PUBLIC_LISTENER = 'public_listener'
 /**
@@ -37,14 +43,16 @@ const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 's
  *
  * @param ports - defaults to the first group of ports; additional-inbound-groups.ts adds the others
  */
-export function publicListener(proxyConfig: SidecarConfig, ports = inboundGroups(proxyConfig)[0].ports): Listener {
+export function publicListener(proxyConfig: SidecarConfig, ports = groupInboundPorts(proxyConfig)[0].ports): Listener {
   const { Public, Config } = proxyConfig
   return {
     name: Public.Name,
-    address: addressOf(Public),
-    ...(selectsBySni(proxyConfig) ? selectedChains(proxyConfig, ports) : mainPortChains(proxyConfig, ports[0])),
+    address: buildEnvoyAddress(Public),
+    ...(selectsInboundPortBySni(proxyConfig)
+      ? selectedChains(proxyConfig, ports)
+      : mainPortChains(proxyConfig, ports[0])),
     traffic_direction: 'INBOUND',
-    ...connectionBalance(Config['balance_inbound_connections']),
+    ...connectionBalanceConfig(Config['balance_inbound_connections']),
   }
 }
 
@@ -52,20 +60,22 @@ function mainPortChains(proxyConfig: SidecarConfig, main: InboundPort | undefine
   if (!main) return { filter_chains: [CLOSE_CONNECTION_CHAIN] }
   if (!acceptsPlaintext(main)) return { filter_chains: [meshChain(proxyConfig, main)] }
   const atOwnPort = { filter_chain_match: { destination_port: main.port }, ...plaintextChain(main) }
-  return { filter_chains: [meshChain(proxyConfig, main), atOwnPort], listener_filters: [ORIGINAL_DESTINATION] }
+  return { filter_chains: [meshChain(proxyConfig, main), atOwnPort], listener_filters: [ORIGINAL_DST_FILTER] }
 }
 
 const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[]): Listener => ({
   filter_chains: [
-    ...ports.map((port) => ({ name: chainName(port), ...meshChain(proxyConfig, port) })),
-    ...ports.filter(acceptsPlaintext).map((port) => ({ name: permissiveChainName(port), ...plaintextChain(port) })),
+    ...ports.map((port) => ({ name: inboundFilterChainName(port), ...meshChain(proxyConfig, port) })),
+    ...ports
+      .filter(acceptsPlaintext)
+      .map((port) => ({ name: permissiveFilterChainName(port), ...plaintextChain(port) })),
     CLOSE_CONNECTION_CHAIN,
   ],
   ...inboundFilterChainMatching(proxyConfig, ports),
 })
 
 const plaintextChain = (port: InboundPort): FilterChain => ({
-  filters: [tcpProxy('permissive_public_listener', { cluster: portClusterName(port) })],
+  filters: [tcpProxyFilter('permissive_public_listener', { cluster: inboundPortClusterName(port) })],
 })
 
 /** The filter chain for mTLS connections to one port. */
@@ -77,8 +87,8 @@ function meshChain({ TLS, TrustDomain, AccessLogs, Config }: SidecarConfig, port
     : callerSanMatchers(Public, TrustDomain)
   const namesCaller = isCallerRead({ Extensions, AccessLogs, Config })
   return {
-    filters: publicFilters(listener, port.service.Config, { cluster: portClusterName(port), namesCaller }),
-    transport_socket: downstreamTls(Service, alpnProtocols(listener), TLS.Incoming, callers),
+    filters: publicFilters(listener, port.service.Config, { cluster: inboundPortClusterName(port), namesCaller }),
+    transport_socket: downstreamMtlsSocket(Service, alpnProtocols(listener), TLS.Incoming, callers),
   }
 }
 
@@ -101,15 +111,15 @@ const isCallerRead = ({
  * A filter chain that denies connections to any named port. It is added to escape-hatch listeners, which serve only the
  * main port.
  */
-export function denyNamedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
+export function filterChainsDenyingNamedPorts({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
   const nobody = { ...Public, Protocol: 'tcp', DefaultAllow: false, Rules: [] }
   return [
     {
       filter_chain_match: { server_names: [`*${first.SNI.slice(first.Name.length).toLowerCase()}`] },
-      filters: [networkRbacFilter(nobody), tcpProxy(PUBLIC_LISTENER, { cluster: LOCAL_APP_CLUSTER })],
-      transport_socket: downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(nobody, TrustDomain)),
+      filters: [networkRbacFilter(nobody), tcpProxyFilter(PUBLIC_LISTENER, { cluster: LOCAL_APP_CLUSTER })],
+      transport_socket: downstreamMtlsSocket(Service, [], TLS.Incoming, callerSanMatchers(nobody, TrustDomain)),
     },
   ]
 }
@@ -130,13 +140,14 @@ function publicFilters(
       : [
           {
             name: 'envoy.filters.network.connection_limit',
-            typed_config: typed('envoy.extensions.filters.network.connection_limit.v3.ConnectionLimit', {
+            typed_config: packAny('envoy.extensions.filters.network.connection_limit.v3.ConnectionLimit', {
               stat_prefix: 'inbound_connection_limit',
               max_connections: MaxInboundConnections,
             }),
           },
         ]
-  if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC_LISTENER, { cluster })]
+  if (!isL7Protocol(Protocol))
+    return [...limit, networkRbacFilter(listener), tcpProxyFilter(PUBLIC_LISTENER, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
   // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default, unless `Untimed` disables that
   // default.
@@ -147,8 +158,8 @@ function publicFilters(
     protocol: Protocol,
     routes: withRateLimits(
       singleClusterRoutes(PUBLIC_LISTENER, PUBLIC_LISTENER, cluster, {
-        ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
-        ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
+        ...(isTimed ? { timeout: msToProtoDuration(LocalApp.RequestTimeoutMs) } : {}),
+        ...(isIdleTimed ? { idle_timeout: msToProtoDuration(LocalApp.IdleTimeoutMs) } : {}),
       }),
       RateLimits,
     ),
@@ -165,7 +176,7 @@ function publicFilters(
 
 const callerToMetadata = (): HttpFilter => ({
   name: 'envoy.filters.http.header_to_metadata',
-  typed_config: typed('envoy.extensions.filters.http.header_to_metadata.v3.Config', {
+  typed_config: packAny('envoy.extensions.filters.http.header_to_metadata.v3.Config', {
     request_rules: CALLER_PARTS.map((key, index) => ({
       header: 'x-forwarded-client-cert',
       on_header_present: {
@@ -181,20 +192,20 @@ const callerToMetadata = (): HttpFilter => ({
 export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
   const providers = inboundServices(proxyConfig).flatMap(({ Public }) => Public.JwtProviders)
   return [
-    ...portClusters(inboundGroups(proxyConfig)[0].ports),
-    ...exposedClusters(proxyConfig),
+    ...inboundPortClusters(groupInboundPorts(proxyConfig)[0].ports),
+    ...exposedPathClusters(proxyConfig),
     ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
   ]
 }
 
 /** Returns one cluster per application port. */
-export const portClusters = (ports: readonly InboundPort[]): Cluster[] =>
+export const inboundPortClusters = (ports: readonly InboundPort[]): Cluster[] =>
   ports.map((each) => {
     const { service, port, protocol, isMain } = each
     const { LocalApp, MaxInboundConnections: max_connections } = service.Public
     const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || usesPerServiceResourceNames(service))
     return {
-      ...localCluster(portClusterName(each), isMain ? LocalApp : localAppAtPort(LocalApp, port), protocol),
+      ...localAppCluster(inboundPortClusterName(each), isMain ? LocalApp : localAppAtPort(LocalApp, port), protocol),
       ...(isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}),
     }
   })

@@ -1,9 +1,9 @@
 /**
  * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
  */
-import type { IngressHost, IngressListenerConfig, ResolvedUpstream } from '#mesh'
+import type { IngressListenerConfig, IngressVirtualHost, ResolvedUpstream } from '#mesh'
 import type { Route, RouteConfiguration } from './kinds.ts'
-import { renderTableRoute } from './route-table.ts'
+import { renderRouteTableEntry } from './route-table.ts'
 import { renderDiscoveryChainRoutes, toEnvoyHeaderFields } from './routes.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
@@ -30,16 +30,16 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
   const table = { Port, IsTls: TLS.Enabled, Untimed: false }
   // Cache rendered routes, because many virtual hosts can share a route.
   const rendered = new Map<object, readonly Route[]>()
-  const hostRoutes = (host: IngressHost): readonly Route[] =>
+  const hostRoutes = (host: IngressVirtualHost): readonly Route[] =>
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
         return upstream ? renderDiscoveryChainRoutes(upstream) : []
       }
-      if (!rendered.has(route)) rendered.set(route, renderTableRoute(route, table, upstreams))
+      if (!rendered.has(route)) rendered.set(route, renderRouteTableEntry(route, table, upstreams))
       return rendered.get(route) ?? []
     })
-  const configuration = (hosts: readonly IngressHost[], server?: string): RouteConfiguration => {
+  const configuration = (hosts: readonly IngressVirtualHost[], server?: string): RouteConfiguration => {
     const ignoresPorts = !hosts.some(dependsOnPort)
     const taken = new Set(hosts.flatMap(({ Domains }) => Domains))
     return {
@@ -66,7 +66,7 @@ const PORT = /:[\d*]*$/
  * Whether a virtual host lists a domain only as `host:port`. Such a domain never matches if
  * `ignore_port_in_host_matching` is set.
  */
-const dependsOnPort = ({ Domains }: IngressHost): boolean =>
+const dependsOnPort = ({ Domains }: IngressVirtualHost): boolean =>
   Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
 
 /**

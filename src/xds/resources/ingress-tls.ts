@@ -3,11 +3,11 @@
  */
 import { basename, dirname } from 'node:path'
 import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
-import { typed } from '../messages.ts'
-import { selectChain, sniPredicate } from './inbound-selection.ts'
+import { packAny } from '../messages.ts'
+import { selectFilterChainAction, sniPredicate } from './inbound-selection.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from './kinds.ts'
 import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from './tls.ts'
-import { ADS, speaksHttp2, TLS_INSPECTOR } from './values.ts'
+import { ADS_CONFIG_SOURCE, speaksHttp2, TLS_INSPECTOR } from './values.ts'
 
 /** The name of the SDS secret with one of the gateway's certificates. */
 export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
@@ -39,7 +39,7 @@ function watchedDirectory(file: string): string {
 }
 
 /** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
-export function ingressTls(
+export function ingressTlsSocket(
   { Service }: IngressConfig,
   { Protocol, TLS }: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
 ): TransportSocket {
@@ -51,14 +51,14 @@ export function ingressTls(
       : ['http/1.1']
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
       common_tls_context: {
         tls_params: tlsParameters(TLS),
-        tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS })),
+        tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS_CONFIG_SOURCE })),
         // If the listener serves the gateway's leaf certificate, clients in the mesh may present a client certificate,
         // which is verified against the CA roots.
         ...(TLS.Certificates.length === 0
-          ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS } }
+          ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE } }
           : {}),
         ...(TLS.ClientCAs ? { validation_context: clientValidation(TLS) } : {}),
         ...(alpn.length === 0 ? {} : { alpn_protocols: alpn }),
@@ -98,11 +98,11 @@ export function sniFilterChainMatching(
     .sort((a, b) => specificity(b) - specificity(a))
     .map((hostname) => ({
       predicate: sniPredicate(hostname.replaceAll('.', '\\.').replace('*', '.+')),
-      on_match: selectChain(hostname),
+      on_match: selectFilterChainAction(hostname),
     }))
   return {
     listener_filters: [TLS_INSPECTOR],
-    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: selectChain(OTHER_CLIENTS) },
+    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: selectFilterChainAction(OTHER_CLIENTS) },
     filter_chains: [...chains, [OTHER_CLIENTS, other] as const].map(([name, chain]) => ({ name, ...chain })),
   }
 }

@@ -6,25 +6,25 @@
  */
 import {
   type IngressConfig,
-  type IngressHost,
   type IngressListenerConfig,
+  type IngressVirtualHost,
   isL7Protocol,
+  listBackendsAndMirrors,
   type ResolvedUpstream,
-  routeBackendsAndMirrors,
-  type TableRoute,
+  type RouteTableEntry,
 } from '#mesh'
 import { backendTlsClusterName, backendTlsResources } from './backend-tls.ts'
 import { serviceImportTcpRetries } from './cluster-set.ts'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { CLOSE_CONNECTION_FILTER, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilterWithRetries, weightedTcpDestination } from './http-manager.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
-import { ingressSecrets, ingressTls, sniFilterChainMatching } from './ingress-tls.ts'
+import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingress-tls.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
-import { upstreamFilter, upstreamStatPrefix } from './outbound.ts'
+import { upstreamNetworkFilter, upstreamStatPrefix } from './outbound.ts'
 import { CORS_FILTER } from './route-filters.ts'
 import { meshTlsSecrets } from './tls.ts'
-import { addressOf } from './values.ts'
+import { buildEnvoyAddress } from './values.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
@@ -35,7 +35,7 @@ export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
   const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
   const routes = [...new Set(hosts.flatMap(tableRoutesOf))]
   const targets = routes.flatMap((route) =>
-    routeBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
+    listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
   )
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
   const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
@@ -56,7 +56,7 @@ export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
   }
 }
 
-const tableRoutesOf = ({ Routes = [] }: IngressHost): readonly TableRoute[] =>
+const tableRoutesOf = ({ Routes = [] }: IngressVirtualHost): readonly RouteTableEntry[] =>
   Routes.filter((route) => 'Backends' in route)
 
 function ingressListener(
@@ -67,19 +67,22 @@ function ingressListener(
   const { Protocol, TLS, Servers } = listener
   const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener) : tcpFilter(listener, upstreams)
   if (!filter) return undefined
-  const chain = { filters: [filter], ...(TLS.Enabled ? { transport_socket: ingressTls(proxyConfig, listener) } : {}) }
+  const chain = {
+    filters: [filter],
+    ...(TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, listener) } : {}),
+  }
   const named = (Servers ?? []).map(({ Hostname, TLS: own }): [string, FilterChain] => [
     Hostname,
     own.Certificates.length === 0
       ? { filters: [CLOSE_CONNECTION_FILTER] }
       : {
           filters: [httpFilter(proxyConfig, listener, Hostname)],
-          transport_socket: ingressTls(proxyConfig, { Protocol, TLS: own }),
+          transport_socket: ingressTlsSocket(proxyConfig, { Protocol, TLS: own }),
         },
   ])
   return {
     name: listener.Name,
-    address: addressOf(listener),
+    address: buildEnvoyAddress(listener),
     ...(Servers ? sniFilterChainMatching(new Map(named), chain) : { filter_chains: [chain] }),
     traffic_direction: 'OUTBOUND',
   }
@@ -101,7 +104,7 @@ const NO_BACKEND = { name: 'invalid_backend', type: 'STATIC', connect_timeout: '
 function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams: Upstreams): Filter | undefined {
   if (!host?.Routes) {
     const upstream = upstreams.get(host?.Upstream ?? '')
-    return upstream && upstreamFilter({ ...upstream, Protocol })
+    return upstream && upstreamNetworkFilter({ ...upstream, Protocol })
   }
   const backends = tableRoutesOf(host).flatMap(({ Backends }) => Backends)
   const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
@@ -118,8 +121,8 @@ function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams
   const called = backends.map(({ Upstream }) => upstreams.get(Upstream))
   const first = called.find(Boolean)
   if (!first) return CLOSE_CONNECTION_FILTER
-  return tcpProxyWithRetries(upstreamStatPrefix(first), {
-    ...tcpDestination(splits),
+  return tcpProxyFilterWithRetries(upstreamStatPrefix(first), {
+    ...weightedTcpDestination(splits),
     ...serviceImportTcpRetries(called),
   })
 }

@@ -9,8 +9,8 @@ import {
   authorizeConnection,
   authorizeRequest,
   buildSidecarConfig,
-  EntrySet,
-  entryFromValue,
+  ConfigEntrySet,
+  decodeEntryValue,
   matchIntentions,
   normalizeAndHashEntry,
   type SidecarConfig,
@@ -28,7 +28,7 @@ const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAI
 
 /** The config of front's sidecar for these entries. */
 function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarConfig {
-  const source = new EntrySet(entries.map((entry) => normalizeAndHashEntry(entryFromValue(entry))))
+  const source = new ConfigEntrySet(entries.map((entry) => normalizeAndHashEntry(decodeEntryValue(entry))))
   return buildSidecarConfig({
     datacenter: 'dc1',
     trustDomain: TRUST_DOMAIN,

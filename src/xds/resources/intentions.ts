@@ -6,13 +6,18 @@
  * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
  * matches.
  */
-import { foldCase, isWildcardName, patternCoversName, wildcardRank } from '#base'
+import { foldCase, intentionPatternCovers, intentionWildcardRank, isWildcardName } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import { jwtConditionsByProvider } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import { allOfPermissions, INVALID_REQUEST, type Permission, toRbacPermission } from './request-conditions.ts'
+import {
+  allOfPermissions,
+  MALFORMED_PATH_MATCHER,
+  type RbacPermission,
+  toRbacPermission,
+} from './request-conditions.ts'
 import { hasHttpConditions } from './request-reader.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
@@ -37,7 +42,7 @@ type L7Handling = 'judged here' | 'judged later' | 'not seen'
  */
 export const networkRbacFilter = (listener: RbacInputs, hasL7Filter = false): Filter => ({
   name: 'envoy.filters.network.rbac',
-  typed_config: typed('envoy.extensions.filters.network.rbac.v3.RBAC', {
+  typed_config: packAny('envoy.extensions.filters.network.rbac.v3.RBAC', {
     rules: accessRules(listener, hasL7Filter ? 'judged later' : 'not seen'),
     stat_prefix: 'connect_authz',
   }),
@@ -46,7 +51,7 @@ export const networkRbacFilter = (listener: RbacInputs, hasL7Filter = false): Fi
 /** Builds the HTTP (L7) RBAC filter. */
 export const httpRbacFilter = (listener: RbacInputs): HttpFilter => ({
   name: 'envoy.filters.http.rbac',
-  typed_config: typed('envoy.extensions.filters.http.rbac.v3.RBAC', {
+  typed_config: packAny('envoy.extensions.filters.http.rbac.v3.RBAC', {
     rules: accessRules(listener, isL7Protocol(listener.Protocol) ? 'judged here' : 'not seen'),
   }),
 })
@@ -107,18 +112,18 @@ const RANK: Readonly<Record<string, number>> = { deny: 0, '': 1, allow: 2 }
 const isGeneral = ({ SourceDatacenter }: IntentionRule): number => Number(SourceDatacenter === '')
 const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
   (b.Precedence - a.Precedence ||
-    wildcardRank(a.Source) - wildcardRank(b.Source) ||
+    intentionWildcardRank(a.Source) - intentionWildcardRank(b.Source) ||
     isGeneral(a) - isGeneral(b) ||
     (RANK[a.Action] ?? 0) - (RANK[b.Action] ?? 0)) < 0
 
 /** Whether `rule` matches every source service that `other` matches. */
 const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
-  patternCoversName(rule.Source, other.Source) &&
+  intentionPatternCovers(rule.Source, other.Source) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
 /** Whether any source service matches both rules. */
 const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
-  (patternCoversName(a.Source, b.Source) || patternCoversName(b.Source, a.Source)) &&
+  (intentionPatternCovers(a.Source, b.Source) || intentionPatternCovers(b.Source, a.Source)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
 /**
@@ -137,10 +142,13 @@ function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Princi
  * matching intention permission wins, so requests that match an earlier permission with the opposite result are
  * excluded.
  */
-function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: RbacInputs): Permission[] {
+function permissionsOf(
+  rule: IntentionRule,
+  { DefaultAllow, JwtProviders, Normalization }: RbacInputs,
+): RbacPermission[] {
   const isNormalized = !Normalization?.InsecureDisablePathNormalization
-  const listed: Permission[] = []
-  const excluded: Permission[] = []
+  const listed: RbacPermission[] = []
+  const excluded: RbacPermission[] = []
   for (const permission of rule.Permissions) {
     const matching = (grants: boolean) => toRbacPermission(permission.HTTP, grants, isNormalized)
     const isAllow = permission.Action === 'allow'
@@ -163,8 +171,8 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
   }
   if (!hasHttpConditions(rule)) return listed
   return DefaultAllow
-    ? [...listed, INVALID_REQUEST]
-    : listed.map((each) => allOfPermissions([each, { not_rule: INVALID_REQUEST }]))
+    ? [...listed, MALFORMED_PATH_MATCHER]
+    : listed.map((each) => allOfPermissions([each, { not_rule: MALFORMED_PATH_MATCHER }]))
 }
 
 /** Returns the JWT requirements of a permission, all of which must be met. */
@@ -173,12 +181,12 @@ function requirementsOf({ JWT: ofAll }: IntentionRule, { JWT: own }: IntentionPe
   return [ofAll, isSame ? null : own].filter((each) => each !== null)
 }
 
-const NOTHING = { not_rule: { any: true } } satisfies Permission
+const NOTHING = { not_rule: { any: true } } satisfies RbacPermission
 const NOBODY = { not_id: { any: true } } satisfies Principal
 
 const allIds = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { and_ids: { ids } })
 
-function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): Permission {
+function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): RbacPermission {
   const rules = jwtConditionsByProvider(requirement, providers).map((all) =>
     allOfPermissions(all.map((metadata) => ({ metadata }))),
   )

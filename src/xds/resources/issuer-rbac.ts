@@ -7,13 +7,13 @@
  * list datacenters.
  */
 import type { ProxyIssuerPolicy } from '#mesh'
-import { type AnyMessage, type Message, type MessageName, typed, typeUrlOf } from '../messages.ts'
+import { type AnyMessage, type EnvoyMessageName, type Message, packAny, typeUrlOf } from '../messages.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 
 /** The name of the filter that stores the issuer. */
-export const ISSUER_FILTER = 'hanse_mesh_issuer'
+export const ISSUER_FILTER_NAME = 'hanse_mesh_issuer'
 /** The filter state of a connection that was accepted while the policy was not enforced. */
 const ISSUER = { key: 'mesh_issuer', format: '%DOWNSTREAM_PEER_ISSUER%' }
 /**
@@ -65,7 +65,7 @@ const revokedIssuers = ({ RevokedSubjects }: ProxyIssuerPolicy): Principal[] =>
   )
 
 /** Whether the policy requires inbound filter chains to check the issuer of client certificates. */
-export const checksIssuers = (policy: ProxyIssuerPolicy): boolean =>
+export const requiresIssuerCheck = (policy: ProxyIssuerPolicy): boolean =>
   policy.Enforced || policy.RevokedSubjects.length > 0
 
 /**
@@ -96,17 +96,17 @@ function filterState({ Enforced }: ProxyIssuerPolicy) {
 
 /** Builds the HTTP filter that stores the issuer for rejectedIssuerPrincipal(). */
 export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
-  name: ISSUER_FILTER,
-  typed_config: typed('envoy.extensions.filters.http.set_filter_state.v3.Config', {
+  name: ISSUER_FILTER_NAME,
+  typed_config: packAny('envoy.extensions.filters.http.set_filter_state.v3.Config', {
     on_request_headers: filterState(policy),
   }),
 })
 
 /** The oldest Envoy version whose network filters can read the issuer. */
-export const L4_ISSUER_MIN_ENVOY_VERSION = [1, 37, 0]
+export const MIN_ENVOY_FOR_L4_ISSUER_CHECK = [1, 37, 0]
 
 /** Wraps a message with fields that the generated definitions lack. Envoy converts the message from JSON. */
-const typedStruct = (name: MessageName, value: object): AnyMessage => ({
+const typedStruct = (name: EnvoyMessageName, value: object): AnyMessage => ({
   '@type': 'type.googleapis.com/xds.type.v3.TypedStruct',
   type_url: typeUrlOf(name),
   value,
@@ -119,7 +119,7 @@ export function networkIssuerFilters(trustDomain: string, policy: ProxyIssuerPol
     : { action: 'DENY', policies: { revoked: { permissions: ANY, principals: revokedIssuers(policy) } } }
   return [
     {
-      name: ISSUER_FILTER,
+      name: ISSUER_FILTER_NAME,
       typed_config: typedStruct('envoy.extensions.filters.network.set_filter_state.v3.Config', {
         on_downstream_tls_handshake: filterState(policy),
       }),

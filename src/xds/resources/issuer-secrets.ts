@@ -5,13 +5,13 @@
  * no listener or cluster and closes no connection. Envoy builds a new TLS context from the changed secret, so earlier
  * TLS sessions cannot be resumed.
  */
-import { IdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import {
-  CallerMatrix,
-  type CallerPolicy,
+  type DatacenterIssuerCa,
+  type InboundIntentionPolicy,
+  IntentionDecisionTable,
   inboundServices,
   type ProxyConfig,
-  type ProxyIssuer,
   type ProxyIssuerPolicy,
   parseServiceSpiffeId,
 } from '#mesh'
@@ -86,12 +86,12 @@ export function trustAllowedCallerIssuers(config: MeshTlsProxyConfig, socket: Tr
   return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(service))
 }
 
-function callerPolicies(config: MeshTlsProxyConfig): readonly (readonly [service: string, CallerPolicy])[] {
+function callerPolicies(config: MeshTlsProxyConfig): readonly (readonly [service: string, InboundIntentionPolicy])[] {
   if (config.Kind === 'connect-proxy') return inboundServices(config).map(({ Service, Public }) => [Service, Public])
   return config.Kind === 'terminating-gateway' ? config.Services.map((service) => [service.Name, service]) : []
 }
 
-const sharedSecrets = new IdentityMemo<readonly Secret[]>()
+const sharedSecrets = new ObjectIdentityMemo<readonly Secret[]>()
 
 /**
  * Returns the SDS secrets with the trusted issuers: for all datacenters, for each datacenter, and for each service's
@@ -99,7 +99,7 @@ const sharedSecrets = new IdentityMemo<readonly Secret[]>()
  *
  * @param clusters - the clusters before trustUpstreamIssuers()
  */
-export function issuerSecrets(
+export function trustedIssuerSdsSecrets(
   config: MeshTlsProxyConfig,
   policy: ProxyIssuerPolicy,
   clusters: readonly Cluster[],
@@ -115,14 +115,14 @@ export function issuerSecrets(
   )
   const called = clusters.flatMap(({ transport_socket: tls }) => (isMeshTls(tls) ? [datacenterOf(config, tls)] : []))
   const closed = [...new Set([...called, ...RevokedDatacenters])].filter((name) => !byDatacenter.has(name))
-  const orClosed = (name: string, issuers: readonly ProxyIssuer[]) =>
+  const orClosed = (name: string, issuers: readonly DatacenterIssuerCa[]) =>
     issuers.length > 0 ? secretOf(name, issuers) : rejectAllSecret(name, config)
   return [
     ...shared,
     ...(Issuers.length === 0 ? [rejectAllSecret(ALL_ISSUERS, config)] : []),
     ...closed.map((datacenter) => rejectAllSecret(datacenterSecretName(datacenter), config)),
     ...callerPolicies(config).map(([service, intentions]) => {
-      const callers = new CallerMatrix(intentions)
+      const callers = new IntentionDecisionTable(intentions)
       const isAdmitted = (datacenter: string) => [...callers.services].some((name) => callers.allows(name, datacenter))
       const admitted = [...byDatacenter].flatMap(([datacenter, own]) => (isAdmitted(datacenter) ? own : []))
       return orClosed(callersSecretName(service), admitted)
@@ -130,7 +130,7 @@ export function issuerSecrets(
   ]
 }
 
-const secretOf = (name: string, issuers: readonly ProxyIssuer[]): Secret => ({
+const secretOf = (name: string, issuers: readonly DatacenterIssuerCa[]): Secret => ({
   name,
   validation_context: {
     trusted_ca: { inline_string: issuers.map(({ CertPEM }) => `${CertPEM.trimEnd()}\n`).join('') },

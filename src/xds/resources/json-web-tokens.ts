@@ -6,10 +6,10 @@
 import { isIP } from 'node:net'
 import type { JwtProvider, JwtRequirement } from '#codec'
 import type { PublicListener } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster, HttpFilter } from './kinds.ts'
-import { publicTls, type TrustedRoots } from './tls.ts'
-import { addressOf, seconds } from './values.ts'
+import { externalServerTlsSocket, type TrustedRoots } from './tls.ts'
+import { buildEnvoyAddress, msToProtoDuration } from './values.ts'
 
 type MetadataMatcher = Message<'envoy.type.matcher.v3.MetadataMatcher'>
 type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
@@ -41,7 +41,7 @@ export function jwtAuthnFilter({ JwtProviders }: Pick<PublicListener, 'JwtProvid
   return [
     {
       name: FILTER,
-      typed_config: typed('envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication', {
+      typed_config: packAny('envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication', {
         providers: Object.fromEntries(JwtProviders.map((provider) => [provider.Name, providerOf(provider)])),
         rules: [{ match: { prefix: '/' }, requires }],
       }),
@@ -90,9 +90,9 @@ function keysOf({ Name, JSONWebKeySet: keys }: JwtProvider): Pick<Provider, 'loc
       http_uri: {
         uri: remote.URI,
         cluster: clusterOf(Name),
-        timeout: seconds(remote.RequestTimeoutMs || FETCH_TIMEOUT_MS),
+        timeout: msToProtoDuration(remote.RequestTimeoutMs || FETCH_TIMEOUT_MS),
       },
-      ...(cacheMs > 0 ? { cache_duration: seconds(cacheMs) } : {}),
+      ...(cacheMs > 0 ? { cache_duration: msToProtoDuration(cacheMs) } : {}),
       ...(remote.FetchAsynchronously ? { async_fetch: { fast_listener: true } } : {}),
       ...(retry ? { retry_policy: { num_retries: retry.NumRetries, ...backOff(retry.RetryPolicyBackOff) } } : {}),
     },
@@ -107,7 +107,12 @@ function backOff(
     Number(configured?.MaxInterval ?? 0) / NS_PER_MS,
   ]
   if (base <= 0) return {}
-  return { retry_back_off: { base_interval: seconds(base), ...(max > 0 ? { max_interval: seconds(max) } : {}) } }
+  return {
+    retry_back_off: {
+      base_interval: msToProtoDuration(base),
+      ...(max > 0 ? { max_interval: msToProtoDuration(max) } : {}),
+    },
+  }
 }
 
 /** Returns the clusters for remote JWKS endpoints. */
@@ -125,15 +130,15 @@ function jwksCluster(
   const host = hostname.replace(/^\[|\]$/g, '')
   const isSecure = protocol === 'https:'
   const wanted = DISCOVERY.find((type) => type === configured?.DiscoveryType) ?? DISCOVERY[0]
-  const address = addressOf({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
+  const address = buildEnvoyAddress({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
   return {
     name,
     // A host name needs DNS, even if STATIC is configured.
     type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
-    connect_timeout: seconds(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
+    connect_timeout: msToProtoDuration(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
     // Keys are accepted only from a JWKS endpoint whose certificate is valid for this host.
-    ...(isSecure ? { transport_socket: publicTls(host, rootsOf(configured)) } : {}),
+    ...(isSecure ? { transport_socket: externalServerTlsSocket(host, rootsOf(configured)) } : {}),
   }
 }
 

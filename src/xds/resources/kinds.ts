@@ -1,7 +1,7 @@
 /**
  * The xDS resource types (SDS, CDS, EDS, LDS, RDS), in the order in which Envoy needs them.
  */
-import type { Message, MessageName } from '../messages.ts'
+import type { EnvoyMessageName, Message } from '../messages.ts'
 
 /** Each type's protobuf message, and the field that holds a resource's name. */
 export const RESOURCE_KINDS = {
@@ -10,7 +10,7 @@ export const RESOURCE_KINDS = {
   endpoints: { message: 'envoy.config.endpoint.v3.ClusterLoadAssignment', key: 'cluster_name' },
   listeners: { message: 'envoy.config.listener.v3.Listener', key: 'name' },
   routes: { message: 'envoy.config.route.v3.RouteConfiguration', key: 'name' },
-} as const satisfies Readonly<Record<string, { readonly message: MessageName; readonly key: string }>>
+} as const satisfies Readonly<Record<string, { readonly message: EnvoyMessageName; readonly key: string }>>
 
 /** An xDS resource type. */
 export type ResourceKind = keyof typeof RESOURCE_KINDS

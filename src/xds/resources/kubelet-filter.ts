@@ -8,7 +8,7 @@
  * Source: https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/
  */
 import type { PodListener } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import type { HttpFilter } from './kinds.ts'
 
 /** The kubelet fails a probe at its tenth redirect. */
@@ -100,7 +100,7 @@ end`
  * Builds the Lua filter for a probe, lifecycle hook or metrics listener.
  * @param cluster - the cluster for the application's port
  */
-export function kubeletFilter(listener: PodListener, cluster: string): HttpFilter {
+export function podListenerLuaFilter(listener: PodListener, cluster: string): HttpFilter {
   const { kind, listenerPort, port, protocol, headers } = listener
   const allowed = [...COMMON_HEADERS, ...(kind === 'scrape' ? SCRAPE_HEADERS : []), ...(headers ?? [])]
   const source = [
@@ -112,7 +112,7 @@ export function kubeletFilter(listener: PodListener, cluster: string): HttpFilte
   ]
   return {
     name: 'envoy.filters.http.lua',
-    typed_config: typed('envoy.extensions.filters.http.lua.v3.Lua', {
+    typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
       default_source_code: { inline_string: source.join('\n') },
     }),
   }

@@ -3,12 +3,13 @@
  */
 import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
-import { filterAccessLogs, listenerAccessLogs } from './access-logs.ts'
+import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
-import { isExposedListener } from './pod-listeners.ts'
+import { isExposedPathListener } from './pod-listeners.ts'
 
 /** Envoy's HTTP connection manager. */
-export type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
+export type HttpConnectionManagerConfig =
+  Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 
 const HTTP_MANAGER = typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager')
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
@@ -17,12 +18,12 @@ const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpPr
 export interface ListenerSettings {
   readonly accessLogs: AccessLogs
   /** Replaces the default tracing configuration. */
-  readonly tracing?: Manager['tracing'] | undefined
+  readonly tracing?: HttpConnectionManagerConfig['tracing'] | undefined
   /**
    * Like `tracing`, but not applied to probe and metrics listeners, which often get more requests than the service
    * itself.
    */
-  readonly meshTracing?: Manager['tracing'] | undefined
+  readonly meshTracing?: HttpConnectionManagerConfig['tracing'] | undefined
   /** The maximum size of request headers, in KiB; 0 uses Envoy's default. */
   readonly maxHeadersKb: number
 }
@@ -35,14 +36,16 @@ export const mapFilterChains = (listener: Listener, change: (chain: FilterChain)
 })
 
 /** Returns a filter's configuration if it is an HTTP connection manager. */
-export const connectionManagerOf = ({ typed_config: config }: Filter): (AnyMessage & Manager) | undefined =>
+export const connectionManagerOf = ({
+  typed_config: config,
+}: Filter): (AnyMessage & HttpConnectionManagerConfig) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 
 export function withListenerSettings(listener: Listener, settings: ListenerSettings): Listener {
-  const logs = filterAccessLogs(settings.accessLogs)
+  const logs = networkFilterAccessLogs(settings.accessLogs)
   const logged = logs.length === 0 ? {} : { access_log: logs }
-  const tracing = settings.tracing ?? (isExposedListener(listener) ? undefined : settings.meshTracing)
-  const manager: Manager = {
+  const tracing = settings.tracing ?? (isExposedPathListener(listener) ? undefined : settings.meshTracing)
+  const manager: HttpConnectionManagerConfig = {
     ...logged,
     ...(tracing ? { tracing } : {}),
     ...(settings.maxHeadersKb > 0 ? { max_request_headers_kb: settings.maxHeadersKb } : {}),

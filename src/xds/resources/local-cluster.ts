@@ -2,9 +2,9 @@
  * The Envoy cluster for one port of a sidecar's local application.
  */
 import type { LocalApp } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster, TransportSocket } from './kinds.ts'
-import { addressOf, seconds, speaksHttp2 } from './values.ts'
+import { buildEnvoyAddress, msToProtoDuration, speaksHttp2 } from './values.ts'
 
 /** The cluster for the application's main port. */
 export const LOCAL_APP_CLUSTER = 'local_app'
@@ -13,17 +13,17 @@ export const LOCAL_APP_CLUSTER = 'local_app'
 export const localAppAtPort = (app: LocalApp, Port: number): LocalApp => ({ ...app, Port, SocketPath: '' })
 
 /** Builds a static cluster for the application's address. */
-export function localCluster(name: string, app: LocalApp, protocol: string): Cluster {
-  const fallback = addressOf({ Address: app.FallbackAddress, Port: app.Port })
+export function localAppCluster(name: string, app: LocalApp, protocol: string): Cluster {
+  const fallback = buildEnvoyAddress({ Address: app.FallbackAddress, Port: app.Port })
   const endpoint = {
-    address: addressOf(app),
+    address: buildEnvoyAddress(app),
     // Envoy tries the addresses in order, and moves on as soon as a connection is refused.
     ...(app.FallbackAddress && app.SocketPath === '' ? { additional_addresses: [{ address: fallback }] } : {}),
   }
   return {
     name,
     type: 'STATIC',
-    connect_timeout: seconds(app.ConnectTimeoutMs),
+    connect_timeout: msToProtoDuration(app.ConnectTimeoutMs),
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
     ...http2Options(protocol),
   }
@@ -37,7 +37,7 @@ export const http2Options = (
   speaksHttp2(protocol)
     ? {
         typed_extension_protocol_options: {
-          'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
+          'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': packAny(
             'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
             { explicit_http_config: { http2_protocol_options } },
           ),
@@ -51,7 +51,7 @@ export const http2Options = (
  */
 export const UNVERIFIED_TLS_SOCKET: TransportSocket = {
   name: 'tls',
-  typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+  typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
     common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
   }),
 }

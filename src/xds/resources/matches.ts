@@ -1,7 +1,7 @@
 /**
  * Converts the request match conditions of routes and intentions to Envoy matchers.
  */
-import type { TextCondition } from '#mesh'
+import type { StringMatchCondition } from '#mesh'
 import type { Message } from '../messages.ts'
 
 type HeaderMatcher = Message<'envoy.config.route.v3.HeaderMatcher'>
@@ -21,7 +21,7 @@ export interface HeaderCondition {
 }
 
 /** The matcher for a condition on a value; undefined if the value only has to be present. */
-export function stringMatch(condition: TextCondition): StringMatcher | undefined {
+export function toStringMatcher(condition: StringMatchCondition): StringMatcher | undefined {
   const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
   const folded = IgnoreCase ? { ignore_case: true } : {}
   if (Exact) return { exact: Exact, ...folded }
@@ -32,9 +32,9 @@ export function stringMatch(condition: TextCondition): StringMatcher | undefined
 }
 
 /** Builds the matcher for a header condition. */
-export function headerMatch(condition: HeaderCondition): HeaderMatcher {
+export function toHeaderMatcher(condition: HeaderCondition): HeaderMatcher {
   const { Name, Present, Invert } = condition
-  const found = stringMatch(condition)
+  const found = toStringMatcher(condition)
   return {
     name: Name,
     ...(found ? { string_match: found } : {}),
@@ -50,7 +50,7 @@ export function headerMatch(condition: HeaderCondition): HeaderMatcher {
 const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /** Builds a matcher for any of the given methods. */
-export const methodMatch = (methods: readonly string[]): HeaderMatcher => ({
+export const toMethodMatcher = (methods: readonly string[]): HeaderMatcher => ({
   name: ':method',
   string_match: { safe_regex: { regex: methods.map(literal).join('|') } },
 })

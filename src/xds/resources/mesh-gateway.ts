@@ -7,18 +7,23 @@
  */
 import {
   datacenterSni,
-  type GatewayBind,
-  isFreebind,
+  type GatewayBindAddress,
   type MeshGatewayProxyConfig,
   type ResolvedEndpoint,
   serverSni,
+  usesIpFreebind,
 } from '#mesh'
-import { typed } from '../messages.ts'
-import { clusterDiscoverySettings, dnsDiscoveryType, edsResourcesOf, fastDnsCluster } from './discovery.ts'
-import { tcpProxyWithRetries } from './http-manager.ts'
+import { packAny } from '../messages.ts'
+import {
+  clusterDiscoverySettings,
+  dnsDiscoveryType,
+  edsResourcesOf,
+  fastRefreshDnsClusterSettings,
+} from './discovery.ts'
+import { tcpProxyFilterWithRetries } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { instanceOutlierDetection } from './outlier-detection.ts'
-import { addressOf, PANIC_MODE_DISABLED, seconds, TLS_INSPECTOR } from './values.ts'
+import { buildEnvoyAddress, msToProtoDuration, PANIC_MODE_DISABLED, TLS_INSPECTOR } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -29,7 +34,7 @@ const CONNECT_TIMEOUT_MS = 5_000
 const REMOTE_CONNECT_TIMEOUT_MS = 1_000
 
 /** Cluster settings that recover quickly when a remote gateway moves or disappears. */
-export const REMOTE_GATEWAY_SETTINGS: Partial<Cluster> = {
+export const REMOTE_GATEWAY_CLUSTER_SETTINGS: Partial<Cluster> = {
   // Ejects an unreachable gateway. The first ejection lasts only a second, because the gateway may just not be
   // listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
   outlier_detection: {
@@ -51,7 +56,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): Proxy
       : [
           {
             filter_chain_match: { server_names: [sniPattern] },
-            filters: [tcpProxyWithRetries(statistics, { cluster: name })],
+            filters: [tcpProxyFilterWithRetries(statistics, { cluster: name })],
           },
         ],
   )
@@ -65,7 +70,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): Proxy
     endpoints: clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
     listeners: proxyConfig.Binds.map((bind) => ({
       ...sniListener(bind, [...chains, { filters: bySni(LOCAL_STAT_PREFIX) }]),
-      ...(isFreebind(bind, proxyConfig.Config) && { freebind: true }),
+      ...(usesIpFreebind(bind, proxyConfig.Config) && { freebind: true }),
     })),
     routes: [],
   }
@@ -129,31 +134,36 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
 const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
   ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
-  connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
   outlier_detection: instanceOutlierDetection(endpoints),
   ...PANIC_MODE_DISABLED,
 })
 
 const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
-  ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'), fastDnsCluster),
-  connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
-  ...REMOTE_GATEWAY_SETTINGS,
+  ...clusterDiscoverySettings(
+    name,
+    endpoints,
+    dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'),
+    fastRefreshDnsClusterSettings,
+  ),
+  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
+  ...REMOTE_GATEWAY_CLUSTER_SETTINGS,
 })
 
 /** Filters that forward a connection to the cluster named by its SNI. */
 const bySni = (statistics: string): Filter[] => [
   {
     name: 'envoy.filters.network.sni_cluster',
-    typed_config: typed('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
+    typed_config: packAny('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
   },
-  tcpProxyWithRetries(statistics, { cluster: '' }),
+  tcpProxyFilterWithRetries(statistics, { cluster: '' }),
 ]
 
 /** Builds a listener that inspects the SNI. */
-export const sniListener = (bind: GatewayBind, chains: readonly FilterChain[]): Listener => ({
+export const sniListener = (bind: GatewayBindAddress, chains: readonly FilterChain[]): Listener => ({
   name: `${bind.Name}:${bind.Address}:${bind.Port}`,
-  address: addressOf(bind),
+  address: buildEnvoyAddress(bind),
   filter_chains: chains,
   listener_filters: [TLS_INSPECTOR],
 })

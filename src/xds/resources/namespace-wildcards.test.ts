@@ -22,16 +22,16 @@ import {
   allowedDestinationPredicate,
   authorizeConnection,
   authorizeRequest,
-  CallerMatrix,
+  buildIntentionRules,
+  ConfigEntrySet,
+  type ConfigEntrySource,
   checkIntention,
-  EntrySet,
-  type EntrySource,
-  entryFromValue,
+  decodeEntryValue,
+  deniesPreviouslyAllowedCaller,
   evaluateIntentions,
-  intentionRules,
+  IntentionDecisionTable,
   matchIntentions,
   normalizeAndHashEntry,
-  revokesCallers,
   SidecarConfig,
   serviceSpiffeId,
   validateEntry,
@@ -76,7 +76,7 @@ function randomEntries(random: Random): ServiceIntentions[] {
     const Sources = sourcesOf(Name)
     if (Sources.length === 0 || random.int(4) === 0) return []
     const JWT = random.int(12) === 0 ? { JWT: { Providers: [{ Name: 'idp' }] } } : {}
-    const entry = normalizeAndHashEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources, ...JWT }))
+    const entry = normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name, Sources, ...JWT }))
     validateEntry(entry)
     return entry as ServiceIntentions
   })
@@ -101,9 +101,9 @@ function reference(entries: readonly ServiceIntentions[], from: Caller, to: stri
   return byDefault ? 'allow' : 'deny'
 }
 
-/** Like the state store, and unlike EntrySet, finds an entry however its name is capitalized. */
-function storeOf(entries: readonly ConfigEntry[]): EntrySource {
-  const set = new EntrySet(entries)
+/** Like the state store, and unlike ConfigEntrySet, finds an entry however its name is capitalized. */
+function storeOf(entries: readonly ConfigEntry[]): ConfigEntrySource {
+  const set = new ConfigEntrySet(entries)
   return {
     all: (kind) => set.all(kind),
     get: (kind, name) => set.all(kind).find((each) => configEntryName(each).toLowerCase() === name.toLowerCase()),
@@ -115,7 +115,7 @@ const matching = (entries: readonly ConfigEntry[], name: string) =>
 
 function sidecarOf(intentions: readonly Intention[], DefaultAllow: boolean, Protocol = 'tcp'): SidecarConfig {
   const config = SidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
-  const Rules = intentionRules(TRUST_DOMAIN, intentions)
+  const Rules = buildIntentionRules(TRUST_DOMAIN, intentions)
   return { ...config, Public: { ...config.Public, Protocol, DefaultAllow, Rules } }
 }
 
@@ -136,7 +136,7 @@ test('the API, both data planes and revocation agree with the documented precede
     const [tcp, http] = [sidecarOf(intentions, defaultAllow), sidecarOf(intentions, defaultAllow, 'http')]
     const [l4, l7] = [rulesOf(networkRbacFilter(tcp.Public)), rulesOf(httpRbacFilter(http.Public))]
     const sans = callerSanMatchers(tcp.Public, TRUST_DOMAIN)
-    const matrix = new CallerMatrix(tcp.Public)
+    const matrix = new IntentionDecisionTable(tcp.Public)
     const described = `to ${destination}, default ${defaultAllow}: ${textOf(entries)}`
     const allowed = CALLERS.filter((from) => {
       const about = `${from.name} of ${from.datacenter} ${described}`
@@ -168,7 +168,7 @@ test('the API, both data planes and revocation agree with the documented precede
     // CALLERS has a member of every class that the rules can distinguish.
     if (earlier) {
       const losesCaller = earlier.allowed.some((each) => !allowed.includes(each))
-      assert.equal(revokesCallers(earlier.policy, tcp.Public), losesCaller, described)
+      assert.equal(deniesPreviouslyAllowedCaller(earlier.policy, tcp.Public), losesCaller, described)
     }
     earlier = { policy: tcp.Public, allowed }
   }
@@ -220,7 +220,7 @@ for (const [software, unknown] of [
 
 test('only a whole namespace is a wildcard, and it takes no L7 permissions as a destination and no peer as a source', () => {
   const check = (Name: string, source: object) => () =>
-    validateEntry(normalizeAndHashEntry(entryFromValue({ Kind: 'service-intentions', Name, Sources: [source] })))
+    validateEntry(normalizeAndHashEntry(decodeEntryValue({ Kind: 'service-intentions', Name, Sources: [source] })))
   for (const Name of ['prod*', '_*', 'prod_a*', 'a_b_*', '*_*', 'a.b_*', '*_web']) {
     assert.throws(check('api', { Name, Action: 'deny' }), /cannot be used with partial values/, Name)
     assert.throws(check(Name, { Name: 'web', Action: 'deny' }), /cannot be used with partial values/, Name)

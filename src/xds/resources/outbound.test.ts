@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CompiledDiscoveryChain, GatewayCors, GatewayFilters, GatewayRule, KubernetesRoute } from '#codec'
 import { compileRoutes, type ResolvedUpstream, withRouteTable } from '#mesh'
-import { upstreamFilter } from './outbound.ts'
+import { upstreamNetworkFilter } from './outbound.ts'
 
 const upstream = (Protocol: string): ResolvedUpstream => ({
   ...{ ID: 'api', Name: 'api', Datacenter: 'dc1', Protocol, Chain: CompiledDiscoveryChain.of() },
@@ -18,11 +18,11 @@ function routedFilter(protocol: string, Filters = GatewayFilters.of()) {
   const record = KubernetesRoute.of({ Kind: 'HTTPRoute', Rules: [GatewayRule.of({ Filters })] })
   const { routes: Routes } = compileRoutes([record], () => undefined)
   const table = { Routes, Port: 0, IsTls: false, Untimed: true }
-  return upstreamFilter(withRouteTable(upstream(protocol), table, new Map()))
+  return upstreamNetworkFilter(withRouteTable(upstream(protocol), table, new Map()))
 }
 
 test("a route leaves an HTTP port's filter unchanged unless it needs CORS, and makes a TCP port HTTP", () => {
-  const plain = upstreamFilter(upstream('http'))
+  const plain = upstreamNetworkFilter(upstream('http'))
   assert.deepEqual(routedFilter('http'), plain)
   assert.deepEqual(routedFilter('tcp'), plain)
   assert.match(JSON.stringify(routedFilter('http', GatewayFilters.of({ CORS: GatewayCors.of() }))), /http\.cors/)

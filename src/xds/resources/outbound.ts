@@ -9,12 +9,17 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { serviceImportTcpRetries } from './cluster-set.ts'
-import { httpConnectionManager, type TcpDestination, tcpDestination, tcpProxyWithRetries } from './http-manager.ts'
+import {
+  httpConnectionManager,
+  type TcpDestination,
+  tcpProxyFilterWithRetries,
+  weightedTcpDestination,
+} from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { CORS_FILTER } from './route-filters.ts'
 import { renderRouteTable } from './route-table.ts'
 import { upstreamRouteConfiguration } from './routes.ts'
-import { addressOf, connectionBalance } from './values.ts'
+import { buildEnvoyAddress, connectionBalanceConfig } from './values.ts'
 
 /** Returns all upstreams: explicit ones with their own listeners, and implicit ones that are reached by virtual IP. */
 export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfig): readonly ResolvedUpstream[] => [
@@ -36,10 +41,10 @@ const hasCors = ({ Routing }: ResolvedUpstream): boolean =>
 /** The listener of an upstream. */
 export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
-  address: addressOf(upstream.Listener),
-  filter_chains: [{ filters: [upstreamFilter(upstream, routeConfigName(proxyConfig, upstream))] }],
+  address: buildEnvoyAddress(upstream.Listener),
+  filter_chains: [{ filters: [upstreamNetworkFilter(upstream, routeConfigName(proxyConfig, upstream))] }],
   traffic_direction: 'OUTBOUND',
-  ...connectionBalance(upstream.Config['balance_outbound_connections']),
+  ...connectionBalanceConfig(upstream.Config['balance_outbound_connections']),
 })
 
 /**
@@ -59,7 +64,10 @@ export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUps
  * Returns the two possible names of an upstream's route configuration. The first name is the upstream's ID. The second
  * name is unique, and is used if another upstream has the same ID.
  */
-export const routeConfigNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
+export const candidateRouteConfigNames = ({
+  ID,
+  Listener,
+}: ResolvedUpstream): readonly [shared: string, own: string] => [
   ID,
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
 ]
@@ -69,7 +77,7 @@ export const routeConfigNames = ({ ID, Listener }: ResolvedUpstream): readonly [
  * configurations: they may differ in connect timeout or mesh gateway mode, and therefore in their clusters.
  */
 export function routeConfigName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
-  const [shared, own] = routeConfigNames(upstream)
+  const [shared, own] = candidateRouteConfigNames(upstream)
   const first = Upstreams.find(({ ID }) => ID === upstream.ID)
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared
   // An implicit (transparent proxy) upstream takes its settings from the first explicit upstream with the same ID, so
@@ -93,12 +101,12 @@ export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
  *
  * @param routes - the name of the upstream's route configuration
  */
-export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
+export function upstreamNetworkFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
   if (!isHttp(upstream))
-    return tcpProxyWithRetries(statPrefix, {
-      ...tcpDestination(Splits),
+    return tcpProxyFilterWithRetries(statPrefix, {
+      ...weightedTcpDestination(Splits),
       ...tcpHashPolicy(upstream),
       ...serviceImportTcpRetries([upstream]),
     })

@@ -6,10 +6,10 @@
  * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
  * requests.
  */
-import { ChunkedMemo } from '#base'
+import { ChunkedListMemo } from '#base'
 import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import type { Cluster } from './kinds.ts'
-import { passiveHealthCheck } from './upstream-limits.ts'
+import { configuredOutlierDetection } from './upstream-limits.ts'
 
 type OutlierDetection = NonNullable<Cluster['outlier_detection']>
 type Endpoints = readonly ResolvedEndpoint[]
@@ -76,7 +76,7 @@ const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
 const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? { max_ejection_percent: ALL / 2 } : {})
 
 /** Whether a target is in a different datacenter than the proxy. */
-export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
+export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
 
 /** The outlier detection of each target of an upstream's cluster, in failover order. */
@@ -85,12 +85,12 @@ export function targetOutlierDetection(
   { Targets, ClusterSet }: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
 ): OutlierDetection[] {
-  const configured = passiveHealthCheck(upstream)
+  const configured = configuredOutlierDetection(upstream)
   const isConfigured = Object.keys(configured).length > 0
   const lastUsable = Targets.findLastIndex(({ Endpoints }) => healthyCount(Endpoints) > 0)
   return Targets.map((target, index) => {
     const { Endpoints } = target
-    const remote = isRemote(datacenter, target)
+    const remote = isInRemoteDatacenter(datacenter, target)
     if (ClusterSet && isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet) return remote ? exporterOutlierDetection(Endpoints) : EJECT_UNREACHABLE
     if (index >= lastUsable) {
@@ -143,7 +143,7 @@ interface HostCounts {
 }
 
 const counted = new WeakMap<Endpoints, HostCounts>()
-const addresses = new ChunkedMemo((endpoints: Endpoints) =>
+const addresses = new ChunkedListMemo((endpoints: Endpoints) =>
   endpoints.map(({ Address, Port, Healthy }) => ({ address: `${Address}:${Port}`, Healthy })),
 )
 

@@ -2,13 +2,13 @@
  * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
  * listener serves a single path.
  */
-import { type LocalApp, POD_LISTENERS_CONFIG, type PodListener, parsePodListeners, type SidecarConfig } from '#mesh'
-import { typed } from '../messages.ts'
+import { type LocalApp, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners, type SidecarConfig } from '#mesh'
+import { packAny } from '../messages.ts'
 import { httpConnectionManager } from './http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener } from './kinds.ts'
-import { kubeletFilter } from './kubelet-filter.ts'
-import { localAppAtPort, localCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
-import { addressOf, NO_TIMEOUTS, seconds } from './values.ts'
+import { podListenerLuaFilter } from './kubelet-filter.ts'
+import { localAppAtPort, localAppCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
+import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS } from './values.ts'
 
 /**
  * Minimum interval between Envoy's connection attempts for a TCP probe. Envoy also uses this interval while the port is
@@ -18,7 +18,7 @@ const MIN_CONNECT_INTERVAL_MS = 250
 
 /** Returns the probe, lifecycle hook and metrics listeners in a sidecar's `Config`. */
 export const configuredPodListeners = ({ Config }: SidecarConfig): readonly PodListener[] =>
-  parsePodListeners(Config[POD_LISTENERS_CONFIG])
+  parsePodListeners(Config[POD_LISTENERS_CONFIG_KEY])
 
 /** Returns the name of the cluster for a probe, lifecycle hook or metrics listener. */
 export const podListenerClusterName = ({ kind, port, protocol }: PodListener): string =>
@@ -36,10 +36,10 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
 
 /** Like the kubelet, Envoy uses HTTP/1.1 whatever the service's protocol is, and a new connection for each request. */
 const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener): Cluster => ({
-  ...localCluster(name, app, 'http'),
+  ...localAppCluster(name, app, 'http'),
   ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
   typed_extension_protocol_options: {
-    'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': typed(
+    'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': packAny(
       'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
       {
         common_http_protocol_options: { max_requests_per_connection: 1 },
@@ -55,8 +55,10 @@ const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener):
  */
 function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): Cluster {
   const addresses = [...new Set([app.Address, app.FallbackAddress])].filter((each) => each !== '')
-  const lb_endpoints = addresses.map((Address) => ({ endpoint: { address: addressOf({ Address, Port: app.Port }) } }))
-  const interval = seconds(Math.max(delayMs, MIN_CONNECT_INTERVAL_MS))
+  const lb_endpoints = addresses.map((Address) => ({
+    endpoint: { address: buildEnvoyAddress({ Address, Port: app.Port }) },
+  }))
+  const interval = msToProtoDuration(Math.max(delayMs, MIN_CONNECT_INTERVAL_MS))
   return {
     ...{ name, type: 'STATIC', connect_timeout: '1s' },
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints }] },
@@ -71,7 +73,7 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
         ...{ tcp_health_check: {}, reuse_connection: false, timeout: '1s' },
         ...{ healthy_threshold: 1, unhealthy_threshold: 1 },
         // This cluster has no traffic, so Envoy uses only the two `no_traffic_*` intervals.
-        no_traffic_interval: seconds(MIN_CONNECT_INTERVAL_MS),
+        no_traffic_interval: msToProtoDuration(MIN_CONNECT_INTERVAL_MS),
         ...{ no_traffic_healthy_interval: interval, interval },
       },
     ],
@@ -83,18 +85,18 @@ export function podListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Address } = proxyConfig.Public
   return configuredPodListeners(proxyConfig).map((listener) => ({
     // An exposed path on the same port has the same name, so Envoy replaces one with the other in place.
-    name: exposedListenerName(listener.target.split('?')[0] ?? '', Address, listener.listenerPort),
-    address: addressOf({ Address, Port: listener.listenerPort }),
+    name: exposedPathListenerName(listener.target.split('?')[0] ?? '', Address, listener.listenerPort),
+    address: buildEnvoyAddress({ Address, Port: listener.listenerPort }),
     filter_chains: [{ filters: [managerOf(listener)] }],
     traffic_direction: 'INBOUND',
   }))
 }
 
 /** Returns the name of a listener that serves a path without mTLS. */
-export const exposedListenerName = (path: string, address: string, port: number): string =>
+export const exposedPathListenerName = (path: string, address: string, port: number): string =>
   `exposed_path_${path.replace(/[^a-zA-Z0-9]/g, '')}:${address}:${port}`
 
-export const isExposedListener = ({ name = '' }: Listener): boolean => name.startsWith('exposed_path_')
+export const isExposedPathListener = ({ name = '' }: Listener): boolean => name.startsWith('exposed_path_')
 
 function managerOf(listener: PodListener): Filter {
   const { kind, listenerPort, delayMs } = listener
@@ -111,7 +113,7 @@ function managerOf(listener: PodListener): Filter {
   const filters =
     kind === 'connect'
       ? [clusterHealthFilter(cluster)]
-      : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), kubeletFilter(listener, cluster)]
+      : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), podListenerLuaFilter(listener, cluster)]
   return httpConnectionManager({
     ...{ statPrefix: name, protocol: 'http', filters },
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
@@ -131,7 +133,7 @@ function matchesOf({ kind, target }: PodListener) {
 /** Answers every request with 200 while an endpoint of the cluster is healthy, and with 503 otherwise. */
 const clusterHealthFilter = (cluster: string): HttpFilter => ({
   name: 'envoy.filters.http.health_check',
-  typed_config: typed('envoy.extensions.filters.http.health_check.v3.HealthCheck', {
+  typed_config: packAny('envoy.extensions.filters.http.health_check.v3.HealthCheck', {
     pass_through_mode: false,
     cluster_min_healthy_percentages: { [cluster]: { value: 1 } },
   }),
@@ -139,7 +141,7 @@ const clusterHealthFilter = (cluster: string): HttpFilter => ({
 
 const delayFilter = (delayMs: number): HttpFilter => ({
   name: 'envoy.filters.http.fault',
-  typed_config: typed('envoy.extensions.filters.http.fault.v3.HTTPFault', {
-    delay: { fixed_delay: seconds(delayMs), percentage: { numerator: 100 } },
+  typed_config: packAny('envoy.extensions.filters.http.fault.v3.HTTPFault', {
+    delay: { fixed_delay: msToProtoDuration(delayMs), percentage: { numerator: 100 } },
   }),
 })

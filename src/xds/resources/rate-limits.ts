@@ -2,16 +2,16 @@
  * Local rate limits for the requests to one instance, across all downstream services. Excess requests get status 429.
  */
 import type { RateLimit } from '#mesh'
-import { type AnyMessage, typed } from '../messages.ts'
+import { type AnyMessage, packAny } from '../messages.ts'
 import type { HttpFilter, Route, RouteConfiguration } from './kinds.ts'
-import { seconds } from './values.ts'
+import { msToProtoDuration } from './values.ts'
 
 /** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
 const FILTER = 'instance_rate_limits'
 const STAT_PREFIX = 'local_ratelimit'
 
 /** A token bucket. */
-export interface Bucket {
+export interface TokenBucketSettings {
   readonly max: number
   readonly perFill: number
   readonly fillMs: number
@@ -24,11 +24,17 @@ export interface Bucket {
 }
 
 /** The filter's configuration, for a whole listener or for a route. */
-export function rateLimit({ max, perFill, fillMs, enabled = 100, enforced = 100 }: Bucket): AnyMessage {
+export function localRateLimitConfig({
+  max,
+  perFill,
+  fillMs,
+  enabled = 100,
+  enforced = 100,
+}: TokenBucketSettings): AnyMessage {
   const share = (numerator: number, runtime_key: string) => ({ default_value: { numerator }, runtime_key })
-  return typed('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
+  return packAny('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
     stat_prefix: STAT_PREFIX,
-    token_bucket: { max_tokens: max, tokens_per_fill: perFill, fill_interval: seconds(fillMs) },
+    token_bucket: { max_tokens: max, tokens_per_fill: perFill, fill_interval: msToProtoDuration(fillMs) },
     filter_enabled: share(enabled, 'local_ratelimit_enabled'),
     filter_enforced: share(enforced, 'local_ratelimit_enforced'),
     // gRPC clients get RESOURCE_EXHAUSTED.
@@ -43,7 +49,7 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
     : [
         {
           name: FILTER,
-          typed_config: typed('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
+          typed_config: packAny('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
             stat_prefix: STAT_PREFIX,
           }),
         },
@@ -62,7 +68,9 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
   const routes = limits.map((limit) => ({
     ...route,
     match: matchOf(limit) ?? route.match ?? {},
-    typed_per_filter_config: { [FILTER]: rateLimit({ max: limit.Burst, perFill: limit.PerSecond, fillMs: 1_000 }) },
+    typed_per_filter_config: {
+      [FILTER]: localRateLimitConfig({ max: limit.Burst, perFill: limit.PerSecond, fillMs: 1_000 }),
+    },
   }))
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]
 }

@@ -2,7 +2,7 @@
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
 import type { Nack } from '../delta/types.ts'
-import type { MessageWriter } from '../messages.ts'
+import type { EnvoyMessageCodec } from '../messages.ts'
 
 /** The build information that an Envoy reports. */
 export interface EnvoyBuild {
@@ -19,7 +19,7 @@ export interface EnvoyBuild {
 
 export interface RenderContext {
   readonly envoy: EnvoyBuild
-  readonly messages: Pick<MessageWriter, 'read' | 'patched'>
+  readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>
   /** Called for each user-supplied setting that cannot be applied, with the affected resources. */
   readonly onProblem: (problem: Nack) => void
 }

@@ -3,9 +3,9 @@
  */
 import { inboundServices, type ProxyConfig, type SidecarConfig } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { destinationEndpoints, destinationRoutes } from './destinations.ts'
+import { externalDestinationEndpoints, externalDestinationRoutes } from './destinations.ts'
 import { withDualStack } from './dual-stack.ts'
-import { exposedListeners } from './exposed-paths.ts'
+import { exposedPathListeners } from './exposed-paths.ts'
 import { applicationClusters, publicListener } from './inbound.ts'
 import { ingressResources } from './ingress.ts'
 import type { ProxyResources, RouteConfiguration } from './kinds.ts'
@@ -13,10 +13,10 @@ import { meshGatewayResources } from './mesh-gateway.ts'
 import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound.ts'
 import { terminatingGatewayResources } from './terminating-gateway.ts'
 import { meshTlsSecrets } from './tls.ts'
-import { transparentClusters, transparentListeners } from './transparent.ts'
+import { transparentProxyClusters, transparentProxyListeners } from './transparent.ts'
 
 /** Returns all resources of a proxy. */
-export function renderResources(proxyConfig: ProxyConfig): ProxyResources {
+export function renderBaseResources(proxyConfig: ProxyConfig): ProxyResources {
   if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig)
   if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig)
   return proxyConfig.Kind === 'terminating-gateway'
@@ -33,18 +33,22 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
       Object.fromEntries(inboundServices(proxyConfig).map(({ Service, Leaf }) => [Service, Leaf])),
       proxyConfig.Roots,
     ),
-    clusters: [...applicationClusters(proxyConfig), ...upstreamClusters(called), ...transparentClusters(proxyConfig)],
-    endpoints: [...upstreamEndpoints(proxyConfig), ...destinationEndpoints(proxyConfig)],
+    clusters: [
+      ...applicationClusters(proxyConfig),
+      ...upstreamClusters(called),
+      ...transparentProxyClusters(proxyConfig),
+    ],
+    endpoints: [...upstreamEndpoints(proxyConfig), ...externalDestinationEndpoints(proxyConfig)],
     listeners: [
       withDualStack(proxyConfig, publicListener(proxyConfig)),
-      ...exposedListeners(proxyConfig),
+      ...exposedPathListeners(proxyConfig),
       ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),
       ...(proxyConfig.Collector ? [upstreamListener(proxyConfig, proxyConfig.Collector)] : []),
-      ...transparentListeners(proxyConfig).map((listener) => withDualStack(proxyConfig, listener)),
+      ...transparentProxyListeners(proxyConfig).map((listener) => withDualStack(proxyConfig, listener)),
     ],
     routes: distinct([
       ...Upstreams.flatMap((upstream) => upstreamRoutes(proxyConfig, upstream)),
-      ...destinationRoutes(proxyConfig),
+      ...externalDestinationRoutes(proxyConfig),
     ]),
   }
 }

@@ -7,28 +7,28 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
-import { pathConditions } from '#mesh'
+import { buildPathMatchers } from '#mesh'
 import type { Message } from '../messages.ts'
-import { type HeaderCondition, headerMatch, methodMatch, stringMatch } from './matches.ts'
+import { type HeaderCondition, toHeaderMatcher, toMethodMatcher, toStringMatcher } from './matches.ts'
 import { INTENTION_LUA_FILTER_NAME, REQUEST_METADATA_KEYS } from './request-reader.ts'
 
-export type Permission = Message<'envoy.config.rbac.v3.Permission'>
+export type RbacPermission = Message<'envoy.config.rbac.v3.Permission'>
 type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
 
-export const allOfPermissions = (rules: readonly Permission[]): Permission =>
+export const allOfPermissions = (rules: readonly RbacPermission[]): RbacPermission =>
   rules.length === 1 ? rules[0]! : { and_rules: { rules } }
-const anyRule = (rules: readonly Permission[]): Permission => ({ or_rules: { rules } })
-const not = (not_rule: Permission): Permission => ({ not_rule })
+const anyRule = (rules: readonly RbacPermission[]): RbacPermission => ({ or_rules: { rules } })
+const not = (not_rule: RbacPermission): RbacPermission => ({ not_rule })
 
-const reading = (keys: readonly string[], value: ValueMatcher): Permission => ({
+const reading = (keys: readonly string[], value: ValueMatcher): RbacPermission => ({
   sourced_metadata: {
     metadata_matcher: { filter: INTENTION_LUA_FILTER_NAME, path: keys.map((key) => ({ key })), value },
   },
 })
-const has = (...keys: readonly string[]): Permission => reading(keys, { present_match: true })
+const has = (...keys: readonly string[]): RbacPermission => reading(keys, { present_match: true })
 
 /** An RBAC permission that matches requests with a malformed path. */
-export const INVALID_REQUEST = has(REQUEST_METADATA_KEYS.invalid)
+export const MALFORMED_PATH_MATCHER = has(REQUEST_METADATA_KEYS.invalid)
 
 /**
  * Returns the RBAC permission for the requests that an HTTP permission matches.
@@ -38,21 +38,21 @@ export const INVALID_REQUEST = has(REQUEST_METADATA_KEYS.invalid)
  * @param isNormalized - whether Envoy normalizes paths. If not, the application gets the raw path, which counts as one
  *   more interpretation.
  */
-export function toRbacPermission(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
+export function toRbacPermission(http: HttpPermission | null, grants: boolean, isNormalized: boolean): RbacPermission {
   if (http === null) return { any: true }
   const rules = [
     ...pathRules(http, grants, isNormalized),
     ...(http.Header ?? []).map((condition) => headerRule(condition, grants)),
-    ...(http.Methods?.length ? [{ header: methodMatch(http.Methods) }] : []),
+    ...(http.Methods?.length ? [{ header: toMethodMatcher(http.Methods) }] : []),
   ]
   return rules.length === 0 ? { any: true } : allOfPermissions(rules)
 }
 
-function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): Permission[] {
-  const conditions = pathConditions(http, grants)
+function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): RbacPermission[] {
+  const conditions = buildPathMatchers(http, grants)
   if (!conditions) return []
   const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous].map(
-    stringMatch,
+    toStringMatcher,
   )
   const plain = allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: exact } }])
   const exactly = reading([REQUEST_METADATA_KEYS.exact], { string_match: exact })
@@ -75,13 +75,13 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
 }
 
 /** An absent header must match an inverted condition, but Envoy's `invert_match` does not match an absent header. */
-function headerRule(condition: HeaderCondition, grants: boolean): Permission {
-  const string_match = stringMatch(condition)
-  if (!string_match) return { header: headerMatch(condition) }
+function headerRule(condition: HeaderCondition, grants: boolean): RbacPermission {
+  const string_match = toStringMatcher(condition)
+  if (!string_match) return { header: toHeaderMatcher(condition) }
   const key = REQUEST_METADATA_KEYS.header(condition.Name)
   const plain = allOfPermissions([
     not(has(key, REQUEST_METADATA_KEYS.some)),
-    { header: headerMatch({ ...condition, Invert: false }) },
+    { header: toHeaderMatcher({ ...condition, Invert: false }) },
   ])
   const ambiguous =
     grants === condition.Invert

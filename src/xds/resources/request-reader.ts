@@ -7,7 +7,7 @@
  * writes no metadata for an unambiguous request. It mirrors mesh/calls/request-path.ts and request-headers.ts.
  */
 import { type IntentionRule, MAX_HEADER_VALUES, MAX_PERCENT_DECODE_PASSES } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import type { HttpFilter } from './kinds.ts'
 
 /** The filter's name, and the namespace of its metadata. */
@@ -52,7 +52,7 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
   if (!rules.some(hasHttpConditions)) {
     // The filter is optional, so that an Envoy built without Lua can still serve services whose intentions do not need
     // the filter.
-    return { name: INTENTION_LUA_FILTER_NAME, typed_config: typed(type, {}), disabled: true, is_optional: true }
+    return { name: INTENTION_LUA_FILTER_NAME, typed_config: packAny(type, {}), disabled: true, is_optional: true }
   }
   const conditions = rules.flatMap(({ Permissions }) => Permissions.flatMap(({ HTTP }) => HTTP?.Header ?? []))
   const names = new Set(conditions.filter(({ Present }) => !Present).map(({ Name }) => Name.toLowerCase()))
@@ -60,7 +60,7 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
     .sort()
     .map((name) => `[${quoted(REQUEST_METADATA_KEYS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
   const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}`
-  return { name: INTENTION_LUA_FILTER_NAME, typed_config: typed(type, { default_source_code: { inline_string } }) }
+  return { name: INTENTION_LUA_FILTER_NAME, typed_config: packAny(type, { default_source_code: { inline_string } }) }
 }
 
 /** Quotes user input as a Lua string literal, escaping every byte that could have a special meaning in Lua. */

@@ -4,8 +4,8 @@
  * Each function takes the filters of a rule followed by those of a backend. The backend's filters win.
  */
 import type { GatewayHeaderFilter, GatewayPathChange, GatewayRedirect, GatewayValueMatch } from '#codec'
-import { disableSecretVariables, type RouteTable, type TableFilters, withoutTrailingSlashes } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { escapeUnsafeFormatVariables, type RouteTable, type RouteTableFilters, withoutTrailingSlashes } from '#mesh'
+import { type Message, packAny } from '../messages.ts'
 import type { HttpFilter, Route } from './kinds.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
@@ -13,7 +13,7 @@ type Redirect = Message<'envoy.config.route.v3.RedirectAction'>
 type AddedHeader = Message<'envoy.config.core.v3.HeaderValueOption'>
 
 /** Returns the changes to request and response headers. */
-export function headerFields(filters: readonly TableFilters[]): Route {
+export function headerModifierRouteFields(filters: readonly RouteTableFilters[]): Route {
   const request = headerChanges(filters.flatMap(({ RequestHeaders }) => RequestHeaders ?? []))
   const response = headerChanges(filters.flatMap(({ ResponseHeaders }) => ResponseHeaders ?? []))
   return {
@@ -39,7 +39,7 @@ function headerChanges(filters: readonly GatewayHeaderFilter[]) {
 }
 
 const addedHeader = (name: string, text: string, action: NonNullable<AddedHeader['append_action']>): AddedHeader => ({
-  header: { key: name.toLowerCase(), value: disableSecretVariables(text.replaceAll('%', '%%')) },
+  header: { key: name.toLowerCase(), value: escapeUnsafeFormatVariables(text.replaceAll('%', '%%')) },
   append_action: action,
 })
 
@@ -67,7 +67,7 @@ function pathFields(
 }
 
 /** Returns the changes to the host and the path of a forwarded request. */
-export function rewriteFields(filters: readonly TableFilters[], matched: GatewayValueMatch): Action {
+export function urlRewriteActionFields(filters: readonly RouteTableFilters[], matched: GatewayValueMatch): Action {
   const rewrites = filters.flatMap(({ Rewrite }) => Rewrite ?? [])
   const host = rewrites.findLast(({ Hostname }) => Hostname !== '')?.Hostname
   return {
@@ -118,7 +118,7 @@ const CORS = 'envoy.filters.http.cors'
 /** Applies the CORS policies of routes. It does nothing on a route without one. */
 export const CORS_FILTER: HttpFilter = {
   name: CORS,
-  typed_config: typed('envoy.extensions.filters.http.cors.v3.Cors', {}),
+  typed_config: packAny('envoy.extensions.filters.http.cors.v3.Cors', {}),
 }
 
 /** The Gateway API's default. */
@@ -138,10 +138,10 @@ function originMatch(origin: string): Message<'envoy.type.matcher.v3.StringMatch
 }
 
 /** Returns the route's CORS policy. */
-export function corsFields(filters: readonly TableFilters[]): Route {
+export function corsRouteFields(filters: readonly RouteTableFilters[]): Route {
   const cors = filters.findLast((each) => each.CORS)?.CORS
   if (!cors) return {}
-  const policy = typed('envoy.extensions.filters.http.cors.v3.CorsPolicy', {
+  const policy = packAny('envoy.extensions.filters.http.cors.v3.CorsPolicy', {
     allow_origin_string_match: (cors.AllowOrigins ?? []).map(originMatch),
     allow_methods: corsList(cors.AllowMethods),
     allow_headers: corsList(cors.AllowHeaders),

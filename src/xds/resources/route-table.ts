@@ -3,26 +3,26 @@
  */
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import {
-  backendEntryNode,
+  firstChainNodeAfterRouter,
   type ResolvedUpstream,
   type RouteTable,
-  type TableBackend,
-  type TableRoute,
-  type TableTarget,
+  type RouteTableBackend,
+  type RouteTableEntry,
+  type RouteTableTarget,
 } from '#mesh'
 import type { Message } from '../messages.ts'
 import { backendTlsClusterName } from './backend-tls.ts'
 import { isServiceImportUpstream } from './cluster-set.ts'
 import type { Route } from './kinds.ts'
-import { corsFields, headerFields, redirectRoutes, rewriteFields } from './route-filters.ts'
+import { corsRouteFields, headerModifierRouteFields, redirectRoutes, urlRewriteActionFields } from './route-filters.ts'
 import {
-  DEFAULT_RETRIES,
+  DEFAULT_RETRY_POLICY,
   hashPolicies,
   RETRY_OTHER_HOST,
-  SERVICE_IMPORT_RETRIES,
+  SERVICE_IMPORT_RETRY_POLICY,
   toEnvoyHeaderFields,
 } from './routes.ts'
-import { routeTimeout, seconds } from './values.ts'
+import { msToProtoDuration, routeTimeout } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
@@ -35,7 +35,7 @@ const MILLION = 1_000_000
 
 /** Returns the Envoy routes of a table, in match order. */
 export const renderRouteTable = (table: RouteTable, upstreams: Upstreams): Route[] =>
-  table.Routes.flatMap((route) => renderTableRoute(route, table, upstreams))
+  table.Routes.flatMap((route) => renderRouteTableEntry(route, table, upstreams))
 
 /** A fraction of a rule's requests, with the Envoy routes and the cluster that handle it. */
 interface Share {
@@ -54,7 +54,11 @@ interface Share {
  * cluster, so backends with different settings each get their own route. Envoy compares every `runtime_fraction` with
  * the same random number, which makes the fractions cumulative.
  */
-export function renderTableRoute(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): Route[] {
+export function renderRouteTableEntry(
+  route: RouteTableEntry,
+  table: Omit<RouteTable, 'Routes'>,
+  upstreams: Upstreams,
+): Route[] {
   const shares = sharesOf(route, table, upstreams)
   const first = shares[0]!
   const settings = JSON.stringify(first.routes)
@@ -80,11 +84,11 @@ function withClusters(routes: readonly Route[], shares: readonly Share[]): Route
   return routes.map((each) => ({ ...each, route: { ...destination, ...each.route } }))
 }
 
-function sharesOf(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): readonly Share[] {
+function sharesOf(route: RouteTableEntry, table: Omit<RouteTable, 'Routes'>, upstreams: Upstreams): readonly Share[] {
   const match = matchOf(route.Match)
-  const sharesFor = (backend: TableBackend | undefined, fraction: number): readonly Share[] => {
+  const sharesFor = (backend: RouteTableBackend | undefined, fraction: number): readonly Share[] => {
     const filters = backend ? [route.Filters, backend.Filters] : [route.Filters]
-    const common: Route = { match, ...headerFields(filters), ...corsFields(filters) }
+    const common: Route = { match, ...headerModifierRouteFields(filters), ...corsRouteFields(filters) }
     const redirect = filters.findLast(({ Redirect }) => Redirect)?.Redirect
     if (redirect) return [{ fraction, routes: redirectRoutes(common, redirect, route.Match.Path, table) }]
     const parts = backend ? partsOf(backend, route.IsGrpc, upstreams) : []
@@ -93,7 +97,7 @@ function sharesOf(route: TableRoute, table: Omit<RouteTable, 'Routes'>, upstream
     if (parts.length === 0) return [{ fraction, routes: [failure] }]
     const mirrors = filters.flatMap(({ Mirrors }) => Mirrors)
     const action: Action = {
-      ...rewriteFields(filters, route.Match.Path),
+      ...urlRewriteActionFields(filters, route.Match.Path),
       ...retryFields(route, upstreams),
       ...mirrorFields(mirrors, route.IsGrpc, upstreams),
     }
@@ -117,11 +121,11 @@ interface Part {
 }
 
 /** Returns a backend's weighted clusters; empty if the backend is invalid. */
-function partsOf(target: TableTarget, isGrpc: boolean, upstreams: Upstreams): readonly Part[] {
+function partsOf(target: RouteTableTarget, isGrpc: boolean, upstreams: Upstreams): readonly Part[] {
   const upstream = upstreams.get(target.Upstream)
   if (!upstream) return []
   const nodes = upstream.Chain.Nodes ?? {}
-  const entry = backendEntryNode(upstream)
+  const entry = firstChainNodeAfterRouter(upstream)
   const splits = nodes[entry]?.Splits ?? [{ Weight: 100, NextNode: entry, Definition: null }]
   const parts = splits.flatMap((split) => {
     const [node, name] = [nodes[split?.NextNode ?? ''], upstream.ClusterOfNode[split?.NextNode ?? '']]
@@ -166,7 +170,7 @@ const ENVOY_IDLE_TIMEOUT_MS = 300_000
  * Envoy's per-try timeout stops applying once the response headers arrive. Without retries, the backend timeout is
  * therefore applied as the timeout of the whole request, which also covers the response body.
  */
-function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
+function timeoutFields(route: RouteTableEntry, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
   const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = route
   const limits = [request, Retry ? 0 : backend].filter((ms) => ms > 0)
   const unlimited = request !== 0 || backend !== 0 ? DISABLED : resolverMs || (Untimed || IsGrpc ? DISABLED : 0)
@@ -178,11 +182,11 @@ function timeoutFields(route: TableRoute, resolverMs: number, { Untimed }: Pick<
   return { ...routeTimeout('timeout', ms), ...routeTimeout('idle_timeout', idleMs) }
 }
 
-function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstreams: Upstreams): Action {
+function retryFields({ Retry, BackendTimeoutMs, Backends }: RouteTableEntry, upstreams: Upstreams): Action {
   if (!Retry)
     return Backends.some(({ Upstream }) => isServiceImportUpstream(upstreams.get(Upstream)))
-      ? SERVICE_IMPORT_RETRIES
-      : DEFAULT_RETRIES
+      ? SERVICE_IMPORT_RETRY_POLICY
+      : DEFAULT_RETRY_POLICY
   const { Attempts, Codes, BackoffMs } = Retry
   return {
     retry_policy: {
@@ -190,9 +194,9 @@ function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstream
       retry_on: `connect-failure,refused-stream,reset${Codes?.length ? ',retriable-status-codes' : ''}`,
       ...(Attempts > 0 ? { num_retries: Attempts } : {}),
       ...(Codes?.length ? { retriable_status_codes: Codes } : {}),
-      ...(BackendTimeoutMs > 0 ? { per_try_timeout: seconds(BackendTimeoutMs) } : {}),
+      ...(BackendTimeoutMs > 0 ? { per_try_timeout: msToProtoDuration(BackendTimeoutMs) } : {}),
       // Envoy waits for a random time up to `base_interval`, so doubling makes the first wait BackoffMs on average.
-      ...(BackoffMs > 0 ? { retry_back_off: { base_interval: seconds(2 * BackoffMs) } } : {}),
+      ...(BackoffMs > 0 ? { retry_back_off: { base_interval: msToProtoDuration(2 * BackoffMs) } } : {}),
     },
   }
 }
@@ -201,7 +205,7 @@ function retryFields({ Retry, BackendTimeoutMs, Backends }: TableRoute, upstream
  * Envoy mirrors to a single cluster, so if the service has a service-splitter, mirrored requests go to its largest
  * split.
  */
-function mirrorFields(mirrors: TableRoute['Filters']['Mirrors'], isGrpc: boolean, upstreams: Upstreams): Action {
+function mirrorFields(mirrors: RouteTableEntry['Filters']['Mirrors'], isGrpc: boolean, upstreams: Upstreams): Action {
   const policies = mirrors.flatMap((mirror) => {
     const cluster = partsOf(mirror, isGrpc, upstreams).toSorted((a, b) => b.fraction - a.fraction)[0]?.cluster.name
     const default_value = { numerator: Math.round((mirror.Percent / 100) * MILLION), denominator: 'MILLION' } as const

@@ -11,12 +11,12 @@ import type {
   RouteDestination,
   RouteHttpMatch,
 } from '#codec'
-import { disableSecretVariables, type ResolvedUpstream } from '#mesh'
-import { type Message, typed } from '../messages.ts'
-import { isServiceImportNode, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './cluster-set.ts'
+import { escapeUnsafeFormatVariables, type ResolvedUpstream } from '#mesh'
+import { type Message, packAny } from '../messages.ts'
+import { isServiceImportResolverNode, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './cluster-set.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
-import { headerMatch, methodMatch } from './matches.ts'
-import { routeTimeout, seconds } from './values.ts'
+import { toHeaderMatcher, toMethodMatcher } from './matches.ts'
+import { msToProtoDuration, routeTimeout } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
@@ -136,7 +136,7 @@ function matchOf(http: RouteHttpMatch | null): Match {
         : PathRegex !== ''
           ? { safe_regex: { regex: CaseInsensitive ? `(?i)${PathRegex}` : PathRegex } }
           : ALL
-  const headers = [...(Header ?? []).map(headerMatch), ...(Methods?.length ? [methodMatch(Methods)] : [])]
+  const headers = [...(Header ?? []).map(toHeaderMatcher), ...(Methods?.length ? [toMethodMatcher(Methods)] : [])]
   const parameters = (QueryParam ?? []).map(({ Name, Exact, Regex }) => {
     const found = Exact !== '' ? { exact: Exact } : Regex !== '' ? { safe_regex: { regex: Regex } } : undefined
     return { name: Name, ...(found ? { string_match: found } : { present_match: true }) }
@@ -157,7 +157,7 @@ function actionOf(destination: RouteDestination | undefined, node: DiscoveryGrap
     ...(destination?.PrefixRewrite ? { prefix_rewrite: destination.PrefixRewrite } : {}),
     ...routeTimeout('timeout', Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS),
     ...routeTimeout('idle_timeout', Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
-    ...(isServiceImportNode(node) ? SERVICE_IMPORT_RETRIES : retryPolicy(destination)),
+    ...(isServiceImportResolverNode(node) ? SERVICE_IMPORT_RETRY_POLICY : retryPolicy(destination)),
   }
 }
 
@@ -168,7 +168,7 @@ export const RETRY_OTHER_HOST: RetryPolicy = {
   retry_host_predicate: [
     {
       name: 'envoy.retry_host_predicates.previous_hosts',
-      typed_config: typed('envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate', {}),
+      typed_config: packAny('envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate', {}),
     },
   ],
   host_selection_retry_max_attempts: 5,
@@ -177,17 +177,17 @@ export const RETRY_OTHER_HOST: RetryPolicy = {
  * The default retry policy: retry a request that failed to connect. An instance may have just stopped, or a gateway may
  * be gone.
  */
-export const DEFAULT_RETRIES: Action = {
+export const DEFAULT_RETRY_POLICY: Action = {
   retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...RETRY_OTHER_HOST },
 }
 
 /** The retry policy for a ServiceImport, to which no service-router applies. */
-export const SERVICE_IMPORT_RETRIES: Action = {
-  retry_policy: { ...DEFAULT_RETRIES.retry_policy, num_retries: SERVICE_IMPORT_CONNECT_ATTEMPTS - 1 },
+export const SERVICE_IMPORT_RETRY_POLICY: Action = {
+  retry_policy: { ...DEFAULT_RETRY_POLICY.retry_policy, num_retries: SERVICE_IMPORT_CONNECT_ATTEMPTS - 1 },
 }
 
 function retryPolicy(destination: RouteDestination | undefined): Action {
-  if (!destination) return DEFAULT_RETRIES
+  if (!destination) return DEFAULT_RETRY_POLICY
   const { NumRetries, RetryOnConnectFailure, RetryOn, RetryOnStatusCodes } = destination
   const codes = RetryOnStatusCodes ?? []
   const conditions = [
@@ -195,7 +195,7 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
     ...(RetryOnConnectFailure ? ['connect-failure'] : []),
     ...(codes.length > 0 ? ['retriable-status-codes'] : []),
   ]
-  if (conditions.length === 0 && NumRetries === 0) return DEFAULT_RETRIES
+  if (conditions.length === 0 && NumRetries === 0) return DEFAULT_RETRY_POLICY
   return {
     retry_policy: {
       ...RETRY_OTHER_HOST,
@@ -235,7 +235,7 @@ function added(headers: HeaderModifiers | null | undefined): Message<'envoy.conf
   const option =
     (append_action: 'APPEND_IF_EXISTS_OR_ADD' | 'OVERWRITE_IF_EXISTS_OR_ADD') =>
     ([key, value]: readonly [string, string]) => ({
-      header: { key, value: disableSecretVariables(value) },
+      header: { key, value: escapeUnsafeFormatVariables(value) },
       append_action,
     })
   return [
@@ -252,7 +252,7 @@ export function hashPolicies(balancer: LoadBalancer | null): Action {
     if (Field === 'header') return { header: { header_name: FieldValue }, ...terminal }
     if (Field === 'query_parameter') return { query_parameter: { name: FieldValue }, ...terminal }
     const { Session = false, TTL = 0, Path = '' } = CookieConfig ?? {}
-    const ttl = Session ? { ttl: '0s' } : Number(TTL) > 0 ? { ttl: seconds(Number(TTL) / NS_PER_MS) } : {}
+    const ttl = Session ? { ttl: '0s' } : Number(TTL) > 0 ? { ttl: msToProtoDuration(Number(TTL) / NS_PER_MS) } : {}
     return { cookie: { name: FieldValue, ...ttl, ...(Path ? { path: Path } : {}) }, ...terminal }
   })
   return policies.length === 0 ? {} : { hash_policy: policies }

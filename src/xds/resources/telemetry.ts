@@ -6,12 +6,12 @@ import { isIP } from 'node:net'
 import { formatHostPort, type HostPort } from '#base'
 import { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
-import { typed } from '../messages.ts'
-import { dnsCluster } from './discovery.ts'
+import { packAny } from '../messages.ts'
+import { dnsClusterSettings } from './discovery.ts'
 import type { Cluster } from './kinds.ts'
-import type { Manager } from './listener-settings.ts'
+import type { HttpConnectionManagerConfig } from './listener-settings.ts'
 import { http2Options } from './local-cluster.ts'
-import { addressOf } from './values.ts'
+import { buildEnvoyAddress } from './values.ts'
 
 /** The server settings `traffic.access_logs` and `traffic.tracing`. */
 export interface TelemetryDefaults {
@@ -24,21 +24,23 @@ const COLLECTOR_CLUSTER = 'hanse_otlp_collector'
 /** The keys of a proxy's `Config` with which users set up their own tracer. */
 const OWN_TRACING_KEYS = ['envoy_listener_tracing_json', 'envoy_tracing_json']
 
-export const accessLogsOf = ({ AccessLogs: own }: ProxyConfig, defaults: TelemetryDefaults | undefined): AccessLogs =>
-  defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own
+export const effectiveAccessLogSettings = (
+  { AccessLogs: own }: ProxyConfig,
+  defaults: TelemetryDefaults | undefined,
+): AccessLogs => (defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own)
 
 /**
  * Returns the default tracer and its cluster; undefined if tracing is off, if the proxy has its own tracer, or for a
  * mesh gateway (which handles no HTTP).
  */
-export function defaultTracingOf(
+export function buildDefaultTracing(
   { Kind, Service, Config }: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
-): { readonly tracing: Manager['tracing']; readonly cluster: Cluster } | undefined {
+): { readonly tracing: HttpConnectionManagerConfig['tracing']; readonly cluster: Cluster } | undefined {
   if (!defaults?.tracing || Kind === 'mesh-gateway' || OWN_TRACING_KEYS.some((key) => Config[key])) return undefined
   const { collector, samplingPercent } = defaults.tracing
   const authority = formatHostPort(collector.host, collector.port)
-  const typed_config = typed('envoy.config.trace.v3.OpenTelemetryConfig', {
+  const typed_config = packAny('envoy.config.trace.v3.OpenTelemetryConfig', {
     service_name: Service,
     grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER, authority }, timeout: '5s' },
   })
@@ -51,14 +53,14 @@ export function defaultTracingOf(
  * not redirect Envoy's own connections.
  */
 function collectorCluster({ host, port }: HostPort): Cluster {
-  const lb_endpoints = [{ endpoint: { address: addressOf({ Address: host, Port: port }) } }]
+  const lb_endpoints = [{ endpoint: { address: buildEnvoyAddress({ Address: host, Port: port }) } }]
   const load_assignment = { cluster_name: COLLECTOR_CLUSTER, endpoints: [{ lb_endpoints }] }
   return {
     name: COLLECTOR_CLUSTER,
     connect_timeout: '5s',
     ...(isIP(host) === 0
       ? // A name that resolves slowly must not delay the proxy's listeners.
-        { ...dnsCluster('STRICT_DNS', load_assignment), wait_for_warm_on_init: false }
+        { ...dnsClusterSettings('STRICT_DNS', load_assignment), wait_for_warm_on_init: false }
       : { type: 'STATIC', load_assignment }),
     ...http2Options('grpc'),
   }

@@ -5,15 +5,15 @@
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import type { LinkedServiceConfig } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
-import { ADS } from './values.ts'
+import { ADS_CONFIG_SOURCE } from './values.ts'
 
 const caSecretName = ({ Name }: LinkedServiceConfig) => `authority:${Name}`
 const certificateName = ({ Name }: LinkedServiceConfig) => `client:${Name}`
 
 /** Returns the SDS secrets for a service's CA file and client certificate. */
-export function originationSecrets(service: LinkedServiceConfig): Secret[] {
+export function tlsOriginationSecrets(service: LinkedServiceConfig): Secret[] {
   const { CAFile, CertFile, KeyFile } = service
   if (CAFile === '') return []
   const ca = { trusted_ca: { filename: CAFile }, watched_directory: { path: dirname(CAFile) } }
@@ -32,21 +32,23 @@ export function originationSecrets(service: LinkedServiceConfig): Secret[] {
  * Originates TLS to a service. The service's certificate must be signed by the configured CA, and must match the SNI if
  * one is set.
  */
-export function originationTls(service: LinkedServiceConfig): TransportSocket {
+export function tlsOriginationSocket(service: LinkedServiceConfig): TransportSocket {
   const { CertFile, SNI } = service
   const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
         tls_params: {},
         ...(CertFile === ''
           ? {}
-          : { tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS }] }),
+          : {
+              tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS_CONFIG_SOURCE }],
+            }),
         combined_validation_context: {
           default_validation_context:
             SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
-          validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS },
+          validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS_CONFIG_SOURCE },
         },
       },
       ...(SNI === '' ? {} : { sni: SNI }),

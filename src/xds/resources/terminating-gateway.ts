@@ -8,11 +8,11 @@
  */
 import { isIP } from 'node:net'
 import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
-import { typed } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { loadBalancingConfig } from './clusters.ts'
-import { clusterDiscoverySettings, dnsCluster, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
-import { singleClusterRoutes, tcpProxyWithRetries } from './http-manager.ts'
+import { clusterDiscoverySettings, dnsClusterSettings, dnsDiscoveryType, edsResourcesOf } from './discovery.ts'
+import { singleClusterRoutes, tcpProxyFilterWithRetries } from './http-manager.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import { jwksClusters } from './json-web-tokens.ts'
@@ -21,9 +21,9 @@ import { http2Options } from './local-cluster.ts'
 import { sniListener } from './mesh-gateway.ts'
 import { instanceOutlierDetection } from './outlier-detection.ts'
 import { hashPolicies } from './routes.ts'
-import { originationSecrets, originationTls } from './terminating-gateway-tls.ts'
-import { downstreamTls, meshTlsSecrets } from './tls.ts'
-import { addressOf, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
+import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
+import { downstreamMtlsSocket, meshTlsSecrets } from './tls.ts'
+import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS, routeTimeout } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -37,7 +37,7 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
   // Several services may use the same JWT provider.
   const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
   return {
-    secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(originationSecrets)],
+    secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(tlsOriginationSecrets)],
     clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
     endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
     listeners: proxyConfig.Binds.map((bind) => ({
@@ -55,7 +55,7 @@ const CLOSE_CHAIN: FilterChain = {
   filters: [
     {
       name: 'envoy.filters.network.direct_response',
-      typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+      typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
     },
   ],
 }
@@ -72,7 +72,7 @@ function chainOf(
   return {
     filter_chain_match: { server_names: [SNI.toLowerCase()] },
     filters: filtersOf(proxyConfig, service, SNI),
-    transport_socket: downstreamTls(service.Name, [], TLS.Incoming, callers),
+    transport_socket: downstreamMtlsSocket(service.Name, [], TLS.Incoming, callers),
   }
 }
 
@@ -83,7 +83,7 @@ function filtersOf(
 ): Filter[] {
   const { Name, Protocol: protocol } = service
   const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
-  if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyWithRetries(statPrefix, { cluster })]
+  if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyFilterWithRetries(statPrefix, { cluster })]
   return [
     inboundConnectionManager({
       statPrefix,
@@ -120,13 +120,13 @@ function clusterOf(
   return {
     name,
     ...(IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType)),
-    connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+    connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
-    ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
+    ...(service.CAFile === '' ? {} : { transport_socket: tlsOriginationSocket(service) }),
     ...http2Options(service.Protocol),
   }
 }
@@ -134,10 +134,10 @@ function clusterOf(
 /** Discovery settings for a configured destination address, which has no health information. */
 function atAddress(
   { SNI, Endpoints }: LinkedServiceTarget,
-  dnsType: Parameters<typeof dnsCluster>[0],
+  dnsType: Parameters<typeof dnsClusterSettings>[0],
 ): Partial<Cluster> {
-  const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: addressOf(endpoint) } }))
+  const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: buildEnvoyAddress(endpoint) } }))
   const load_assignment: LoadAssignment = { cluster_name: SNI, endpoints: [{ lb_endpoints }] }
   const isNamed = Endpoints.some(({ Address }) => isIP(Address) === 0)
-  return isNamed ? dnsCluster(dnsType, load_assignment) : { type: 'STATIC', load_assignment }
+  return isNamed ? dnsClusterSettings(dnsType, load_assignment) : { type: 'STATIC', load_assignment }
 }

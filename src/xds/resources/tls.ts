@@ -3,11 +3,11 @@
  * listener or cluster and closes no connection.
  */
 import { isIP } from 'node:net'
-import type { MeshTlsParams, ProxyLeaf } from '#mesh'
+import type { MeshTlsParams, ProxyLeafCertificate } from '#mesh'
 import { CIPHER_SUITES } from '#net'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
-import { ADS } from './values.ts'
+import { ADS_CONFIG_SOURCE } from './values.ts'
 
 /** The name of the SDS secret with the CA roots that verify downstream and upstream certificates. */
 export const ROOTS_SECRET_NAME = 'roots'
@@ -19,7 +19,10 @@ export const leafSecretName = (service: string) => `leaf:${service}`
  * Secrets that are not available yet, for example while the CA initializes, are omitted: Envoy waits for a missing
  * secret, but would reject an empty secret.
  */
-export function meshTlsSecrets(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
+export function meshTlsSecrets(
+  leafs: Readonly<Record<string, ProxyLeafCertificate>>,
+  roots: readonly string[],
+): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
   const own = known.map(([service, { CertPEM, PrivateKeyPEM }]) => ({
     name: leafSecretName(service),
@@ -35,7 +38,7 @@ export function meshTlsSecrets(leafs: Readonly<Record<string, ProxyLeaf>>, roots
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonContext => ({
   tls_params: params ? tlsParameters(params) : {},
-  tls_certificate_sds_secret_configs: [{ name: leafSecretName(service), sds_config: ADS }],
+  tls_certificate_sds_secret_configs: [{ name: leafSecretName(service), sds_config: ADS_CONFIG_SOURCE }],
 })
 
 type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
@@ -71,7 +74,7 @@ export type SanMatchers = NonNullable<
  *
  * @param callers - the identities that the handshake admits
  */
-export function downstreamTls(
+export function downstreamMtlsSocket(
   service: string,
   protocols: readonly string[],
   params: MeshTlsParams | undefined,
@@ -79,12 +82,12 @@ export function downstreamTls(
 ): TransportSocket {
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
       common_tls_context: {
         ...ownLeaf(service, params),
         combined_validation_context: {
           default_validation_context: { match_typed_subject_alt_names: callers },
-          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
         },
         ...(protocols.length === 0 ? {} : { alpn_protocols: protocols }),
       },
@@ -98,7 +101,7 @@ export function downstreamTls(
  *
  * @param spiffeIds - the identities accepted in the upstream's certificate
  */
-export function upstreamTls(
+export function upstreamMtlsSocket(
   service: string,
   sni: string,
   spiffeIds: readonly string[],
@@ -106,14 +109,14 @@ export function upstreamTls(
 ): TransportSocket {
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
         ...ownLeaf(service, params),
         combined_validation_context: {
           default_validation_context: {
             match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
           },
-          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
         },
       },
       sni,
@@ -131,11 +134,11 @@ export type TrustedRoots = Pick<
 export const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/certs/ca-certificates.crt' } }
 
 /** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
-export function publicTls(host: string, roots = SYSTEM_ROOTS): TransportSocket {
+export function externalServerTlsSocket(host: string, roots = SYSTEM_ROOTS): TransportSocket {
   const isNamed = isIP(host) === 0
   return {
     name: 'tls',
-    typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
         validation_context: {
           ...roots,

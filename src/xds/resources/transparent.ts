@@ -4,24 +4,28 @@
  */
 import { isIP } from 'node:net'
 import {
-  endpointSelectionSni,
+  type DirectlyDialedPods,
   type SidecarConfig,
   serviceSni,
   serviceSpiffeId,
-  type TransparentPods,
-  type TransparentUpstream,
+  sniForEndpointSelector,
+  type TransparentProxyUpstream,
 } from '#mesh'
 import {
-  buildDestinationChainMatcher,
+  buildOriginalDstChainMatcher,
+  type FilterChainsWithMatcher,
   type FilterChainWithAddresses,
-  type ListenerRouting,
 } from './destination-matcher.ts'
-import { destinationChains, destinationClusters, inspectorListenerFilters } from './destinations.ts'
-import { CLOSE_CONNECTION_FILTER, tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
+import {
+  externalDestinationClusters,
+  externalDestinationFilterChains,
+  inspectorListenerFilters,
+} from './destinations.ts'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, tcpProxyFilterWithRetries } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
-import { routeConfigName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
-import { upstreamTls } from './tls.ts'
-import { addressOf, ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER, seconds } from './values.ts'
+import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './outbound.ts'
+import { upstreamMtlsSocket } from './tls.ts'
+import { buildEnvoyAddress, msToProtoDuration, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from './values.ts'
 
 /** The iptables or nftables rules redirect to loopback. */
 const ADDRESS = '127.0.0.1'
@@ -31,18 +35,18 @@ const CONNECT_TIMEOUT_MS = 5_000
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
  * returned if there are no filter chains. Redirected connections are then refused.
  */
-export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
+export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
   if (Port === 0) return []
   const routing = RoutesPorts ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
   if (MeshOnly && routing.filter_chains?.length === 0) return []
-  const passing = { filters: [tcpProxy(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
+  const passing = { filters: [tcpProxyFilter(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
   return [
     {
       name: `outbound_listener:${ADDRESS}:${Port}`,
-      address: addressOf({ Address: ADDRESS, Port }),
+      address: buildEnvoyAddress({ Address: ADDRESS, Port }),
       ...routing,
-      listener_filters: [ORIGINAL_DESTINATION, ...inspectorListenerFilters(Destinations)],
+      listener_filters: [ORIGINAL_DST_FILTER, ...inspectorListenerFilters(Destinations)],
       traffic_direction: 'OUTBOUND',
       ...(MeshOnly ? {} : { default_filter_chain: passing }),
     },
@@ -54,17 +58,17 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
   const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
     ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: prefixes(addresses) }, filters }),
   )
-  const outside = destinationChains(proxyConfig)
+  const outside = externalDestinationFilterChains(proxyConfig)
   return [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
 }
 
 /** Returns named filter chains, and the matcher that selects among them. */
-function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
+function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
   const { Upstreams, Pods, ClusterIPs, RefusedPorts } = proxyConfig.Transparent
   const pods = Pods.map((each): FilterChainWithAddresses => {
     const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
-    const filters = [tcpProxyWithRetries(statPrefix, { cluster })]
+    const filters = [tcpProxyFilterWithRetries(statPrefix, { cluster })]
     return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
   })
   const refused = {
@@ -74,7 +78,7 @@ function routingByMatcher(proxyConfig: SidecarConfig): ListenerRouting {
     addressPorts: RefusedPorts,
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
-  return buildDestinationChainMatcher(inMesh, destinationChains(proxyConfig))
+  return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig))
 }
 
 /**
@@ -100,19 +104,19 @@ const prefixes = (addresses: readonly string[]) =>
 
 function upstreamChains(
   proxyConfig: SidecarConfig,
-  { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentUpstream,
+  { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentProxyUpstream,
 ): FilterChainWithAddresses[] {
   const { TrustDomain, Datacenter } = proxyConfig
-  const filter = upstreamFilter(Upstream, routeConfigName(proxyConfig, Upstream))
+  const filter = upstreamNetworkFilter(Upstream, routeConfigName(proxyConfig, Upstream))
   const whole = { name: `upstream~${Upstream.ID}`, filters: [filter], addresses: Addresses, addressPorts: AddressPorts }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
-  const filters = [tcpProxyWithRetries(upstreamStatPrefix(Upstream), { cluster })]
+  const filters = [tcpProxyFilterWithRetries(upstreamStatPrefix(Upstream), { cluster })]
   return [whole, { name: cluster, filters, addresses: InstanceAddresses, addressPorts: [] }]
 }
 
 /** Returns the clusters that only redirected connections use. */
-export function transparentClusters(proxyConfig: SidecarConfig): Cluster[] {
+export function transparentProxyClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Port, MeshOnly, Upstreams, Pods } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
@@ -120,7 +124,7 @@ export function transparentClusters(proxyConfig: SidecarConfig): Cluster[] {
     ...(MeshOnly ? [] : [originalDestination(PASSTHROUGH_CLUSTER)]),
     ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
     ...Pods.map((each) => podsCluster(proxyConfig, each)),
-    ...destinationClusters(proxyConfig),
+    ...externalDestinationClusters(proxyConfig),
   ]
 }
 
@@ -128,7 +132,7 @@ export function transparentClusters(proxyConfig: SidecarConfig): Cluster[] {
 const originalDestination = (name: string): Cluster => ({
   name,
   type: 'ORIGINAL_DST',
-  connect_timeout: seconds(CONNECT_TIMEOUT_MS),
+  connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
   lb_policy: 'CLUSTER_PROVIDED',
 })
 
@@ -139,7 +143,7 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
   const identity = serviceSpiffeId(TrustDomain, Datacenter, service)
   return {
     ...originalDestination(instancesName(sni)),
-    transport_socket: upstreamTls(Service, sni, [identity], TLS.Outgoing),
+    transport_socket: upstreamMtlsSocket(Service, sni, [identity], TLS.Outgoing),
   }
 }
 
@@ -149,21 +153,21 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
  */
 function podsClusterName(
   { TrustDomain, Datacenter }: SidecarConfig,
-  { Service, PortName, SidecarPort }: TransparentPods,
+  { Service, PortName, SidecarPort }: DirectlyDialedPods,
 ): string {
   const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
   return `pods_${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
 }
 
 /** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
-function podsCluster(proxyConfig: SidecarConfig, pods: TransparentPods): Cluster {
+function podsCluster(proxyConfig: SidecarConfig, pods: DirectlyDialedPods): Cluster {
   const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
   const { Service: service, PortName: port, SidecarPort } = pods
-  const sni = endpointSelectionSni(TrustDomain, { service, datacenter, subset: '', host: '', port })
+  const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
   const identity = serviceSpiffeId(TrustDomain, datacenter, service)
   return {
     ...originalDestination(podsClusterName(proxyConfig, pods)),
     original_dst_lb_config: { upstream_port_override: SidecarPort },
-    transport_socket: upstreamTls(proxyConfig.Service, sni, [identity], TLS.Outgoing),
+    transport_socket: upstreamMtlsSocket(proxyConfig.Service, sni, [identity], TLS.Outgoing),
   }
 }

@@ -6,7 +6,7 @@
 import { parseNanoseconds } from '#base'
 import { type ResolvedUpstream, withNormalizedKeys } from '#mesh'
 import type { Cluster } from './kinds.ts'
-import { seconds } from './values.ts'
+import { msToProtoDuration } from './values.ts'
 
 const NS_PER_MS = 1e6
 
@@ -14,7 +14,7 @@ type Configured = Pick<ResolvedUpstream, 'Config'>
 type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]
 
 /** The circuit breaker thresholds that are configured for an upstream. */
-export function upstreamLimits({ Config }: Configured): Thresholds {
+export function circuitBreakerThresholds({ Config }: Configured): Thresholds {
   const limits = withNormalizedKeys(Config['limits'])
   return {
     ...number('max_connections', limits['maxconnections']),
@@ -24,7 +24,7 @@ export function upstreamLimits({ Config }: Configured): Thresholds {
 }
 
 /** The outlier detection that is configured for an upstream; empty if there is none. */
-export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster['outlier_detection']> {
+export function configuredOutlierDetection({ Config }: Configured): NonNullable<Cluster['outlier_detection']> {
   const health = withNormalizedKeys(Config['passive_health_check'])
   return {
     ...number('consecutive_5xx', health['maxfailures'] || undefined),
@@ -49,7 +49,7 @@ function number<F extends string>(field: F, value: unknown): { readonly [K in F]
 
 function time<F extends string>(field: F, value: unknown): { readonly [K in F]?: string } {
   const ns = typeof value === 'string' ? parseNanoseconds(value) : typeof value === 'number' ? value : undefined
-  return ns !== undefined && ns > 0 ? one(field, seconds(Number(ns) / NS_PER_MS)) : {}
+  return ns !== undefined && ns > 0 ? one(field, msToProtoDuration(Number(ns) / NS_PER_MS)) : {}
 }
 
 const one = <F extends string, V>(field: F, value: V) => ({ [field]: value }) as { readonly [K in F]: V }

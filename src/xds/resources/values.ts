@@ -1,17 +1,17 @@
 /**
  * Small values shared by many xDS resources: addresses, durations, config sources and listener filters.
  */
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import type { Cluster, Listener } from './kinds.ts'
 
 /** Config source for resources that come over the same ADS stream. */
-export const ADS: Message<'envoy.config.core.v3.ConfigSource'> = { ads: {}, resource_api_version: 'V3' }
+export const ADS_CONFIG_SOURCE: Message<'envoy.config.core.v3.ConfigSource'> = { ads: {}, resource_api_version: 'V3' }
 
 /**
  * Builds an Envoy address from an IP address and port, or from a Unix socket path. The socket path takes precedence if
  * set.
  */
-export function addressOf(place: {
+export function buildEnvoyAddress(place: {
   readonly Address: string
   readonly Port: number
   readonly SocketPath?: string
@@ -27,7 +27,7 @@ export function addressOf(place: {
 const MAX_DURATION_MS = 9e12
 
 /** Formats a duration for protobuf JSON: at most nine decimals, and no exponent. */
-export const seconds = (ms: number): string =>
+export const msToProtoDuration = (ms: number): string =>
   `${(Math.min(ms, MAX_DURATION_MS) / 1000).toFixed(9).replace(/\.?0+$/, '')}s`
 
 /**
@@ -38,7 +38,7 @@ export function routeTimeout(
   field: 'timeout' | 'idle_timeout',
   ms: number,
 ): Pick<Message<'envoy.config.route.v3.RouteAction'>, typeof field> {
-  return ms === 0 ? {} : { [field]: seconds(ms < 0 ? 0 : Math.ceil(ms)) }
+  return ms === 0 ? {} : { [field]: msToProtoDuration(ms < 0 ? 0 : Math.ceil(ms)) }
 }
 
 /** Disables both the request timeout and the idle timeout of a route. */
@@ -53,19 +53,19 @@ export const PANIC_MODE_DISABLED: Pick<Cluster, 'common_lb_config'> = {
 }
 
 /** Balances connections exactly across Envoy's worker threads, if configured. */
-export const connectionBalance = (setting: unknown): Pick<Listener, 'connection_balance_config'> =>
+export const connectionBalanceConfig = (setting: unknown): Pick<Listener, 'connection_balance_config'> =>
   setting === 'exact_balance' ? { connection_balance_config: { exact_balance: {} } } : {}
 
 /** Restores the original destination of a redirected connection. */
-export const ORIGINAL_DESTINATION: Message<'envoy.config.listener.v3.ListenerFilter'> = {
+export const ORIGINAL_DST_FILTER: Message<'envoy.config.listener.v3.ListenerFilter'> = {
   name: 'envoy.filters.listener.original_dst',
-  typed_config: typed('envoy.extensions.filters.listener.original_dst.v3.OriginalDst', {}),
+  typed_config: packAny('envoy.extensions.filters.listener.original_dst.v3.OriginalDst', {}),
 }
 
 /** Reads the SNI of a connection. */
 export const TLS_INSPECTOR: Message<'envoy.config.listener.v3.ListenerFilter'> = {
   name: 'envoy.filters.listener.tls_inspector',
-  typed_config: typed('envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector', {}),
+  typed_config: packAny('envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector', {}),
 }
 
 /** The name of the passthrough cluster, which forwards a redirected connection to its original destination. */

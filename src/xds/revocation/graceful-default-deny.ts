@@ -3,7 +3,7 @@
  * (tcp-close.ts), and the switch to default-deny would do that to every service at once. With this setting, a change of
  * the default intention policy lets connections drain. Every other denial still closes them.
  */
-import { type CallerPolicy, intentionPrecedence } from '#mesh'
+import { type InboundIntentionPolicy, intentionPrecedence } from '#mesh'
 
 const ALL_TO_ALL = intentionPrecedence('*', '*')
 
@@ -14,10 +14,15 @@ export const hasGracefulDefaultDeny = (config: Readonly<Record<string, unknown>>
  * Whether a rule is a `*` to `*` intention that acts as a default. A rule that denies one specific datacenter is
  * treated as a revocation instead.
  */
-const isDefault = ({ Source, Precedence, SourceDatacenter, Action }: CallerPolicy['Rules'][number]): boolean =>
+const isDefault = ({
+  Source,
+  Precedence,
+  SourceDatacenter,
+  Action,
+}: InboundIntentionPolicy['Rules'][number]): boolean =>
   Source === '*' && Precedence === ALL_TO_ALL && (SourceDatacenter === '' || Action === 'allow')
 
-const deniedDatacenters = ({ Rules }: CallerPolicy): readonly string[] =>
+const deniedDatacenters = ({ Rules }: InboundIntentionPolicy): readonly string[] =>
   Rules.filter(({ Source, Action }) => Source === '*' && Action === 'deny')
     .map(({ SourceDatacenter }) => SourceDatacenter)
     .filter((name) => name !== '')
@@ -26,11 +31,14 @@ const deniedDatacenters = ({ Rules }: CallerPolicy): readonly string[] =>
  * Whether the new policy evicts or denies a datacenter that the old policy did not. This matters even under
  * default-deny, because that datacenter's connections may still be draining after the switch to default-deny.
  */
-export const hasNewlyDeniedDatacenter = (before: CallerPolicy, now: CallerPolicy): boolean =>
+export const hasNewlyDeniedDatacenter = (before: InboundIntentionPolicy, now: InboundIntentionPolicy): boolean =>
   deniedDatacenters(now).some((name) => !deniedDatacenters(before).includes(name))
 
 /** Returns a copy of `policy` that takes its `DefaultAllow` and its `*` to `*` intentions from `other`. */
-export const withDefaultPolicyFrom = (policy: CallerPolicy, other: CallerPolicy): CallerPolicy => ({
+export const withDefaultPolicyFrom = (
+  policy: InboundIntentionPolicy,
+  other: InboundIntentionPolicy,
+): InboundIntentionPolicy => ({
   DefaultAllow: other.DefaultAllow,
   Rules: [...policy.Rules.filter((rule) => !isDefault(rule)), ...other.Rules.filter(isDefault)],
 })

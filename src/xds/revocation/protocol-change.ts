@@ -6,9 +6,14 @@
  * clusters with different names.
  */
 import { isL7Protocol, type ProxyConfig, type SidecarConfig } from '#mesh'
-import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { connectionRevocationResources, enforcesIntentions, l4Clusters, REVOCATION_LISTENER } from './tcp-close.ts'
+import {
+  CONNECTION_REVOCATION_LISTENER,
+  connectionRevocationResources,
+  enforcesIntentions,
+  serviceByL4Cluster,
+} from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
 export interface RetainedL4Resources {
@@ -21,7 +26,7 @@ export interface RetainedL4Resources {
 /** The services that have changed from L4 to L7, keyed by the clusters that their L4 connections use. */
 export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): ReadonlyMap<string, string> {
   if (!enforcesIntentions(now)) return new Map()
-  const still = l4Clusters(now)
+  const still = serviceByL4Cluster(now)
   const services = new Set(still.values())
   // All connections to a service close together, so removing a named port or a subset must not count as a protocol
   // change.
@@ -29,7 +34,7 @@ export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): Read
     now.Kind === 'connect-proxy' && before.Kind === 'connect-proxy'
       ? !still.has(cluster) && hasL7Successor(cluster, before, now)
       : !services.has(service)
-  return new Map([...l4Clusters(before)].filter(isNowL7))
+  return new Map([...serviceByL4Cluster(before)].filter(isNowL7))
 }
 
 /**
@@ -37,11 +42,12 @@ export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): Read
  * application port.
  */
 function hasL7Successor(cluster: string, before: SidecarConfig, now: SidecarConfig): boolean {
-  const old = servedPorts(before).find((each) => portClusterName(each) === cluster)
-  return servedPorts(now).some(
+  const old = servedInboundPorts(before).find((each) => inboundPortClusterName(each) === cluster)
+  return servedInboundPorts(now).some(
     (each) =>
       isL7Protocol(each.protocol) &&
-      (portClusterName(each) === cluster || (each.service.Service === old?.service.Service && each.port === old.port)),
+      (inboundPortClusterName(each) === cluster ||
+        (each.service.Service === old?.service.Service && each.port === old.port)),
   )
 }
 
@@ -114,7 +120,7 @@ export function withRetainedL4Clusters(
       ),
     })),
   })
-  const hasCheckListener = resources.listeners.some(({ name }) => name === REVOCATION_LISTENER)
+  const hasCheckListener = resources.listeners.some(({ name }) => name === CONNECTION_REVOCATION_LISTENER)
   const checkResources = hasCheckListener ? { listeners: [], routes: [] } : connectionRevocationResources(proxyConfig)
   return {
     ...resources,

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SidecarConfig } from '#mesh'
-import { renderResources } from '../resources/render.ts'
+import { renderBaseResources } from '../resources/render.ts'
 import { REMOVED_CLUSTER_GRACE_MS } from './retired-clusters.ts'
-import { Revocation } from './revocation.ts'
+import { ConnectionRevoker } from './revocation.ts'
 
 const sidecar = (Service: string) => {
   const Public = { Shared: true, Protocol: 'http', LocalApp: { Address: '127.0.0.1', Port: 80 } }
@@ -15,9 +15,9 @@ const sidecar = (Service: string) => {
 
 test('the cluster of a removed HTTP service is kept for a limited time', () => {
   const [blue, green] = [sidecar('blue'), sidecar('green')]
-  const revocation = new Revocation()
-  const clusters = () => revocation.apply(green, renderResources(green)).clusters.map(({ name }) => name)
-  revocation.configChanged(blue, green, () => renderResources(blue))
+  const revocation = new ConnectionRevoker()
+  const clusters = () => revocation.apply(green, renderBaseResources(green)).clusters.map(({ name }) => name)
+  revocation.configChanged(blue, green, () => renderBaseResources(blue))
   assert.deepEqual(revocation.step(0, true), { changed: 'nothing', nextMs: REMOVED_CLUSTER_GRACE_MS })
   assert.deepEqual(clusters(), ['local_app_blue_80_http', 'local_app_green_80_http'])
   assert.deepEqual(revocation.step(REMOVED_CLUSTER_GRACE_MS, true), { changed: 'all', nextMs: undefined })

@@ -5,7 +5,7 @@
  * connections. Without the cluster, Envoy would answer those requests with 503.
  */
 import { isL7Protocol, type ProxyConfig } from '#mesh'
-import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, ProxyResources } from '../resources/kinds.ts'
 
 /**
@@ -17,15 +17,15 @@ export const REMOVED_CLUSTER_GRACE_MS = 10_000
 const LOCAL_PREFIX = 'local_'
 
 /** The recently removed clusters of one xDS stream. */
-export class RetiredClusters {
+export class RecentlyRemovedClusters {
   #batches: { readonly clusters: readonly Cluster[]; untilMs: number | undefined }[] = []
 
   /** @param renderPrevious - renders `previous`; called only if an L7 port was removed */
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
     if (previous.Kind !== 'connect-proxy' || current.Kind !== 'connect-proxy') return
-    const kept = new Set(servedPorts(current).map(portClusterName))
-    const ports = servedPorts(previous)
-    if (ports.every((each) => !isL7Protocol(each.protocol) || kept.has(portClusterName(each)))) return
+    const kept = new Set(servedInboundPorts(current).map(inboundPortClusterName))
+    const ports = servedInboundPorts(previous)
+    if (ports.every((each) => !isL7Protocol(each.protocol) || kept.has(inboundPortClusterName(each)))) return
     const clusters = renderPrevious().clusters.filter(
       ({ name = '', type }) => type === 'STATIC' && name.startsWith(LOCAL_PREFIX) && !kept.has(name),
     )

@@ -10,7 +10,7 @@
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
-import { checksIssuers, rejectedIssuerPrincipal } from '../resources/issuer-rbac.ts'
+import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/issuer-rbac.ts'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   extractRetainedL4Resources,
@@ -19,27 +19,27 @@ import {
   servicesChangedToL7,
   withRetainedL4Clusters,
 } from './protocol-change.ts'
-import { RetiredClusters } from './retired-clusters.ts'
+import { RecentlyRemovedClusters } from './retired-clusters.ts'
 import { withRouteRbac } from './route-rbac.ts'
 import { ConnectionCloseSchedule } from './schedule.ts'
 import {
   connectionRevocationRoutes,
   enforcesIntentions,
-  revocableServices,
+  servicesWithClosableConnections,
   servicesWithNewlyDeniedCallers,
   withTcpConnectionRevocation,
 } from './tcp-close.ts'
 import { withUpstreamDrain } from './upstream-drain.ts'
 
 /** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
-export function withRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withConnectionRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
-  const denied = policy && checksIssuers(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
+  const denied = policy && requiresIssuerCheck(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
   return withTcpConnectionRevocation(config, withRouteRbac(withUpstreamDrain(config, resources), denied))
 }
 
 /** The result of advancing the schedule. */
-export interface RevocationStep {
+export interface ConnectionRevocationStep {
   /** What must be rendered again. `routes` means only the route table of the health check listener (tcp-close.ts). */
   readonly changed: 'nothing' | 'routes' | 'all'
   /** When to call step() again; undefined if the next step waits for an ACK or a new config. */
@@ -47,9 +47,9 @@ export interface RevocationStep {
 }
 
 /** Tracks, for one xDS stream, which open connections must be closed because intentions now deny them. */
-export class Revocation {
+export class ConnectionRevoker {
   readonly #schedule = new ConnectionCloseSchedule()
-  readonly #retired = new RetiredClusters()
+  readonly #retired = new RecentlyRemovedClusters()
   #legacy: RetainedL4Resources | undefined
   #resumedVersion: string | undefined
 
@@ -69,7 +69,7 @@ export class Revocation {
     this.#retired.configChanged(previous, current, renderPrevious)
     const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
-    const legacy = extractRetainedL4Resources(services, withRevocation(previous, renderPrevious()))
+    const legacy = extractRetainedL4Resources(services, withConnectionRevocation(previous, renderPrevious()))
     if (!legacy) return
     // Merge the kept resources instead of replacing them. Connections from an earlier protocol change of another
     // service may still be open, and cannot be closed once their clusters are gone.
@@ -77,9 +77,9 @@ export class Revocation {
     this.#schedule.add(legacy.services)
   }
 
-  /** Like withRevocation(), and also keeps the clusters of connections that predate a protocol change. */
+  /** Like withConnectionRevocation(), and also keeps the clusters of connections that predate a protocol change. */
   apply(config: ProxyConfig, resources: ProxyResources): ProxyResources {
-    const revocable = withRevocation(config, resources)
+    const revocable = withConnectionRevocation(config, resources)
     return this.#retired.apply(this.#legacy ? withRetainedL4Clusters(config, revocable, this.#legacy) : revocable)
   }
 
@@ -100,7 +100,7 @@ export class Revocation {
   catchUp(config: ProxyConfig, version: string | undefined): boolean {
     if (version === undefined || this.#resumedVersion === undefined) return false
     const hasMissed = version !== this.#resumedVersion
-    if (hasMissed) this.#schedule.add(revocableServices(config))
+    if (hasMissed) this.#schedule.add(servicesWithClosableConnections(config))
     this.#resumedVersion = undefined
     return hasMissed
   }
@@ -115,7 +115,7 @@ export class Revocation {
    *
    * @param isAcked - whether Envoy has ACKed the current intentions
    */
-  step(nowMs: number, isAcked: boolean): RevocationStep {
+  step(nowMs: number, isAcked: boolean): ConnectionRevocationStep {
     const before = this.#schedule.current
     const { hasExpired, nextMs: expiryMs } = this.#retired.step(nowMs)
     const roundMs = this.#schedule.step(nowMs, isAcked)

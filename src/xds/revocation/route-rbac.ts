@@ -6,11 +6,15 @@
  * one more request, up to ten minutes later. An RDS update applies to all connections at once, so a per-route RBAC
  * override takes effect immediately.
  */
-import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
+import { type AnyMessage, type Message, packAny, typeUrlOf } from '../messages.ts'
 import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { connectionManagerOf, type Manager, mapFilterChains } from '../resources/listener-settings.ts'
+import {
+  connectionManagerOf,
+  type HttpConnectionManagerConfig,
+  mapFilterChains,
+} from '../resources/listener-settings.ts'
 import { INTENTION_LUA_FILTER_NAME } from '../resources/request-reader.ts'
-import { ADS } from '../resources/values.ts'
+import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 
@@ -38,7 +42,10 @@ export function withRouteRbac(resources: ProxyResources, denied?: Principal): Pr
       // could get another service's route table.
       const name = `${listener.name}#${(listener.filter_chain_matcher && chain.name) || position++}`
       routes.push(withOverrides({ ...inside, name }, rules))
-      return { ...filter, typed_config: { ...rest, rds: { config_source: ADS, route_config_name: name } } }
+      return {
+        ...filter,
+        typed_config: { ...rest, rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: name } },
+      }
     }
     return mapFilterChains(listener, (chain) =>
       chain.filters ? { ...chain, filters: chain.filters.map((each) => toRds(each, chain)) } : chain,
@@ -59,18 +66,18 @@ type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
  * no such filters.
  */
 function rbacOverridesOf(
-  { http_filters: filters = [] }: Manager,
+  { http_filters: filters = [] }: HttpConnectionManagerConfig,
   denied: Principal | undefined,
 ): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
     if (name === INTENTION_LUA_FILTER_NAME) {
       const { default_source_code: source_code } = config as Message<'envoy.extensions.filters.http.lua.v3.Lua'>
-      return source_code ? [[name, typed('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
+      return source_code ? [[name, packAny('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
     }
     if (config?.['@type'] !== RBAC_TYPE_URL) return []
     const { '@type': _, ...own } = config as Rbac & { '@type': string }
     const rbac = denied && own.rules ? { ...own, rules: denying(own.rules, denied) } : own
-    return [[name, typed('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', { rbac })] as const]
+    return [[name, packAny('envoy.extensions.filters.http.rbac.v3.RBACPerRoute', { rbac })] as const]
   })
   return found.length === 0 ? undefined : Object.fromEntries(found)
 }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Intention } from '#codec'
-import { ALIAS_SOURCE_DESCRIPTION, intentionPrecedence, intentionRules, type ProxyConfig } from '#mesh'
+import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION, type ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
 import { connectionRevocationRoutes, servicesWithNewlyDeniedCallers, withTcpConnectionRevocation } from './tcp-close.ts'
 
@@ -47,10 +47,10 @@ test('adding or removing the alias of a caller closes no connections, but denyin
   const withSources = (...sources: readonly string[]) => {
     const intentions = sources.map((source) => {
       const [SourceName = '', Action = '', alias] = source.split(' ')
-      const Description = alias ? ALIAS_SOURCE_DESCRIPTION : ''
+      const Description = alias ? MIGRATION_ALIAS_DESCRIPTION : ''
       return Intention.of({ SourceName, DestinationName: 'db', Action, Description, Precedence: 9 })
     })
-    const Rules = intentionRules('c.consul', intentions)
+    const Rules = buildIntentionRules('c.consul', intentions)
     return { ...proxyConfig, Public: { ...Public, DefaultAllow: false, Rules } } as unknown as ProxyConfig
   }
   const prepared = withSources('web allow', 'shop_web allow alias')
@@ -70,7 +70,7 @@ test('with graceful_default_deny, a new default closes no connections, but every
       const Precedence = intentionPrecedence(SourceName, DestinationName)
       return Intention.of({ SourceName, DestinationName, Action, SourceDatacenter, Precedence })
     })
-    const policy = { ...Public, DefaultAllow, Rules: intentionRules('c.consul', intentions) }
+    const policy = { ...Public, DefaultAllow, Rules: buildIntentionRules('c.consul', intentions) }
     return { ...proxyConfig, Public: policy, Config: { graceful_default_deny: true } } as unknown as ProxyConfig
   }
   const web = 'web db allow'

@@ -10,25 +10,25 @@
  */
 import { hash } from 'node:crypto'
 import {
-  type CallerPolicy,
+  deniesPreviouslyAllowedCaller,
+  type InboundIntentionPolicy,
   isL7Protocol,
   type ProxyConfig,
-  revokesCallers,
   type SidecarConfig,
   type TerminatingGatewayConfig,
 } from '#mesh'
-import { type Message, typed } from '../messages.ts'
+import { type Message, packAny } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
-import { portClusterName, servedPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { addressOf, seconds } from '../resources/values.ts'
+import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
 import { hasGracefulDefaultDeny, hasNewlyDeniedDatacenter, withDefaultPolicyFrom } from './graceful-default-deny.ts'
 
 /**
  * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
  * connections.
  */
-export const REVOCATION_LISTENER = 'open_connections'
+export const CONNECTION_REVOCATION_LISTENER = 'open_connections'
 /** The health check interval, which bounds how quickly connections close. */
 const HEALTH_CHECK_INTERVAL_MS = 500
 /** The port of the health check listener, unless the application already uses this port. */
@@ -42,7 +42,7 @@ const UNREACHABLE_THRESHOLD = 1_000_000
 /** A service that is authorized per connection (L4), and the clusters that its connections use. */
 interface L4Service {
   readonly service: string
-  readonly said: CallerPolicy
+  readonly said: InboundIntentionPolicy
   readonly clusters: readonly string[]
   /**
    * Whether the service's connections stay open when the default intention policy changes (`graceful_default_deny`).
@@ -50,7 +50,7 @@ interface L4Service {
   readonly isGraceful: boolean
 }
 
-const DENY_ALL: CallerPolicy = { DefaultAllow: false, Rules: [] }
+const DENY_ALL: InboundIntentionPolicy = { DefaultAllow: false, Rules: [] }
 
 type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
 
@@ -64,11 +64,11 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
       isGraceful: hasGracefulDefaultDeny(proxyConfig.Config),
     }))
   }
-  const ports = servedPorts(proxyConfig).filter(({ protocol }) => !isL7Protocol(protocol))
+  const ports = servedInboundPorts(proxyConfig).filter(({ protocol }) => !isL7Protocol(protocol))
   const services = [...Map.groupBy(ports, ({ service }) => service)].map(([{ Service, Public, Config }, own]) => ({
     service: Service,
     said: Public,
-    clusters: own.map(portClusterName),
+    clusters: own.map(inboundPortClusterName),
     isGraceful: hasGracefulDefaultDeny(Config),
   }))
   // Sort by name, so that the route table's version does not change when a different service becomes the sidecar's
@@ -81,11 +81,11 @@ export const enforcesIntentions = (proxyConfig: ProxyConfig): proxyConfig is Enf
   proxyConfig.Kind === 'connect-proxy' || proxyConfig.Kind === 'terminating-gateway'
 
 /** The services whose open connections can be closed. */
-export const revocableServices = (proxyConfig: ProxyConfig): readonly string[] =>
+export const servicesWithClosableConnections = (proxyConfig: ProxyConfig): readonly string[] =>
   enforcesIntentions(proxyConfig) ? l4Services(proxyConfig).map(({ service }) => service) : []
 
 /** Maps each cluster behind an L4 listener to its service. */
-export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string> =>
+export const serviceByL4Cluster = (proxyConfig: ProxyConfig): ReadonlyMap<string, string> =>
   new Map(
     enforcesIntentions(proxyConfig)
       ? l4Services(proxyConfig).flatMap(({ service, clusters }) => clusters.map((name) => [name, service] as const))
@@ -101,7 +101,7 @@ export function servicesWithNewlyDeniedCallers(before: ProxyConfig, now: ProxyCo
     if (!old) return []
     if (isGraceful && hasNewlyDeniedDatacenter(old, said)) return [service]
     const next = isGraceful ? withDefaultPolicyFrom(said, old) : said
-    return revokesCallers(withoutOwnAliases(old, next), withoutOwnAliases(next, old)) ? [service] : []
+    return deniesPreviouslyAllowedCaller(withoutOwnAliases(old, next), withoutOwnAliases(next, old)) ? [service] : []
   })
 }
 
@@ -110,8 +110,9 @@ export function servicesWithNewlyDeniedCallers(before: ProxyConfig, now: ProxyCo
  * changing who may call, and must not close connections. A real revocation also changes the rule for the caller's main
  * name.
  */
-function withoutOwnAliases(policy: CallerPolicy, other: CallerPolicy): CallerPolicy {
-  const keyOf = ({ Source, SourceDatacenter }: CallerPolicy['Rules'][number]) => `${SourceDatacenter}/${Source}`
+function withoutOwnAliases(policy: InboundIntentionPolicy, other: InboundIntentionPolicy): InboundIntentionPolicy {
+  const keyOf = ({ Source, SourceDatacenter }: InboundIntentionPolicy['Rules'][number]) =>
+    `${SourceDatacenter}/${Source}`
   const shared = new Set(other.Rules.map(keyOf))
   return { ...policy, Rules: policy.Rules.filter((rule) => !rule.IsAlias || shared.has(keyOf(rule))) }
 }
@@ -121,7 +122,7 @@ export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources:
   const services = enforcesIntentions(proxyConfig) && proxyConfig.TrustDomain !== '' ? l4Services(proxyConfig) : []
   if (!enforcesIntentions(proxyConfig) || services.length === 0) return resources
   const socket = socketOf(proxyConfig)
-  const byCluster = l4Clusters(proxyConfig)
+  const byCluster = serviceByL4Cluster(proxyConfig)
   const withCheckAddress = ({ endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
     ...rest,
     endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
@@ -170,7 +171,7 @@ export const connectionRevocationResources = (
     : { listeners: [], routes: [] }
 
 const socketOf = (proxyConfig: EnforcingConfig) =>
-  addressOf({ Address: loopbackOf(proxyConfig), Port: freePortOf(proxyConfig) })
+  buildEnvoyAddress({ Address: loopbackOf(proxyConfig), Port: freePortOf(proxyConfig) })
 
 /**
  * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
@@ -183,7 +184,7 @@ function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: EnforcingConfig)
 }
 
 function freePortOf(proxyConfig: EnforcingConfig): number {
-  const ports = proxyConfig.Kind === 'connect-proxy' ? servedPorts(proxyConfig) : []
+  const ports = proxyConfig.Kind === 'connect-proxy' ? servedInboundPorts(proxyConfig) : []
   const taken = new Set(ports.map(({ port }) => port))
   let port = HEALTH_CHECK_PORT
   while (taken.has(port)) port++
@@ -191,12 +192,16 @@ function freePortOf(proxyConfig: EnforcingConfig): number {
 }
 
 const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener => ({
-  name: REVOCATION_LISTENER,
+  name: CONNECTION_REVOCATION_LISTENER,
   address,
   filter_chains: [
     {
       filters: [
-        httpConnectionManager({ statPrefix: REVOCATION_LISTENER, protocol: 'http', routes: REVOCATION_LISTENER }),
+        httpConnectionManager({
+          statPrefix: CONNECTION_REVOCATION_LISTENER,
+          protocol: 'http',
+          routes: CONNECTION_REVOCATION_LISTENER,
+        }),
       ],
     },
   ],
@@ -215,11 +220,11 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
   ignore_health_on_host_removal: true,
   health_checks: [
     {
-      http_health_check: { path: pathOf(service), host: REVOCATION_LISTENER },
+      http_health_check: { path: pathOf(service), host: CONNECTION_REVOCATION_LISTENER },
       ...{
-        interval: seconds(HEALTH_CHECK_INTERVAL_MS),
-        no_traffic_interval: seconds(HEALTH_CHECK_INTERVAL_MS),
-        timeout: seconds(10 * HEALTH_CHECK_INTERVAL_MS),
+        interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
+        no_traffic_interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
+        timeout: msToProtoDuration(10 * HEALTH_CHECK_INTERVAL_MS),
       },
       ...{ healthy_threshold: 1, unhealthy_threshold: UNREACHABLE_THRESHOLD },
       ...(cluster.transport_socket ? { transport_socket_match_criteria: PLAIN } : {}),
@@ -233,7 +238,7 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
             match: PLAIN,
             transport_socket: {
               name: 'envoy.transport_sockets.raw_buffer',
-              typed_config: typed('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
+              typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
             },
           },
         ],
@@ -268,7 +273,7 @@ export function connectionRevocationRoutes(
     },
   )
   return {
-    name: REVOCATION_LISTENER,
+    name: CONNECTION_REVOCATION_LISTENER,
     virtual_hosts: [
       {
         name: hash('sha256', JSON.stringify(rules)),

@@ -7,7 +7,7 @@
  * closes them immediately.
  */
 import type { ProxyConfig } from '#mesh'
-import { referencesOf } from '../delta/references.ts'
+import { findResourceReferences } from '../delta/references.ts'
 import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains } from '../resources/listener-settings.ts'
 
@@ -26,7 +26,7 @@ export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources
   if (byCluster.size === 0) return resources
   const routes = new Map(resources.routes.map((each) => [each.name, each]))
   const revokedBehind = (resource: object | undefined): readonly string[] => {
-    const { clusters, children } = referencesOf('routes', '', resource ?? {})
+    const { clusters, children } = findResourceReferences('routes', '', resource ?? {})
     return [
       ...clusters.flatMap((name) => byCluster.get(name) ?? []),
       ...children.flatMap((name) => revokedBehind(routes.get(name))),

@@ -10,7 +10,7 @@ import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { DEFAULT_RETRIES } from '../resources/routes.ts'
+import { DEFAULT_RETRY_POLICY } from '../resources/routes.ts'
 import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { RETRY_BUDGET } from '../resources/upstream-limits.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
@@ -115,9 +115,12 @@ function canonicalize(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 100) continue
     // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
     // datacenters.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, DEFAULT_RETRIES.retry_policy)) continue
+    if (key === 'retry_policy' && isDeepStrictEqual(each, DEFAULT_RETRY_POLICY.retry_policy)) continue
     // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: DEFAULT_RETRIES.retry_policy?.num_retries }))
+    if (
+      key === 'retry_policy' &&
+      isDeepStrictEqual(each, { num_retries: DEFAULT_RETRY_POLICY.retry_policy?.num_retries })
+    )
       continue
     // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
     if (key === 'always_eject_one_host' || (key === 'policy' && 'cluster_name' in value)) continue

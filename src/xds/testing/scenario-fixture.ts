@@ -27,10 +27,10 @@ import {
   federation,
 } from '../../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
-import { MessageWriter } from '../messages.ts'
+import { EnvoyMessageCodec } from '../messages.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import type { RenderContext } from '../resources/render-context.ts'
-import { resourcesFor } from '../resources-for.ts'
+import { renderDesiredResources } from '../resources-for.ts'
 
 /** One recording. */
 export interface Scenario {
@@ -48,7 +48,7 @@ export const SCENARIOS = 'test/vectors/envoy-scenarios'
 
 export const readScenario = (name: string): Scenario => JSON.parse(readFileSync(`${SCENARIOS}/${name}.json`, 'utf8'))
 
-const messages = MessageWriter.load()
+const messages = EnvoyMessageCodec.load()
 
 /**
  * Replays a scenario.
@@ -64,7 +64,7 @@ export async function replay(scenario: Scenario, change: Partial<RenderContext> 
     },
     ...change,
   }
-  return resourcesFor(await proxyConfigOf(scenario), context)
+  return renderDesiredResources(await proxyConfigOf(scenario), context)
 }
 
 /** Replays a scenario's inputs, and returns the config of its proxy. */

@@ -6,7 +6,7 @@
  * see mesh/proxy-config/clusters.ts.
  */
 import { HanseError } from '#base'
-import { compileChain, type EntrySource } from '#mesh'
+import { type ConfigEntrySource, compileDiscoveryChain } from '#mesh'
 
 interface DestinationService {
   readonly service: string
@@ -14,15 +14,15 @@ interface DestinationService {
 }
 
 /** The service that a cluster calls. */
-export interface Callee extends DestinationService {
+export interface CalledService extends DestinationService {
   /** A key that an aggregate cluster shares with its member clusters. */
   readonly group: string
   readonly isMember: boolean
 }
 
 /** The config entries and prepared queries that are needed to map a cluster name to a service. */
-export interface CalleeSources {
-  readonly entries: EntrySource
+export interface CalledServiceLookups {
+  readonly entries: ConfigEntrySource
   /** Returns the service that a prepared query selects. */
   serviceOfQuery(name: string): string | undefined
 }
@@ -39,7 +39,7 @@ const EXPORTER = 'exporter_'
 const CLUSTER_SET = 'clusterset_'
 
 /** Returns the mesh service that an Envoy cluster connects to; undefined for any other cluster. */
-export function calleeOfCluster(cluster: string, sources: CalleeSources): Callee | undefined {
+export function findServiceForCluster(cluster: string, sources: CalledServiceLookups): CalledService | undefined {
   const [, index, name, prefix = '', target = '', datacenter = '', kind] = CLUSTER.exec(cluster) ?? []
   if (name === undefined) return undefined
   if (kind === 'query') {
@@ -56,7 +56,7 @@ export function calleeOfCluster(cluster: string, sources: CalleeSources): Callee
   return called && { ...called, group: name, isMember: index !== undefined }
 }
 
-function selected(target: string, entries: EntrySource): { readonly service: string; readonly subset: string } {
+function selected(target: string, entries: ConfigEntrySource): { readonly service: string; readonly subset: string } {
   const name = target.replace(SELECTION, '')
   const dot = name.indexOf('.')
   if (dot < 0) return { service: name, subset: '' }
@@ -67,7 +67,7 @@ function selected(target: string, entries: EntrySource): { readonly service: str
 
 /** Returns the failover target at `index` (from 1); undefined if the service-resolver no longer lists that target. */
 function failoverTarget(
-  entries: EntrySource,
+  entries: ConfigEntrySource,
   { service, datacenter }: DestinationService,
   subset: string,
   index: number,
@@ -78,13 +78,13 @@ function failoverTarget(
   // target, so the result matches the proxy's real chain.
   const start = `${service}?start`
   const Redirect = { ...resolver.Redirect, Service: service, ServiceSubset: subset, Datacenter: datacenter, Peer: '' }
-  const get: EntrySource['get'] = (kind, name) => {
+  const get: ConfigEntrySource['get'] = (kind, name) => {
     if (kind !== 'service-resolver') return undefined
     // The cast is safe: the kind is service-resolver.
     return name === start ? ({ ...resolver, Name: start, Redirect } as never) : entries.get(kind, name)
   }
   try {
-    const { Nodes, StartNode, Targets } = compileChain(
+    const { Nodes, StartNode, Targets } = compileDiscoveryChain(
       { get, all: () => [] },
       { service: start, datacenter, trustDomain: '' },
     )

@@ -2,11 +2,11 @@
  * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
  */
 import { type Clock, HanseError, type Timer } from '#base'
-import { entrySource, findQuery } from '#endpoints'
+import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
-import { proxyKey, type TrafficSink } from '#traffic'
-import { type Callee, calleeOfCluster } from './callees.ts'
+import { proxyInstanceKey, type TrafficSink } from '#traffic'
+import { type CalledService, findServiceForCluster } from './callees.ts'
 import { type ClusterStats, readMetricsReport, type StatSuffixes, statSuffixes } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { clusterStatsToSamples } from './samples.ts'
@@ -15,7 +15,7 @@ import { clusterStatsToSamples } from './samples.ts'
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
 
 interface KnownCallee {
-  readonly callee: Callee | undefined
+  readonly callee: CalledService | undefined
   /**
    * Whether the callee was derived from the cluster name alone, without reading state. Such an entry stays cached as
    * long as the cluster keeps appearing in reports.
@@ -25,7 +25,7 @@ interface KnownCallee {
 }
 
 /** The dependencies of `EnvoyTrafficCollector`. */
-export interface CollectorDependencies {
+export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
   readonly state: State
   readonly clock: Clock
@@ -37,7 +37,7 @@ export interface CollectorDependencies {
 
 /** Delivers the reports of one server's Envoys to its traffic store. */
 export class EnvoyTrafficCollector {
-  readonly #dependencies: CollectorDependencies
+  readonly #dependencies: TrafficCollectorDependencies
   readonly #gatewaySuffixes: StatSuffixes
   readonly #callees = new Map<string, KnownCallee>()
   /**
@@ -45,7 +45,7 @@ export class EnvoyTrafficCollector {
    */
   #expiry: Timer | undefined
 
-  constructor(dependencies: CollectorDependencies) {
+  constructor(dependencies: TrafficCollectorDependencies) {
     this.#dependencies = dependencies
     this.#gatewaySuffixes = statSuffixes(dependencies.domain)
   }
@@ -64,7 +64,7 @@ export class EnvoyTrafficCollector {
     // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
     const samples =
       service.Kind === 'terminating-gateway' ? [] : clusterStatsToSamples(clusters, (name) => this.#calleeOf(name))
-    sink.report({ service: serviceOfProxy(service), proxy: proxyKey(node, service.ID) }, samples)
+    sink.report({ service: serviceOfProxy(service), proxy: proxyInstanceKey(node, service.ID) }, samples)
     this.#reportAdditional(proxy)
   }
 
@@ -87,11 +87,11 @@ export class EnvoyTrafficCollector {
       const other = state.read((tx) => tx.services.get(node, id)).value
       if (other?.Kind !== 'connect-proxy' || other === service) continue
       const name = serviceOfProxy(other)
-      if (rights.allows.serviceWrite(name)) sink.report({ service: name, proxy: proxyKey(node, other.ID) }, [])
+      if (rights.allows.serviceWrite(name)) sink.report({ service: name, proxy: proxyInstanceKey(node, other.ID) }, [])
     }
   }
 
-  #calleeOf(cluster: string): Callee | undefined {
+  #calleeOf(cluster: string): CalledService | undefined {
     const known = this.#callees.get(cluster)
     if (known !== undefined) {
       known.isKept = known.isFixed
@@ -102,10 +102,10 @@ export class EnvoyTrafficCollector {
       isFixed = false
       return this.#dependencies.state.read(query).value
     }
-    const callee = calleeOfCluster(cluster, {
+    const callee = findServiceForCluster(cluster, {
       entries: {
-        get: (kind, name) => read((tx) => entrySource(tx).get(kind, name)),
-        all: (kind) => read((tx) => entrySource(tx).all(kind)),
+        get: (kind, name) => read((tx) => configEntrySourceForReads(tx).get(kind, name)),
+        all: (kind) => read((tx) => configEntrySourceForReads(tx).all(kind)),
       },
       serviceOfQuery: (name) => read((tx) => serviceOfQuery(tx, name)),
     })
@@ -116,7 +116,7 @@ export class EnvoyTrafficCollector {
 
 function serviceOfQuery(tx: ReadTx, name: string): string | undefined {
   try {
-    return findQuery(tx, name).Service.Service
+    return resolvePreparedQuery(tx, name).Service.Service
   } catch (error) {
     if (error instanceof HanseError) return undefined
     throw error

@@ -2,7 +2,7 @@
  * Converts the statistics of an Envoy mesh gateway into the report that a built-in gateway sends: connections and bytes
  * by remote datacenter.
  */
-import { formatHostPort, type Logger, messageOf } from '#base'
+import { errorMessageOf, formatHostPort, type Logger } from '#base'
 import { GatewayTrafficRequest } from '#codec'
 import { serverSni } from '#mesh'
 import type { ClusterStats } from './metrics-report.ts'
@@ -51,7 +51,7 @@ function gatewayReport(
  * Returns a function that passes a gateway's statistics on to the leader. Each gateway has at most one report in
  * flight, so that reports do not pile up while there is no leader.
  */
-export function gatewayReporter(
+export function createGatewayStatsForwarder(
   domain: string,
   send: (report: GatewayTrafficRequest) => Promise<unknown>,
   log: Logger,
@@ -62,7 +62,9 @@ export function gatewayReporter(
     if (pending.has(gateway)) return
     pending.add(gateway)
     void send(gatewayReport(proxy, clusters, domain))
-      .catch((error) => log.debug("failed to record a mesh gateway's traffic", { gateway, error: messageOf(error) }))
+      .catch((error) =>
+        log.debug("failed to record a mesh gateway's traffic", { gateway, error: errorMessageOf(error) }),
+      )
       .finally(() => pending.delete(gateway))
   }
 }

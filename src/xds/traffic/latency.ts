@@ -27,7 +27,7 @@ function unrounded(ms: number): number {
  * @param quantiles - pairs of a quantile and its time, in ascending order
  * @returns points whose counts add up to `count`; none without quantiles
  */
-export function latencyPoints(count: number, quantiles: readonly number[]): LatencyPoint[] {
+export function quantilesToLatencyPoints(count: number, quantiles: readonly number[]): LatencyPoint[] {
   const points: LatencyPoint[] = []
   let last: { Ms: number; Count: number } | undefined
   let lastRank = 0

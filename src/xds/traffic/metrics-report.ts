@@ -5,11 +5,11 @@
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
 import { GRPC_SERVER_ERRORS } from '#traffic'
-import { REPORTED_STATS } from './protocol.ts'
+import { CLUSTER_STAT_FIELDS } from './protocol.ts'
 
 /** gRPC failure counts, summed over all methods: one for UNAVAILABLE, and one for all other server errors. */
 type GrpcStat = 'grpcUnavailable' | 'grpcErrors'
-type Stat = (typeof REPORTED_STATS)[keyof typeof REPORTED_STATS] | GrpcStat
+type Stat = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS] | GrpcStat
 
 /**
  * One cluster's statistics in an Envoy metrics report. Counters are the increase since the previous report;
@@ -23,7 +23,7 @@ export interface ClusterStats extends Record<Stat, number> {
 }
 
 /** Maximum number of clusters in one report. */
-export const MAX_REPORT_CLUSTERS = 2_000
+export const MAX_CLUSTERS_PER_REPORT = 2_000
 /** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
 const MAX_NAME_BYTES = 1_024
@@ -43,7 +43,7 @@ const GRPC_UNAVAILABLE = 14
  */
 const endingsOf = (domains: readonly string[]) => [
   ...domains.flatMap((domain) =>
-    Object.entries(REPORTED_STATS).map(([name, stat]) => ({
+    Object.entries(CLUSTER_STAT_FIELDS).map(([name, stat]) => ({
       stat,
       bytes: Buffer.from(`.${domain}.${name}`),
       nameBytes: name.length,
@@ -258,7 +258,8 @@ function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterSt
   }
   let stats = clusters.get(cluster)
   if (stats === undefined) {
-    if (clusters.size >= MAX_REPORT_CLUSTERS) throw new Error(`it has more than ${MAX_REPORT_CLUSTERS} clusters`)
+    if (clusters.size >= MAX_CLUSTERS_PER_REPORT)
+      throw new Error(`it has more than ${MAX_CLUSTERS_PER_REPORT} clusters`)
     stats = noStats()
     clusters.set(cluster, stats)
   }

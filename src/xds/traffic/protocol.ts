@@ -3,9 +3,9 @@
  */
 
 /** The gRPC method of Envoy's metrics service. */
-export const METRICS_PATH = '/envoy.service.metrics.v3.MetricsService/StreamMetrics'
+export const STREAM_METRICS_METHOD_PATH = '/envoy.service.metrics.v3.MetricsService/StreamMetrics'
 /** The gRPC method of Envoy's access log service. */
-export const ACCESS_LOG_PATH = '/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs'
+export const STREAM_ACCESS_LOGS_METHOD_PATH = '/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs'
 
 /**
  * The bootstrap's cluster for the Hanse servers. If traffic reports are enabled, the cluster adds the proxy's
@@ -13,7 +13,7 @@ export const ACCESS_LOG_PATH = '/envoy.service.accesslog.v3.AccessLogService/Str
  */
 export const XDS_SERVER_CLUSTER = 'local_agent'
 /** The key in Envoy's node metadata that is "true" if the bootstrap enables traffic reports. */
-export const REPORTS_METADATA_KEY = 'hanse_reports'
+export const TRAFFIC_REPORTS_METADATA_KEY = 'hanse_reports'
 
 /** The Envoy extension that filters access logs with an expression. */
 export const CEL_FILTER = 'envoy.access_loggers.extension_filters.cel'
@@ -27,10 +27,10 @@ export const DENIAL_LOG_EXTENSIONS = [CEL_FILTER, 'envoy.access_loggers.http_grp
  * Maximum size of one report message. Envoy sends about 10 kB for each upstream that it has called, and less for unused
  * upstreams.
  */
-export const MAX_REPORT_BYTES = 4 * 1024 * 1024
+export const MAX_TRAFFIC_REPORT_BYTES = 4 * 1024 * 1024
 
 /** Maps the Envoy cluster statistics that the server reads to their field names in ClusterStats. */
-export const REPORTED_STATS = {
+export const CLUSTER_STAT_FIELDS = {
   upstream_rq_completed: 'responses',
   upstream_rq_5xx: 'errors',
   upstream_rq_504: 'gatewayTimeouts',

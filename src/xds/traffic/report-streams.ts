@@ -3,22 +3,26 @@
  * both, the first message identifies the proxy, and the server sends nothing until the stream ends.
  */
 import { aclError } from '#acl'
-import { type Clock, clientNetworkKey, HanseError, type Metrics, messageOf, minorGcTrigger } from '#base'
+import { type Clock, clientNetworkKey, createMinorGcTrigger, errorMessageOf, HanseError, type Metrics } from '#base'
 import type { NodeService } from '#codec'
-import { type AclPermissions, type Endpoints, requireServiceWrite } from '#endpoints'
+import { type AclPermissions, type RpcEndpoints, requireServiceWrite } from '#endpoints'
 import { GATEWAY_TRAFFIC_EVENT } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { State } from '#state'
-import { type BudgetLimits, MemoryBudget } from '../delta/memory-budget.ts'
-import { type EnvoyNode, readBytesField, readNode } from '../delta/wire.ts'
+import { MemoryBudget, type MemoryBudgetLimits } from '../delta/memory-budget.ts'
+import { decodeEnvoyNode, type EnvoyNode, readBytesField } from '../delta/wire.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
-import type { LoginRenewal } from '../login-renewal.ts'
-import { MAX_REPORT_BYTES } from './protocol.ts'
+import type { LoginTokenRenewer } from '../login-renewal.ts'
+import { MAX_TRAFFIC_REPORT_BYTES } from './protocol.ts'
 
 /** Memory limits for partially received messages. */
-const BUDGET: BudgetLimits = { totalBytes: 16 * MAX_REPORT_BYTES, streamBytes: MAX_REPORT_BYTES, floorBytes: 0 }
+const BUDGET: MemoryBudgetLimits = {
+  totalBytes: 16 * MAX_TRAFFIC_REPORT_BYTES,
+  streamBytes: MAX_TRAFFIC_REPORT_BYTES,
+  floorBytes: 0,
+}
 /** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
-const RATE = { bytesPerMs: 1_024, burstBytes: 2 * MAX_REPORT_BYTES, floorBytes: 16_000 }
+const RATE = { bytesPerMs: 1_024, burstBytes: 2 * MAX_TRAFFIC_REPORT_BYTES, floorBytes: 16_000 }
 /**
  * A minor GC is triggered after this many bytes of reports. Otherwise V8 would wait until its young generation is full,
  * and let that generation grow to 100 MB.
@@ -34,49 +38,49 @@ export interface ReportingProxy {
   readonly token: string
 }
 
-/** The dependencies of `ReportStreams`. */
-export interface ReportDependencies {
+/** The dependencies of `TrafficReportServer`. */
+export interface TrafficReportServerDependencies {
   /** This server's node name, which is the default if a proxy reports no node. */
   readonly nodeName: string
-  readonly endpoints: Pick<Endpoints, 'permissionsOf'>
+  readonly endpoints: Pick<RpcEndpoints, 'permissionsOf'>
   readonly state: State
-  readonly renewal: Pick<LoginRenewal, 'withValidToken'>
+  readonly renewal: Pick<LoginTokenRenewer, 'withValidToken'>
   readonly clock: Clock
   readonly metrics: Metrics
 }
 
 /** Handles one report message. If the handler throws, the report is treated as malformed and the stream is closed. */
-export type ReportHandler = (message: Buffer, proxy: ReportingProxy) => void
+export type TrafficReportHandler = (message: Buffer, proxy: ReportingProxy) => void
 
 /** Returns the service that a proxy represents: a sidecar's destination service, or the gateway itself. */
 export const serviceOfProxy = ({ Kind, Proxy: proxy, Service }: NodeService): string =>
   Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service
 
 /** Serves the report streams of one server. */
-export class ReportStreams {
-  readonly #dependencies: ReportDependencies
+export class TrafficReportServer {
+  readonly #dependencies: TrafficReportServerDependencies
   readonly #budget = new MemoryBudget(BUDGET)
-  readonly #onHandled = minorGcTrigger(COLLECT_AFTER_BYTES)
+  readonly #onHandled = createMinorGcTrigger(COLLECT_AFTER_BYTES)
 
-  constructor(dependencies: ReportDependencies) {
+  constructor(dependencies: TrafficReportServerDependencies) {
     this.#dependencies = dependencies
   }
 
   /** Passes each message of a stream to `handle`, and responds when the stream is over. @throws GrpcError */
-  async *serve(call: GrpcCall, handle: ReportHandler): AsyncGenerator<Buffer> {
+  async *serve(call: GrpcCall, handle: TrafficReportHandler): AsyncGenerator<Buffer> {
     try {
       await this.#receive(await this.#dependencies.renewal.withValidToken(call), handle)
     } catch (error) {
       // The client is gone, or the server is ending the call.
       if (call.signal.aborted) throw error
-      const refusal = error instanceof GrpcError ? error : new GrpcError(statusOf(error), messageOf(error), error)
+      const refusal = error instanceof GrpcError ? error : new GrpcError(statusOf(error), errorMessageOf(error), error)
       this.#dependencies.metrics.count('hanse.traffic.streams_refused')
       throw refusal
     }
     yield Buffer.alloc(0)
   }
 
-  async #receive(call: GrpcCall, handle: ReportHandler): Promise<void> {
+  async #receive(call: GrpcCall, handle: TrafficReportHandler): Promise<void> {
     const rights = await this.#rightsOf(call)
     rights.need(rights.allows.serviceWriteAny() || reportsAsGateway(rights), 'service:write', 'any service')
     const ended = Promise.withResolvers<never>()
@@ -91,7 +95,8 @@ export class ReportStreams {
     // update, and on a busy server such reports would exhaust the budget.
     call.widenWindow?.()
     call.onMessageLength?.((bytes) => {
-      if (bytes > MAX_REPORT_BYTES) throw exhausted(`a report is above the limit of ${MAX_REPORT_BYTES} bytes`)
+      if (bytes > MAX_TRAFFIC_REPORT_BYTES)
+        throw exhausted(`a report is above the limit of ${MAX_TRAFFIC_REPORT_BYTES} bytes`)
       account.hold(bytes)
     })
     const stream: Stream = {
@@ -124,7 +129,7 @@ export class ReportStreams {
   #deliver(stream: Stream, message: Buffer, rights: AclPermissions): true {
     const { call } = stream
     stream.release()
-    stream.envoy ??= decoded(() => readNode(readBytesField(readBytesField(message, 1), 1)))
+    stream.envoy ??= decoded(() => decodeEnvoyNode(readBytesField(readBytesField(message, 1), 1)))
     const { id, nodeName } = stream.envoy
     if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || this.#dependencies.nodeName
@@ -153,7 +158,7 @@ export class ReportStreams {
 
 interface Stream {
   readonly call: GrpcCall
-  readonly handle: ReportHandler
+  readonly handle: TrafficReportHandler
   /** Frees the memory budget of a message. @throws GrpcError if the stream has ended */
   readonly release: () => void
   envoy?: EnvoyNode
@@ -183,7 +188,7 @@ function decoded<T>(read: () => T): T {
     return read()
   } catch (error) {
     if (error instanceof GrpcError) throw error
-    throw new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the report: ${messageOf(error)}`, error)
+    throw new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the report: ${errorMessageOf(error)}`, error)
   }
 }
 

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ServiceResolver } from '#codec'
-import type { EntrySource } from '#mesh'
-import { calleeOfCluster } from './callees.ts'
-import { latencyPoints } from './latency.ts'
-import { MAX_REPORT_CLUSTERS, readMetricsReport } from './metrics-report.ts'
+import type { ConfigEntrySource } from '#mesh'
+import { findServiceForCluster } from './callees.ts'
+import { quantilesToLatencyPoints } from './latency.ts'
+import { MAX_CLUSTERS_PER_REPORT, readMetricsReport } from './metrics-report.ts'
 import { clusterStatsToSamples } from './samples.ts'
 import { clusterOf, metricsReport, QUANTILES, TRUST_DOMAIN } from './testing/report-fixture.ts'
 
@@ -17,13 +17,13 @@ const RESOLVERS = [
   { Name: 'alias', Redirect: { Service: 'spare', Datacenter: 'dc2' } },
 ].map((json) => ServiceResolver.fromJson(json, 'resolver', { unknownKeys: 'refuse' }))
 
-const entries: EntrySource = {
+const entries: ConfigEntrySource = {
   get: (kind, name) =>
     kind === 'service-resolver' ? (RESOLVERS.find(({ Name }) => Name === name) as never) : undefined,
   all: () => [],
 }
 const callee = (cluster: string) =>
-  calleeOfCluster(cluster, { entries, serviceOfQuery: (name) => (name === 'nearest' ? 'db' : undefined) })
+  findServiceForCluster(cluster, { entries, serviceOfQuery: (name) => (name === 'nearest' ? 'db' : undefined) })
 const samples = (clusters: Parameters<typeof metricsReport>[0]) =>
   clusterStatsToSamples(readMetricsReport(metricsReport(clusters)), callee)
 
@@ -128,7 +128,10 @@ test('a malformed report is rejected', () => {
   }
   assert.throws(() => readMetricsReport(Buffer.alloc(20, 0xff)), /too long/)
   assert.throws(() => readMetricsReport(Buffer.from([0x0b])), /wire type 3/)
-  const many = Array.from({ length: MAX_REPORT_CLUSTERS + 1 }, (_, n) => [clusterOf(`s${n}`), { upstream_rq_5xx: 1 }])
+  const many = Array.from({ length: MAX_CLUSTERS_PER_REPORT + 1 }, (_, n) => [
+    clusterOf(`s${n}`),
+    { upstream_rq_5xx: 1 },
+  ])
   assert.throws(() => samples(Object.fromEntries(many)), /more than 2000 clusters/)
 })
 
@@ -152,7 +155,7 @@ test('percentiles over many intervals are within 10 % of the true ones', () => {
       )
       const points = intervals
         .flatMap((times) =>
-          latencyPoints(
+          quantilesToLatencyPoints(
             count,
             QUANTILES.flatMap((quantile) => [quantile, at(times, quantile)]),
           ),
@@ -177,7 +180,7 @@ test('percentiles over many intervals are within 10 % of the true ones', () => {
 })
 
 test("Envoy's rounding down to whole milliseconds is undone", () => {
-  const times = latencyPoints(3, [0, 0, 0.5, 1.05, 1, 12.5]).map(({ Ms }) => Ms.toFixed(1))
+  const times = quantilesToLatencyPoints(3, [0, 0, 0.5, 1.05, 1, 12.5]).map(({ Ms }) => Ms.toFixed(1))
   assert.deepEqual(times, ['0.5', '1.5', '12.5'])
 })
 

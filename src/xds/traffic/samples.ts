@@ -6,8 +6,8 @@
  * responses are then attributed to its members in proportion to their attempts.
  */
 import type { TrafficSample } from '#codec'
-import type { Callee } from './callees.ts'
-import { latencyPoints } from './latency.ts'
+import type { CalledService } from './callees.ts'
+import { quantilesToLatencyPoints } from './latency.ts'
 import type { ClusterStats } from './metrics-report.ts'
 
 type Sample = { -readonly [Field in keyof TrafficSample]: TrafficSample[Field] }
@@ -20,7 +20,7 @@ interface Member {
 /** Returns one sample for each cluster that calls a service. Several samples may have the same peer. */
 export function clusterStatsToSamples(
   clusters: ReadonlyMap<string, ClusterStats>,
-  calleeOf: (cluster: string) => Callee | undefined,
+  calleeOf: (cluster: string) => CalledService | undefined,
 ): TrafficSample[] {
   const samples: Sample[] = []
   const routed: (Member & { readonly group: string })[] = []
@@ -38,7 +38,7 @@ export function clusterStatsToSamples(
   return samples
 }
 
-const connectionSample = ({ service, datacenter }: Callee, stats: ClusterStats): Sample => ({
+const connectionSample = ({ service, datacenter }: CalledService, stats: ClusterStats): Sample => ({
   Peer: service,
   PeerDatacenter: datacenter,
   IsInbound: false,
@@ -78,7 +78,7 @@ function shareResponses(cluster: Member, members: readonly Member[]): void {
   const errors = errorsOf(cluster.stats)
   // Envoy counts a response when it begins, but its latency and its gRPC status may come in a later report.
   if (responses === 0 && errors === 0 && latency === 0) return
-  const points = latencyPoints(latency, quantiles)
+  const points = quantilesToLatencyPoints(latency, quantiles)
   const weight = (responses > 0 ? WEIGHTS : LATE_WEIGHTS).find((each) => members.some(({ stats }) => stats[each] > 0))
   if (weight === undefined) {
     // Drop latencies that cannot be attributed to a member. Recording them on the aggregate cluster would show traffic

@@ -15,7 +15,7 @@ import {
   type NodeService,
   RegisterRequest,
 } from '#codec'
-import { type AclPort, catalog, Endpoints, NO_ACLS } from '#endpoints'
+import { ACLS_DISABLED_SETTINGS, type AclSettingsAndTokens, catalog, RpcEndpoints } from '#endpoints'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { RegisteredServices, type RegisteredServicesOptions } from '../registered-services.ts'
@@ -27,7 +27,7 @@ export const checkOf = (body: object) => AgentCheckDefinition.fromJson(body, '',
 
 export interface Fixture {
   readonly state: State
-  readonly endpoints: Endpoints
+  readonly endpoints: RpcEndpoints
   readonly dataDir: string
   /** The names of the catalog operations that agents called. */
   readonly calls: string[]
@@ -38,7 +38,7 @@ export interface Fixture {
 export async function fixture(
   context: TestContext,
   agentDependencies: { clock?: Clock; log?: Logger } = {},
-  acl: Partial<AclPort> = {},
+  acl: Partial<AclSettingsAndTokens> = {},
 ): Promise<Fixture> {
   const engine = await openMemoryStore()
   const metrics = new Metrics()
@@ -47,7 +47,7 @@ export async function fixture(
   const nowhere = async (): Promise<never> => {
     throw new Error('there is no other datacenter')
   }
-  const endpoints = new Endpoints({
+  const endpoints = new RpcEndpoints({
     datacenter: 'dc1',
     primaryDatacenter: 'dc1',
     state,
@@ -66,7 +66,7 @@ export async function fixture(
       peers: () => [],
     },
     ...shared,
-    acl: { ...NO_ACLS, ...acl },
+    acl: { ...ACLS_DISABLED_SETTINGS, ...acl },
   })
   const dataDir = mkdtempSync(join(tmpdir(), 'hanse-local-'))
   const agents: RegisteredServices[] = []
@@ -135,8 +135,8 @@ export async function pumped<T>(work: Promise<T>, clock: Clock | undefined): Pro
 }
 
 /** Wraps the endpoints to record calls and to inject failures. */
-export function countedCatalog(endpoints: Endpoints): {
-  readonly endpoints: Endpoints
+export function countedCatalog(endpoints: RpcEndpoints): {
+  readonly endpoints: RpcEndpoints
   readonly calls: string[]
   readonly broken: { on: boolean }
   /** Nodes for which every write fails. */

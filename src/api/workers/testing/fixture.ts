@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import { ADMISSION_THRESHOLD } from '#cache'
+import { CACHE_ADMISSION_THRESHOLD } from '#cache'
 import { DnsServer } from '../../dns/server.ts'
 import type { HttpsOptions } from '../../http/port-tls.ts'
 import { open } from '../../http/testing/raw-client-fixture.ts'
@@ -86,7 +86,7 @@ export function serversWithWorkers() {
 export async function openAtWorker(port: number, workers: WorkerPool, request: string) {
   for (;;) {
     const connection = await open(port)
-    for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await connection.ask(request)
+    for (let times = 0; times <= CACHE_ADMISSION_THRESHOLD; times++) await connection.ask(request)
     const before = workers.servedCount
     await connection.ask(request)
     if (workers.servedCount > before) return connection

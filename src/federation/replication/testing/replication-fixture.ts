@@ -2,7 +2,7 @@
  * Test fixture: a primary and a replicating secondary, without the rest of a federation.
  */
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import type { AclPort } from '#endpoints'
+import type { AclSettingsAndTokens } from '#endpoints'
 import type { State } from '#state'
 import {
   type Datacenter,
@@ -10,30 +10,30 @@ import {
   type FederationOptions,
   federation,
 } from '../../../endpoints/testing/datacenters-fixture.ts'
-import { PrimaryIdentity } from '../primary-identity.ts'
-import { Replicators, type ReplicatorsDependencies } from '../replicators.ts'
+import { PrimaryIdentityGuard } from '../primary-identity.ts'
+import { ReplicationManager, type ReplicationManagerDependencies } from '../replicators.ts'
 
 /** Dependencies shared by all components in these tests. */
 export const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
-type ReplicationDependencies = Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
-  Partial<Pick<ReplicatorsDependencies, 'locator'>>
+type ReplicationDependencies = Pick<ReplicationManagerDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
+  Partial<Pick<ReplicationManagerDependencies, 'locator'>>
 
 /** Creates the replicators for a datacenter; call start() to run them. */
-export const createReplicators = (state: State, parts: ReplicationDependencies, primary = 'dc1'): Replicators =>
-  new Replicators(
+export const createReplicators = (state: State, parts: ReplicationDependencies, primary = 'dc1'): ReplicationManager =>
+  new ReplicationManager(
     { primaryDatacenter: primary },
     {
       locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
       ...parts,
       state,
       requireFederationStates: () => {},
-      identity: new PrimaryIdentity({ primaryDatacenter: primary }, { ...parts, state }),
+      identity: new PrimaryIdentityGuard({ primaryDatacenter: primary }, { ...parts, state }),
     },
   )
 
 /** ACL settings for a secondary that replicates tokens with the given replication token. */
-export const tokenReplicationAcl = (replicationToken: string): Partial<AclPort> => ({
+export const tokenReplicationAcl = (replicationToken: string): Partial<AclSettingsAndTokens> => ({
   enabled: true,
   defaultPolicy: 'deny',
   replicatesTokens: true,
@@ -45,9 +45,9 @@ export interface ReplicatingPair {
   readonly dc1: Datacenter
   readonly dc2: Datacenter
   /** Replicates the primary to the other datacenter; call start() to run it. */
-  readonly copies: Replicators
+  readonly copies: ReplicationManager
   /** The secondary's record of its primary. */
-  readonly identity: PrimaryIdentity
+  readonly identity: PrimaryIdentityGuard
   close(): Promise<void>
 }
 
@@ -62,7 +62,7 @@ export async function replicatingPair(
   const copies = createReplicators(state, dependencies, primary)
   return {
     ...{ both, dc1, dc2, copies },
-    identity: new PrimaryIdentity({ primaryDatacenter: primary }, { ...dependencies, state }),
+    identity: new PrimaryIdentityGuard({ primaryDatacenter: primary }, { ...dependencies, state }),
     async close() {
       copies.stop()
       await both.close()

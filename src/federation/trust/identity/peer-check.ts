@@ -3,10 +3,10 @@
  * SANs. Pure.
  *
  * The check is repeated for open connections whenever the trust record changes. Datacenters that have left or were
- * evicted are blocked separately, by `DatacenterGate`.
+ * evicted are blocked separately, by `RemovedDatacenterBlocker`.
  */
 import type { X509Certificate } from 'node:crypto'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import { type FederationTrust, summarizeCertificate } from '#codec'
 import { memberIdFromUriSans } from './server-certificates.ts'
 
@@ -51,7 +51,7 @@ export function peerRejectionReason(
     return 'its certificate has SANs for more than one datacenter'
   }
   for (const datacenter of datacenters) {
-    const member = activeMember(trust, datacenter)
+    const member = findActiveFederationMember(trust, datacenter)
     const isKnown = trust.Members?.some(({ ID }) => ID === memberId)
     if (memberId !== undefined && (member ? member.ID !== memberId : !isKnown)) {
       return `its certificate does not carry the current member ID of datacenter "${datacenter}"`

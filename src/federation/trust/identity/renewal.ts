@@ -5,41 +5,41 @@
  *
  * The member's leader stores the new key and credential before it sends the CSR and the credential's hash, so it can
  * repeat the request after a crash. The primary accepts both credentials until the member's servers report the new one
- * (settlement.ts).
+ * (revoke-old-credentials.ts).
  */
 import { createPublicKey } from 'node:crypto'
 import { credentialHash } from '#base'
-import { activeMember, withUpdatedMember } from '#ca'
+import { findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { type FederationMember, type FederationTrust, RenewServerCertReply, RenewServerCertRequest } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import type { WriteTx } from '#state'
-import { type JoinContext, readState, recordProblem } from '../join/context.ts'
+import { type FederationJoinContext, readState, recordLeaderTaskProblem } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
-import { memberOperation } from '../member-authorization.ts'
+import { defineMemberOperation } from '../member-authorization.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import {
+  createServerCsr,
   DAY_MS,
-  firstCertificate,
+  generateServerKey,
   isSignedBy,
   issueServerCertificate,
-  newServerKey,
+  parseFirstCertificate,
   publicKeyFromCsr,
-  serverCsr,
 } from './server-certificates.ts'
 import {
-  activeServerCa,
-  type IssuedIdentity,
+  type IssuedWanCertificate,
   putJsonSecret,
-  readIssuedIdentity,
+  readActiveServerCa,
+  readActiveServerCaWithKey,
+  readIssuedWanCertificate,
   readJsonSecret,
-  serverSigner,
-  type TrustReader,
-  WAN_IDENTITY,
+  type TrustTablesReader,
+  WAN_IDENTITY_SECRET_NAME,
 } from './stored-identity.ts'
 
-export const PENDING_RENEWAL = 'pending-renewal'
+export const PENDING_RENEWAL_SECRET_NAME = 'pending-renewal'
 /** Key prefix in the primary's `trustSecrets` table: `renewal/<datacenter>` stores the member's latest `RenewalID`. */
-export const RENEWAL_PREFIX = 'renewal/'
+export const RENEWAL_ID_SECRET_PREFIX = 'renewal/'
 /** Prevents a tight renewal loop: certificate lifetimes shrink as the issuing CA nears expiry. */
 const MIN_RENEWAL_INTERVAL_MS = 60_000
 /** Rate limit per member, because a renewal can modify the trust record, which every datacenter replicates. */
@@ -58,45 +58,47 @@ interface PendingRenewal {
 export const isCredentialHash = (text: string): boolean => /^[0-9a-f]{64}$/.test(text)
 
 /** Returns when to renew a certificate: after a third of its lifetime. */
-export function renewalTimeMs({ certPem, receivedAtMs }: IssuedIdentity): number {
-  const lifetimeMs = firstCertificate(certPem).validToDate.getTime() - receivedAtMs
+export function certificateRenewAtMs({ certPem, receivedAtMs }: IssuedWanCertificate): number {
+  const lifetimeMs = parseFirstCertificate(certPem).validToDate.getTime() - receivedAtMs
   return receivedAtMs + Math.max(MIN_RENEWAL_INTERVAL_MS, lifetimeMs / 3)
 }
 
 /** Whether a datacenter needs a new certificate or credential. */
-export function isRenewalDue(tx: TrustReader, datacenter: string, wallMs: number): boolean {
+export function isCertOrCredentialRenewalDue(tx: TrustTablesReader, datacenter: string, wallMs: number): boolean {
   const trust = tx.federationTrust()
-  const member = activeMember(trust, datacenter)
-  const active = activeServerCa(tx)
+  const member = findActiveFederationMember(trust, datacenter)
+  const active = readActiveServerCa(tx)
   if (!member || !active) return false
-  const issued = readIssuedIdentity(tx)
+  const issued = readIssuedWanCertificate(tx)
   if (!issued) return active.Exclusive
-  if (tx.trustSecrets.get(PENDING_RENEWAL) !== undefined || wallMs >= renewalTimeMs(issued)) return true
+  if (tx.trustSecrets.get(PENDING_RENEWAL_SECRET_NAME) !== undefined || wallMs >= certificateRenewAtMs(issued))
+    return true
   const cas = trust?.ServerCAs ?? []
-  const leaf = firstCertificate(issued.certPem)
+  const leaf = parseFirstCertificate(issued.certPem)
   // Renew if a CA older than the active CA signed the certificate. A newer CA only means that the local trust record is
   // lagging.
-  if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, firstCertificate(CertPEM)))) return true
+  if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, parseFirstCertificate(CertPEM))))
+    return true
   const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) ?? '')
   return member.RenewalWanted !== member.Renewed && member.CredentialHashes?.[0] === ownHash
 }
 
 /** Returns the credential that a datacenter uses after its next renewal. @param fresh - a new random credential */
-export function nextCredential(tx: TrustReader, datacenter: string, fresh: string): string {
+export function nextMemberCredential(tx: TrustTablesReader, datacenter: string, fresh: string): string {
   const current = tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME)
-  const member = activeMember(tx.federationTrust(), datacenter)
+  const member = findActiveFederationMember(tx.federationTrust(), datacenter)
   if (current === undefined) return ''
   return member?.RenewalWanted === member?.Renewed ? current : fresh
 }
 
 /** Creates the Federation.RenewCertificate RPC, which a secondary calls to renew its server certificate. */
-export function renewCertificateOperation({ domain, acls }: JoinContext) {
+export function createRenewCertificateOperation({ domain, acls }: FederationJoinContext) {
   let recent = { sinceMs: Number.NEGATIVE_INFINITY, counts: new Map<string, number>() }
   const countsAt = (nowMs: number) => {
     if (nowMs - recent.sinceMs >= HOUR_MS) recent = { sinceMs: nowMs, counts: new Map() }
     return recent.counts
   }
-  return memberOperation({
+  return defineMemberOperation({
     name: 'Federation.RenewCertificate',
     access: 'write',
     args: RenewServerCertRequest,
@@ -112,8 +114,8 @@ export function renewCertificateOperation({ domain, acls }: JoinContext) {
       count(1)
       const written = state.write((tx) => {
         const trust = tx.federationTrust()
-        const member = activeMember(trust, Datacenter)
-        const signer = serverSigner(tx)
+        const member = findActiveFederationMember(trust, Datacenter)
+        const signer = readActiveServerCaWithKey(tx)
         if (!trust || member?.ID !== ID) throw refused('it is no longer a member')
         if (!signer) throw refused(NO_SIGNER)
         const reason = member.CredentialHashes?.length
@@ -123,9 +125,9 @@ export function renewCertificateOperation({ domain, acls }: JoinContext) {
         if (member.CredentialHashes?.length && args.CredentialHash !== credentialHash(args.Token)) {
           const CredentialHashes = [...new Set([credentialHash(args.Token), args.CredentialHash])]
           tx.updateFederationTrust((each) =>
-            withUpdatedMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })),
+            withUpdatedFederationMember(each, Datacenter, (one) => ({ ...one, CredentialHashes })),
           )
-          tx.putTrustSecret(RENEWAL_PREFIX + Datacenter, args.RenewalID.slice(0, 128))
+          tx.putTrustSecret(RENEWAL_ID_SECRET_PREFIX + Datacenter, args.RenewalID.slice(0, 128))
         }
         return signer
       })
@@ -154,22 +156,22 @@ function secretMemberRefusal(trust: FederationTrust, isExclusive: boolean, acls:
 
 /** Returns the leader task that renews this datacenter's server certificate and credential when they are due. */
 export function serverCertificateRenewalTask(
-  context: JoinContext,
-  operation: ReturnType<typeof renewCertificateOperation>,
+  context: FederationJoinContext,
+  operation: ReturnType<typeof createRenewCertificateOperation>,
 ) {
   const { core, domain } = context
   const { state, clock, random, log } = core.dependencies
   const { datacenter } = core
 
   const prepare = async (): Promise<PendingRenewal> => {
-    const [keyPem, credential] = [newServerKey(), random.bytes(32).toString('base64url')]
+    const [keyPem, credential] = [generateServerKey(), random.bytes(32).toString('base64url')]
     const { value } = await state.write((tx) => {
-      const pending = readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL) ?? {
+      const pending = readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL_SECRET_NAME) ?? {
         keyPem,
-        credential: nextCredential(tx, datacenter, credential),
-        renewalId: activeMember(tx.federationTrust(), datacenter)?.RenewalWanted ?? '',
+        credential: nextMemberCredential(tx, datacenter, credential),
+        renewalId: findActiveFederationMember(tx.federationTrust(), datacenter)?.RenewalWanted ?? '',
       }
-      putJsonSecret(tx, PENDING_RENEWAL, pending)
+      putJsonSecret(tx, PENDING_RENEWAL_SECRET_NAME, pending)
       return pending
     })
     return value
@@ -177,32 +179,34 @@ export function serverCertificateRenewalTask(
 
   const store = (tx: WriteTx, { keyPem, credential }: PendingRenewal, certPem: string) => {
     // Discard the result if the datacenter has rejoined in the meantime, which replaced its key and credential.
-    if (readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)?.keyPem !== keyPem) return
-    putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: clock.wallMs() })
+    if (readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL_SECRET_NAME)?.keyPem !== keyPem) return
+    putJsonSecret<IssuedWanCertificate>(tx, WAN_IDENTITY_SECRET_NAME, { certPem, keyPem, receivedAtMs: clock.wallMs() })
     if (credential !== '') tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, credential)
-    tx.deleteTrustSecret(PENDING_RENEWAL)
+    tx.deleteTrustSecret(PENDING_RENEWAL_SECRET_NAME)
   }
 
   const renewInPrimary = (pending: PendingRenewal) =>
     state.write((tx) => {
-      const signer = serverSigner(tx)
-      const member = activeMember(tx.federationTrust(), datacenter)
+      const signer = readActiveServerCaWithKey(tx)
+      const member = findActiveFederationMember(tx.federationTrust(), datacenter)
       if (!signer || !member) throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: NO_SIGNER })
       const order = { member, domain, publicKey: createPublicKey(pending.keyPem), wallMs: clock.wallMs(), random }
       store(tx, pending, issueServerCertificate(signer, order))
       if (pending.credential === '') return
       const renewed = { CredentialHashes: [credentialHash(pending.credential)], Renewed: pending.renewalId }
-      tx.updateFederationTrust((trust) => withUpdatedMember(trust, datacenter, (each) => ({ ...each, ...renewed })))
+      tx.updateFederationTrust((trust) =>
+        withUpdatedFederationMember(trust, datacenter, (each) => ({ ...each, ...renewed })),
+      )
     })
 
   const renewInSecondary = async (pending: PendingRenewal, signal: AbortSignal) => {
     const args = RenewServerCertRequest.of({
-      CSR: serverCsr(pending.keyPem, datacenter, domain),
+      CSR: createServerCsr(pending.keyPem, datacenter, domain),
       CredentialHash: pending.credential === '' ? '' : credentialHash(pending.credential),
       RenewalID: pending.renewalId,
     })
     const { CertPEM } = await core.callPrimary(operation, args, { signal })
-    if (!firstCertificate(CertPEM).publicKey.equals(createPublicKey(pending.keyPem))) {
+    if (!parseFirstCertificate(CertPEM).publicKey.equals(createPublicKey(pending.keyPem))) {
       throw joinError('SERVER_CERTIFICATE_REFUSED', {
         datacenter,
         reason: 'the certificate returned by the primary does not match the key in the CSR',
@@ -212,18 +216,19 @@ export function serverCertificateRenewalTask(
   }
 
   return async (signal: AbortSignal): Promise<void> => {
-    if (readState(context, (tx) => isRenewalDue(tx, datacenter, clock.wallMs()))) {
+    if (readState(context, (tx) => isCertOrCredentialRenewalDue(tx, datacenter, clock.wallMs()))) {
       try {
         const pending =
-          readState(context, (tx) => readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL)) ?? (await prepare())
+          readState(context, (tx) => readJsonSecret<PendingRenewal>(tx, PENDING_RENEWAL_SECRET_NAME)) ??
+          (await prepare())
         await (core.isPrimary ? renewInPrimary(pending) : renewInSecondary(pending, signal))
         log.info('renewed the certificate that the servers present to other datacenters')
       } catch (error) {
-        await recordProblem(context, TASK, overdueProblem(context))
+        await recordLeaderTaskProblem(context, TASK, overdueProblem(context))
         throw error
       }
     }
-    await recordProblem(context, TASK, undefined)
+    await recordLeaderTaskProblem(context, TASK, undefined)
   }
 }
 
@@ -231,12 +236,12 @@ export function serverCertificateRenewalTask(
  * Returns an error to report if renewal is a day overdue or the certificate has expired. The delay avoids alarms during
  * short outages of the primary.
  */
-function overdueProblem(context: JoinContext): Error | undefined {
-  const issued = readState(context, readIssuedIdentity)
+function overdueProblem(context: FederationJoinContext): Error | undefined {
+  const issued = readState(context, readIssuedWanCertificate)
   if (!issued) return undefined
-  const { validToDate } = firstCertificate(issued.certPem)
+  const { validToDate } = parseFirstCertificate(issued.certPem)
   const wallMs = context.core.dependencies.clock.wallMs()
-  if (wallMs < Math.min(renewalTimeMs(issued) + DAY_MS, validToDate.getTime())) return undefined
+  if (wallMs < Math.min(certificateRenewAtMs(issued) + DAY_MS, validToDate.getTime())) return undefined
   return joinError('SERVER_CERTIFICATE_OVERDUE', {
     datacenter: context.core.datacenter,
     notAfter: validToDate.toISOString(),

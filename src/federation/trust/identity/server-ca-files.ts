@@ -5,24 +5,24 @@ import { createPublicKey } from 'node:crypto'
 import { once } from 'node:events'
 import { duplexPair } from 'node:stream'
 import { connect, createServer } from 'node:tls'
-import { type Clock, messageOf, type Random } from '#base'
+import { type Clock, errorMessageOf, type Random } from '#base'
 import { signerFromPem, splitPem } from '#codec'
 import { type TlsIdentity, toSecureContextOptions } from '#net'
 import { joinError } from '../join/errors.ts'
-import { readSmallFile } from '../join/small-file.ts'
+import { readSmallFile } from '../join/polled-file.ts'
 import type { SigningCa } from './server-cas.ts'
 import {
-  caIdOf,
-  firstCertificate,
+  computeCaId,
+  generateServerKey,
   issueServerCertificate,
-  newServerKey,
+  parseFirstCertificate,
   trustAnchorsPem,
 } from './server-certificates.ts'
 
 const MAX_FILE_BYTES = 32 * 1024
 const TRIAL_TIMEOUT_MS = 5_000
 
-export interface ServerCaFilesOptions {
+export interface ServerCaFileLoaderOptions {
   readonly certFile: string
   readonly keyFile: string
   readonly datacenter: string
@@ -31,11 +31,11 @@ export interface ServerCaFilesOptions {
   readonly random: Random
 }
 
-export class ServerCaFiles {
-  readonly #options: ServerCaFilesOptions
+export class ServerCaFileLoader {
+  readonly #options: ServerCaFileLoaderOptions
   #checked: SigningCa | undefined
 
-  constructor(options: ServerCaFilesOptions) {
+  constructor(options: ServerCaFileLoaderOptions) {
     this.#options = options
   }
 
@@ -53,12 +53,12 @@ export class ServerCaFiles {
       const { notAfterMs } = signerFromPem(certPem, keyPem, certFile)
       if (notAfterMs <= clock.wallMs()) throw new Error(`it expired at ${new Date(notAfterMs).toISOString()}`)
       if (this.#checked?.certPem === certPem && this.#checked.keyPem === keyPem) return this.#checked
-      const ca: SigningCa = { certPem, keyPem, id: caIdOf(firstCertificate(certPem)), source: 'files' }
+      const ca: SigningCa = { certPem, keyPem, id: computeCaId(parseFirstCertificate(certPem)), source: 'files' }
       await this.#tryHandshake(ca)
       this.#checked = ca
       return ca
     } catch (error) {
-      throw joinError('SERVER_CA_UNUSABLE', { source: certFile, reason: messageOf(error) }, error)
+      throw joinError('SERVER_CA_UNUSABLE', { source: certFile, reason: errorMessageOf(error) }, error)
     }
   }
 
@@ -68,7 +68,7 @@ export class ServerCaFiles {
    */
   async #tryHandshake(ca: SigningCa): Promise<void> {
     const { datacenter, domain, clock, random } = this.#options
-    const keyPem = newServerKey()
+    const keyPem = generateServerKey()
     const member = { Datacenter: datacenter, ID: 'trial' }
     const order = { member, domain, publicKey: createPublicKey(keyPem), wallMs: clock.wallMs(), random }
     const caPem = trustAnchorsPem([{ CertPEM: ca.certPem, Source: ca.source }])

@@ -5,26 +5,36 @@
  * A new CA is staged when the `federation.server_ca` files change, when a promoted primary lacks the current CA's key,
  * or when a generated CA nears expiry. As in a rotation, the new CA is then activated and the old CAs are removed.
  */
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
-import { errorToProblem, type JoinContext, readState, recordProblem } from '../join/context.ts'
+import type { MemberWaitOptions } from '../blocking-datacenters.ts'
+import {
+  errorToFederationProblem,
+  type FederationJoinContext,
+  readState,
+  recordLeaderTaskProblem,
+} from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
-import { runningRotation, unfinishedTargets } from '../rotation/rotation-record.ts'
-import type { MemberWaitOptions } from '../waits.ts'
+import { runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
 import {
   activateServerCa,
   chainsToTlsCa,
+  findStagedServerCa,
   generateServerCa,
   type SigningCa,
-  stagedServerCa,
+  serverCaListFromTlsConfig,
   stageServerCa,
-  tlsServerCas,
-  updateServerCas,
+  updateServerCaList,
 } from './server-cas.ts'
-import { DAY_MS, firstCertificate } from './server-certificates.ts'
-import { activeServerCa, CA_KEY_PREFIX, readIssuedIdentity, serverSigner } from './stored-identity.ts'
+import { DAY_MS, parseFirstCertificate } from './server-certificates.ts'
+import {
+  readActiveServerCa,
+  readActiveServerCaWithKey,
+  readIssuedWanCertificate,
+  SERVER_CA_KEY_SECRET_PREFIX,
+} from './stored-identity.ts'
 
 /** A generated CA gets a successor this long before it expires. */
 const SUCCESSOR_LEAD_MS = 180 * DAY_MS
@@ -41,7 +51,7 @@ const TASK = 'reading federation.server_ca'
  * and learn of its replacement.
  */
 export function membersNotTrustingCa(
-  { core }: JoinContext,
+  { core }: FederationJoinContext,
   id: string,
   includeLost = true,
 ): readonly BlockingDatacenter[] {
@@ -53,7 +63,7 @@ export function membersNotTrustingCa(
 
 /** Returns the members whose servers do not yet present a primary-issued certificate from the CA with this ID. */
 export function membersNotUsingCa(
-  { core }: JoinContext,
+  { core }: FederationJoinContext,
   id: string,
   options?: MemberWaitOptions,
 ): readonly BlockingDatacenter[] {
@@ -68,19 +78,19 @@ export function membersNotUsingCa(
  * Returns a status problem for each member that blocks the activation of a staged CA. Empty during a rotation, which
  * reports its own blockers.
  */
-export function pendingCaProblems(context: JoinContext): readonly FederationProblem[] {
+export function findCaActivationProblems(context: FederationJoinContext): readonly FederationProblem[] {
   const trust = context.core.record()
-  const staged = context.core.isPrimary && !runningRotation(trust) ? stagedServerCa(trust) : undefined
+  const staged = context.core.isPrimary && !runningRotation(trust) ? findStagedServerCa(trust) : undefined
   return (staged ? membersNotTrustingCa(context, staged.ID) : []).map(({ Datacenter: datacenter, Reason: reason }) =>
-    errorToProblem(joinError('SERVER_CA_PENDING', { datacenter, reason })),
+    errorToFederationProblem(joinError('SERVER_CA_PENDING', { datacenter, reason })),
   )
 }
 
 export class ServerCaReconciler {
-  readonly #context: JoinContext
+  readonly #context: FederationJoinContext
   #last: Promise<unknown> = Promise.resolve()
 
-  constructor(context: JoinContext) {
+  constructor(context: FederationJoinContext) {
     this.#context = context
   }
 
@@ -95,7 +105,7 @@ export class ServerCaReconciler {
 
   /** Clears any reported problem with the `federation.server_ca` files, which a former primary no longer reads. */
   clearFileProblem(): Promise<void> {
-    return recordProblem(this.#context, TASK, undefined)
+    return recordLeaderTaskProblem(this.#context, TASK, undefined)
   }
 
   async #reconcile(): Promise<void> {
@@ -103,10 +113,10 @@ export class ServerCaReconciler {
     if (core.record()?.Primary !== core.datacenter) return
     const files = await this.#readFiles()
     if (files) await this.#stage(files)
-    if (unfinishedTargets(runningRotation(core.record())).includes('server-ca')) {
+    if (unfinishedRotationTargets(runningRotation(core.record())).includes('server-ca')) {
       // Leave the CA list to the pending rotation, unless the primary cannot sign at all. The rotation may spend a long
       // time on its other targets, and members must be able to renew their certificates meanwhile.
-      if (readState(this.#context, serverSigner)) return
+      if (readState(this.#context, readActiveServerCaWithKey)) return
     }
     if (!this.#context.caFiles && this.#needsSuccessor()) await this.#stage(generateServerCa(core.dependencies))
     await this.#syncTlsCas()
@@ -134,32 +144,32 @@ export class ServerCaReconciler {
       const ca = await caFiles?.read()
       const reason = ca && this.#conflictOf(ca)
       if (reason !== undefined) throw joinError('SERVER_CA_UNUSABLE', { source: caFiles?.certFile ?? '', reason })
-      await recordProblem(this.#context, TASK, undefined)
+      await recordLeaderTaskProblem(this.#context, TASK, undefined)
       return ca
     } catch (error) {
       if (!joinError.is(error, 'SERVER_CA_UNUSABLE')) throw error
-      await recordProblem(this.#context, TASK, error)
+      await recordLeaderTaskProblem(this.#context, TASK, error)
       return undefined
     }
   }
 
   #conflictOf(ca: SigningCa): string | undefined {
     const listed = this.#context.core.record()?.ServerCAs ?? []
-    const offered = firstCertificate(ca.certPem)
+    const offered = parseFirstCertificate(ca.certPem)
     const same = listed.find(({ ID }) => ID === ca.id)
-    if (same && firstCertificate(same.CertPEM).subject !== offered.subject) {
+    if (same && parseFirstCertificate(same.CertPEM).subject !== offered.subject) {
       return 'it has the same key as a trusted CA but a different subject, so existing certificates would stop verifying'
     }
     // Reject an older CA, so that a new leader with outdated files cannot restore a CA that was replaced.
     const newest = listed.findLast(({ Source }) => Source === 'files')
-    const isOlder = newest && offered.validFromDate < firstCertificate(newest.CertPEM).validFromDate
+    const isOlder = newest && offered.validFromDate < parseFirstCertificate(newest.CertPEM).validFromDate
     return isOlder ? 'it is older than the CA that these files previously contained' : undefined
   }
 
   async #stage(ca: SigningCa): Promise<void> {
     const isCurrent = readState(this.#context, (tx) => {
       const last = tx.federationTrust()?.ServerCAs?.at(-1)
-      const hasKey = tx.trustSecrets.get(CA_KEY_PREFIX + ca.id) !== undefined
+      const hasKey = tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + ca.id) !== undefined
       return hasKey && last?.CertPEM === ca.certPem && last.Source === ca.source
     })
     if (isCurrent) return
@@ -172,8 +182,8 @@ export class ServerCaReconciler {
     return readState(this.#context, (tx) => {
       const last = tx.federationTrust()?.ServerCAs?.at(-1)
       if (!last) return false
-      if (tx.trustSecrets.get(CA_KEY_PREFIX + last.ID) === undefined) return true
-      return firstCertificate(last.CertPEM).validToDate.getTime() - nowMs < SUCCESSOR_LEAD_MS
+      if (tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + last.ID) === undefined) return true
+      return parseFirstCertificate(last.CertPEM).validToDate.getTime() - nowMs < SUCCESSOR_LEAD_MS
     })
   }
 
@@ -186,22 +196,23 @@ export class ServerCaReconciler {
     if (
       listed.length === 0 ||
       listed.some(({ Exclusive }) => Exclusive) ||
-      readState(this.#context, readIssuedIdentity)
+      readState(this.#context, readIssuedWanCertificate)
     )
       return
     const others = listed.filter(({ Source }) => Source !== 'tls')
-    const wanted = tlsServerCas(this.#tlsCaPem).filter((ca) => !others.some(({ ID }) => ID === ca.ID))
+    const wanted = serverCaListFromTlsConfig(this.#tlsCaPem).filter((ca) => !others.some(({ ID }) => ID === ca.ID))
     const pemOf = (cas: readonly ServerCA[]) => cas.map(({ CertPEM }) => CertPEM).join()
     if (pemOf([...wanted, ...others]) === pemOf(listed)) return
-    await this.#write((tx) => updateServerCas(tx, () => [...wanted, ...others]))
+    await this.#write((tx) => updateServerCaList(tx, () => [...wanted, ...others]))
   }
 
   async #activate(): Promise<void> {
     const { core } = this.#context
-    const staged = stagedServerCa(core.record())
-    const next = staged ?? readState(this.#context, activeServerCa)
+    const staged = findStagedServerCa(core.record())
+    const next = staged ?? readState(this.#context, readActiveServerCa)
     if (!next || (!staged && (next.Exclusive || next.Source !== 'files'))) return
-    if (readState(this.#context, (tx) => tx.trustSecrets.get(CA_KEY_PREFIX + next.ID)) === undefined) return
+    if (readState(this.#context, (tx) => tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + next.ID)) === undefined)
+      return
     const waits = membersNotTrustingCa(this.#context, next.ID)
     // An operator-supplied CA becomes exclusive (mandatory for all members) as soon as all members trust it.
     const exclusive = next.Source === 'files' && waits.length === 0
@@ -211,17 +222,17 @@ export class ServerCaReconciler {
 
   #mayActivate(staged: ServerCA, waits: readonly BlockingDatacenter[]): boolean {
     const { core } = this.#context
-    const signer = readState(this.#context, serverSigner)
+    const signer = readState(this.#context, readActiveServerCaWithKey)
     // The first CA can be activated immediately: no member has a primary-issued certificate to replace yet, so
     // unreachable members can still verify their peers.
-    if (!readState(this.#context, activeServerCa)) return true
+    if (!readState(this.#context, readActiveServerCa)) return true
     const unsupported = new Set(core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
     const isCovered = chainsToTlsCa(staged.CertPEM, this.#tlsCaPem)
     if (waits.every(({ Datacenter }) => isCovered && unsupported.has(Datacenter))) return true
     const waited = new Set(waits.map(({ Datacenter }) => Datacenter))
     const expiries = signer
-      ? [firstCertificate(signer.certPem).validToDate.getTime()]
-      : activeMembers(core.record())
+      ? [parseFirstCertificate(signer.certPem).validToDate.getTime()]
+      : activeFederationMembers(core.record())
           .filter(({ Datacenter }) => !waited.has(Datacenter))
           .flatMap(({ Datacenter }) => core.reportOf(Datacenter)?.Servers ?? [])
           .filter(({ CertificateMemberID }) => CertificateMemberID !== '')
@@ -231,7 +242,7 @@ export class ServerCaReconciler {
     // If the expiry times come from members' reports, also require a minimum age of the staged CA. Otherwise one false
     // report could force the activation and lock out the unreachable members.
     const isOverdue =
-      signer || nowMs - firstCertificate(staged.CertPEM).validFromDate.getTime() > FORCED_ACTIVATION_MARGIN_MS
+      signer || nowMs - parseFirstCertificate(staged.CertPEM).validFromDate.getTime() > FORCED_ACTIVATION_MARGIN_MS
     return Boolean(isOverdue) && expiries.some((notAfterMs) => notAfterMs - nowMs < marginMs)
   }
 
@@ -254,7 +265,7 @@ export class ServerCaReconciler {
     // exclusive, so only then do those members block the removal.
     const unsupported = new Set(active.Exclusive ? [] : core.unsupportedMembers().map(({ Datacenter }) => Datacenter))
     if (waits.some(({ Datacenter }) => !unsupported.has(Datacenter))) return
-    await this.#write((tx) => updateServerCas(tx, (cas) => cas.filter(({ ID }) => !old.has(ID))))
+    await this.#write((tx) => updateServerCaList(tx, (cas) => cas.filter(({ ID }) => !old.has(ID))))
     core.dependencies.log.info('removed old server CAs', { ids: [...old].join() })
   }
 }

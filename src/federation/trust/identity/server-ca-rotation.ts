@@ -5,14 +5,19 @@
  * If the operator supplies the CA (`federation.server_ca`), no CA is generated: the rotation only completes the switch
  * to the CA in those files.
  */
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter } from '#codec'
-import { type JoinContext, readState } from '../join/context.ts'
+import { type FederationJoinContext, readState } from '../join/context.ts'
 import { deleteInvitations } from '../join/invitations.ts'
 import type { RotationImpact, RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import { membersNotTrustingCa, membersNotUsingCa } from './server-ca-reconciler.ts'
-import { activateServerCa, generateServerCa, stageServerCa, updateServerCas } from './server-cas.ts'
-import { CA_KEY_PREFIX, putJsonSecret, readJsonSecret, type TrustReader } from './stored-identity.ts'
+import { activateServerCa, generateServerCa, stageServerCa, updateServerCaList } from './server-cas.ts'
+import {
+  putJsonSecret,
+  readJsonSecret,
+  SERVER_CA_KEY_SECRET_PREFIX,
+  type TrustTablesReader,
+} from './stored-identity.ts'
 
 const PROGRESS = 'server-ca-rotation'
 
@@ -21,14 +26,14 @@ interface Progress {
   readonly caId: string
 }
 
-export function serverCaRotation(context: JoinContext): StagedRotation {
+export function createServerCaRotation(context: FederationJoinContext): StagedRotation {
   const { core, caFiles } = context
   const { state } = core.dependencies
 
   /** Returns the CA that this rotation introduces, if it is staged and this primary has its key. */
-  const newCaIn = (tx: TrustReader, { id }: RotationStepContext) => {
+  const newCaIn = (tx: TrustTablesReader, { id }: RotationStepContext) => {
     const last = tx.federationTrust()?.ServerCAs?.at(-1)
-    if (!last || tx.trustSecrets.get(CA_KEY_PREFIX + last.ID) === undefined) return undefined
+    if (!last || tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + last.ID) === undefined) return undefined
     const progress = readJsonSecret<Progress>(tx, PROGRESS)
     const isOwn = caFiles ? last.Source === 'files' : progress?.rotationId === id && progress.caId === last.ID
     return isOwn ? last : undefined
@@ -68,7 +73,7 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
     if (lost.length > 0) return lost
     if ((core.record()?.ServerCAs?.length ?? 0) > 1) {
       await state.write((tx) => {
-        if (newCaIn(tx, run)?.ID === ca.ID) updateServerCas(tx, (cas) => cas.filter(({ ID }) => ID === ca.ID))
+        if (newCaIn(tx, run)?.ID === ca.ID) updateServerCaList(tx, (cas) => cas.filter(({ ID }) => ID === ca.ID))
       })
     }
     return core.waitingFor(({ TrustedServerCAs }) =>
@@ -87,8 +92,8 @@ export function serverCaRotation(context: JoinContext): StagedRotation {
   }
 }
 
-function describeImpact({ core, acls, caFiles }: JoinContext, compromised: boolean): RotationImpact {
-  const bySecret = activeMembers(core.record()).filter(
+function describeImpact({ core, acls, caFiles }: FederationJoinContext, compromised: boolean): RotationImpact {
+  const bySecret = activeFederationMembers(core.record()).filter(
     ({ Datacenter, CredentialHashes }) => Datacenter !== core.datacenter && !CredentialHashes?.length,
   )
   const Reason =

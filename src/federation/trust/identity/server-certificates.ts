@@ -9,7 +9,7 @@ import {
   encodeMeshSubject,
   type FederationMember,
   issueMeshCertificate,
-  type PemPair,
+  type PemCertAndKey,
   parseCertificateRequest,
   type ServerCA,
   signerFromPem,
@@ -30,12 +30,12 @@ const MEMBER_URI = 'hanse://member/'
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
 
 /** Returns a CA's ID: the SHA-256 hash of its public key, so that renewing its certificate does not change the ID. */
-export function caIdOf(certificate: X509Certificate): string {
+export function computeCaId(certificate: X509Certificate): string {
   return hash('sha256', certificate.publicKey.export({ type: 'spki', format: 'der' }), 'hex')
 }
 
 /** Parses the first certificate of a chain. */
-export function firstCertificate(pem: string): X509Certificate {
+export function parseFirstCertificate(pem: string): X509Certificate {
   return new X509Certificate(pem)
 }
 
@@ -72,7 +72,7 @@ export function parsePemBundle(pem: string): readonly X509Certificate[] {
 export function trustAnchorsPem(cas: readonly Pick<ServerCA, 'CertPEM' | 'Source'>[]): string {
   const pemOf = ({ CertPEM, Source }: (typeof cas)[number]) => {
     if (Source === 'tls') return CertPEM
-    const base64 = Buffer.concat([firstCertificate(CertPEM).raw, TRUSTED_FOR_TLS]).toString('base64')
+    const base64 = Buffer.concat([parseFirstCertificate(CertPEM).raw, TRUSTED_FOR_TLS]).toString('base64')
     return `-----BEGIN TRUSTED CERTIFICATE-----\n${base64.replace(/.{1,64}/g, '$&\n')}-----END TRUSTED CERTIFICATE-----\n`
   }
   return cas.map(pemOf).join('')
@@ -83,12 +83,12 @@ export function memberIdFromUriSans(uris: readonly string[]): string | undefined
   return uris.find((uri) => uri.startsWith(MEMBER_URI))?.slice(MEMBER_URI.length)
 }
 
-export function newServerKey(): string {
+export function generateServerKey(): string {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   return privateKey.export({ type: 'sec1', format: 'pem' }).toString()
 }
 
-export function serverCsr(keyPem: string, datacenter: string, domain: string): string {
+export function createServerCsr(keyPem: string, datacenter: string, domain: string): string {
   return createCertificateRequest({ key: createPrivateKey(keyPem), dnsNames: [`server.${datacenter}.${domain}`] })
 }
 
@@ -108,7 +108,7 @@ export interface ServerCertificateParams {
 }
 
 /** Issues the certificate that all servers of a member share. @returns the certificate, then the CA's chain */
-export function issueServerCertificate(ca: PemPair, order: ServerCertificateParams): string {
+export function issueServerCertificate(ca: PemCertAndKey, order: ServerCertificateParams): string {
   const { member, domain, publicKey, wallMs, random } = order
   const signer = signerFromPem(ca.certPem, ca.keyPem, 'the server CA')
   if (signer.notAfterMs <= wallMs) {

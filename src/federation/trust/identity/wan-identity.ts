@@ -9,7 +9,7 @@ import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import type { Clock, Logger, Timer } from '#base'
 import { type FederationTrust, type ServerTrustReport, summarizeCertificate } from '#codec'
-import { retireConnection, sameIdentity, type TlsIdentity } from '#net'
+import { isSameTlsIdentity, markConnectionDraining, type TlsIdentity } from '#net'
 import type { State } from '#state'
 import { watchState } from '../reconcile.ts'
 import {
@@ -18,8 +18,14 @@ import {
   parsePeerCertificate,
   peerRejectionReason,
 } from './peer-check.ts'
-import { caIdOf, findTrustAnchor, memberIdFromUriSans, parsePemBundle, trustAnchorsPem } from './server-certificates.ts'
-import { type IssuedIdentity, readIssuedIdentity, WAN_KEYS } from './stored-identity.ts'
+import {
+  computeCaId,
+  findTrustAnchor,
+  memberIdFromUriSans,
+  parsePemBundle,
+  trustAnchorsPem,
+} from './server-certificates.ts'
+import { type IssuedWanCertificate, readIssuedWanCertificate, WAN_GOSSIP_KEYS_SECRET_NAME } from './stored-identity.ts'
 
 /**
  * How long to drain connections that use the old certificate before reporting the new one. The report allows the
@@ -30,7 +36,7 @@ const DRAIN_MS = 2_000
 const EXPIRY_CHECK_MS = 60_000
 const MAX_CHAIN_LENGTH = 8
 
-export interface WanIdentityOptions {
+export interface WanTlsIdentityProviderOptions {
   readonly datacenter: string
   readonly domain: string
   /** Whether `federation.invitation_file` is set. */
@@ -43,7 +49,7 @@ export interface WanIdentityOptions {
 
 interface Stored {
   readonly trust: FederationTrust | undefined
-  readonly issued: IssuedIdentity | undefined
+  readonly issued: IssuedWanCertificate | undefined
   /** Whether this datacenter has ever replicated from another one. */
   readonly isFederated: boolean
   /** Whether the store has gossip keys from an invitation. */
@@ -65,8 +71,8 @@ interface Connection {
 }
 
 /** Supplies the WAN identity, and tracks the connections that were verified with it. */
-export class WanIdentity {
-  readonly #options: WanIdentityOptions
+export class WanTlsIdentityProvider {
+  readonly #options: WanTlsIdentityProviderOptions
   readonly #connections = new Map<TLSSocket, Connection>()
   #stored: Stored | undefined
   /** The inputs from which `#identity` was built. */
@@ -78,7 +84,7 @@ export class WanIdentity {
   #hasAdoptedKeys = false
   #onReportChanged = () => {}
 
-  constructor(options: WanIdentityOptions) {
+  constructor(options: WanTlsIdentityProviderOptions) {
     this.#options = options
   }
 
@@ -90,8 +96,8 @@ export class WanIdentity {
       state,
       (tx): Stored => ({
         trust: tx.federationTrust(),
-        issued: readIssuedIdentity(tx),
-        hasGossipKeys: tx.trustSecrets.get(WAN_KEYS) !== undefined,
+        issued: readIssuedWanCertificate(tx),
+        hasGossipKeys: tx.trustSecrets.get(WAN_GOSSIP_KEYS_SECRET_NAME) !== undefined,
         isFederated: tx.federationStates.all().some(({ Datacenter }) => Datacenter !== datacenter),
       }),
       (stored) => {
@@ -118,7 +124,7 @@ export class WanIdentity {
     this.#built = { local, stored }
     const before = this.#identity
     const next = local && stored && this.#build(local, stored)
-    if (before && next && sameIdentity(before, next)) return before
+    if (before && next && isSameTlsIdentity(before, next)) return before
     this.#identity = next
     this.#anchors = anchorsOf(stored?.trust, next)
     if (before?.certPem !== next?.certPem) this.#drain(before !== undefined)
@@ -149,7 +155,7 @@ export class WanIdentity {
    */
   admit(socket: TLSSocket, own: TlsIdentity, dialed?: string): string | undefined {
     const identity = this.current()
-    const chain = peerChainOf(socket)
+    const chain = getPeerCertificateChain(socket)
     if (!chain[0]) return 'it has no certificate'
     const connection = {
       ownCertPem: own.certPem,
@@ -160,7 +166,7 @@ export class WanIdentity {
     if (reason !== undefined) return reason
     this.#connections.set(socket, connection)
     socket.once('close', () => this.#connections.delete(socket))
-    if (own.certPem !== identity?.certPem) retireConnection(socket)
+    if (own.certPem !== identity?.certPem) markConnectionDraining(socket)
     return undefined
   }
 
@@ -206,7 +212,7 @@ export class WanIdentity {
   /** Drains the connections that use a previous certificate, and then reports the current certificate. */
   #drain(hadCertificate: boolean): void {
     for (const [socket, { ownCertPem }] of this.#connections) {
-      if (ownCertPem !== this.#identity?.certPem) retireConnection(socket)
+      if (ownCertPem !== this.#identity?.certPem) markConnectionDraining(socket)
     }
     this.#draining?.cancel()
     const done = () => {
@@ -238,11 +244,15 @@ function anchorsOf(trust: FederationTrust | undefined, identity: TlsIdentity | u
     certificate: new X509Certificate(CertPEM),
   }))
   if (listed.length > 0) return listed
-  return parsePemBundle(identity.caPem).map((certificate) => ({ id: caIdOf(certificate), source: 'tls', certificate }))
+  return parsePemBundle(identity.caPem).map((certificate) => ({
+    id: computeCaId(certificate),
+    source: 'tls',
+    certificate,
+  }))
 }
 
 /** Returns the peer's certificate, followed by its issuers. */
-export function peerChainOf(socket: TLSSocket): readonly X509Certificate[] {
+export function getPeerCertificateChain(socket: TLSSocket): readonly X509Certificate[] {
   const chain: X509Certificate[] = []
   let at: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
   while (at?.raw && chain.length < MAX_CHAIN_LENGTH) {

@@ -1,17 +1,17 @@
 /**
  * Shared context and problem reporting for the code that handles invitations and server certificates.
  */
-import { HanseError, messageOf } from '#base'
+import { errorMessageOf, HanseError } from '#base'
 import type { TlsIdentity } from '#net'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
-import type { ServerCaFiles } from '../identity/server-ca-files.ts'
+import type { ServerCaFileLoader } from '../identity/server-ca-files.ts'
 import type { TrustCore } from '../trust-core.ts'
 
 const PROBLEM_PREFIX = 'problem/'
 const MAX_MESSAGE_CHARACTERS = 1_000
 
-export interface JoinContext {
+export interface FederationJoinContext {
   readonly core: TrustCore
   readonly domain: string
   /** Whether federation through mesh gateways is enabled. */
@@ -21,32 +21,36 @@ export interface JoinContext {
   /** Returns the certificate, key and CA from the agent's `tls` settings. */
   readonly local: () => TlsIdentity | undefined
   /** The operator-supplied server CA; undefined unless `federation.server_ca` is configured. */
-  readonly caFiles: ServerCaFiles | undefined
+  readonly caFiles: ServerCaFileLoader | undefined
 }
 
-export function readState<T>({ core }: Pick<JoinContext, 'core'>, query: (tx: ReadTx) => T): T {
+export function readState<T>({ core }: Pick<FederationJoinContext, 'core'>, query: (tx: ReadTx) => T): T {
   return core.dependencies.state.read(query).value
 }
 
-export function errorToProblem(error: unknown): FederationProblem {
+export function errorToFederationProblem(error: unknown): FederationProblem {
   const { code = 'INTERNAL', hint = 'see the log of the leader' } = error instanceof HanseError ? error : {}
-  return { Code: code, Message: messageOf(error).slice(0, MAX_MESSAGE_CHARACTERS), Hint: hint }
+  return { Code: code, Message: errorMessageOf(error).slice(0, MAX_MESSAGE_CHARACTERS), Hint: hint }
 }
 
 /**
  * Records a leader task's error as a problem, or clears the problem if `error` is undefined. The problem is stored, so
  * that every server shows it in the federation status. It is logged when it changes.
  */
-export async function recordProblem(context: JoinContext, task: string, error: unknown): Promise<void> {
+export async function recordLeaderTaskProblem(
+  context: FederationJoinContext,
+  task: string,
+  error: unknown,
+): Promise<void> {
   const { state, log } = context.core.dependencies
   const name = PROBLEM_PREFIX + task
-  const problem = errorToProblem(error)
+  const problem = errorToFederationProblem(error)
   const text = error === undefined ? undefined : JSON.stringify(problem)
   if (readState(context, (tx) => tx.trustSecrets.get(name)) === text) return
   if (text !== undefined) log.warn(`${task} failed`, { error: problem.Message, hint: problem.Hint })
   await state.write((tx) => (text === undefined ? tx.deleteTrustSecret(name) : tx.putTrustSecret(name, text)))
 }
 
-export function recordedProblems(tx: ReadTx): readonly FederationProblem[] {
+export function readLeaderTaskProblems(tx: ReadTx): readonly FederationProblem[] {
   return tx.trustSecrets.withPrefix(PROBLEM_PREFIX).map(({ SecretValue }) => JSON.parse(SecretValue))
 }

@@ -3,24 +3,28 @@
  */
 import type { TlsIdentity } from '#net'
 import type { FederationProblem } from '../../status/status.ts'
-import { renewCertificateOperation, serverCertificateRenewalTask } from '../identity/renewal.ts'
-import { ServerCaFiles } from '../identity/server-ca-files.ts'
-import { pendingCaProblems, ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
-import { serverCaRotation } from '../identity/server-ca-rotation.ts'
-import { revokeSupersededCredentials } from '../identity/settlement.ts'
-import { WAN_IDENTITY } from '../identity/stored-identity.ts'
-import type { WanIdentity } from '../identity/wan-identity.ts'
+import { createRenewCertificateOperation, serverCertificateRenewalTask } from '../identity/renewal.ts'
+import { revokeSupersededCredentials } from '../identity/revoke-old-credentials.ts'
+import { ServerCaFileLoader } from '../identity/server-ca-files.ts'
+import { findCaActivationProblems, ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
+import { createServerCaRotation } from '../identity/server-ca-rotation.ts'
+import { WAN_IDENTITY_SECRET_NAME } from '../identity/stored-identity.ts'
+import type { WanTlsIdentityProvider } from '../identity/wan-identity.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore, TrustTaskRole } from '../trust-core.ts'
-import { type JoinContext, readState, recordedProblems } from './context.ts'
-import { grantOperation, inviteOperation, serverCaOperation } from './invite-operations.ts'
-import { Joiner } from './joiner.ts'
-import { joinIdentitySource, redeemOperation } from './redeem-operation.ts'
-import { FILE_POLL_MS } from './small-file.ts'
+import { type FederationJoinContext, readLeaderTaskProblems, readState } from './context.ts'
+import {
+  createExportServerCaOperation,
+  createGrantConfigWriteOperation,
+  createInviteOperation,
+} from './invite-operations.ts'
+import { FederationJoiner } from './joiner.ts'
+import { JOIN_FILE_POLL_MS } from './polled-file.ts'
+import { createJoinTlsIdentityGetter, createRedeemInvitationOperation } from './redeem-operation.ts'
 import { syncWanKeyring } from './wan-keyring.ts'
 
-export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
-  readonly wanIdentity: WanIdentity
+export interface InvitationServiceOptions extends Pick<FederationJoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
+  readonly wanIdentity: WanTlsIdentityProvider
   /** The path in `federation.invitation_file`; empty if unset, as are the paths in `serverCa`. */
   readonly invitationFile: string
   readonly serverCa: { readonly certFile: string; readonly keyFile: string }
@@ -32,7 +36,7 @@ export interface InvitationServiceOptions extends Pick<JoinContext, 'domain' | '
 export class InvitationService {
   /** Returns the TLS identity to present to a joining datacenter; undefined if this server cannot accept joins. */
   readonly joinIdentity: () => TlsIdentity | undefined
-  readonly #context: JoinContext
+  readonly #context: FederationJoinContext
 
   constructor(core: TrustCore, options: InvitationServiceOptions) {
     const { domain, enabled, acls, local, wanIdentity, invitationFile, serverCa, retryPrimary } = options
@@ -44,16 +48,20 @@ export class InvitationService {
       enabled,
       acls,
       local,
-      caFiles: serverCa.certFile ? new ServerCaFiles(files) : undefined,
+      caFiles: serverCa.certFile ? new ServerCaFileLoader(files) : undefined,
     }
     this.#context = context
     const keeper = new ServerCaReconciler(context)
-    const joiner = new Joiner(context, retryPrimary)
-    const renew = renewCertificateOperation(context)
-    core.rotations.register('server-ca', serverCaRotation(context))
-    this.joinIdentity = joinIdentitySource(context)
-    core.addOperations(inviteOperation(context, keeper), grantOperation(context), serverCaOperation(context))
-    core.addOperations(joiner.operation, redeemOperation(context), renew)
+    const joiner = new FederationJoiner(context, retryPrimary)
+    const renew = createRenewCertificateOperation(context)
+    core.rotations.register('server-ca', createServerCaRotation(context))
+    this.joinIdentity = createJoinTlsIdentityGetter(context)
+    core.addOperations(
+      createInviteOperation(context, keeper),
+      createGrantConfigWriteOperation(context),
+      createExportServerCaOperation(context),
+    )
+    core.addOperations(joiner.operation, createRedeemInvitationOperation(context), renew)
 
     core.contribute(() => wanIdentity.report())
     core.addTask('server', (signal) => {
@@ -62,7 +70,7 @@ export class InvitationService {
         wanIdentity.watchStore(state, () => core.reportChanged()),
         watchState(
           state,
-          (tx) => tx.trustSecrets.get(WAN_IDENTITY) !== undefined,
+          (tx) => tx.trustSecrets.get(WAN_IDENTITY_SECRET_NAME) !== undefined,
           (has) => {
             if (has && !hasCertificate) retryPrimary()
             hasCertificate = has
@@ -78,7 +86,7 @@ export class InvitationService {
 
     const poll = (place: TrustTaskRole, trigger: () => void) =>
       core.addTask(place, (signal) => {
-        const timer = clock.every(FILE_POLL_MS, trigger)
+        const timer = clock.every(JOIN_FILE_POLL_MS, trigger)
         signal.addEventListener('abort', () => timer.cancel(), { once: true })
       })
     core.addReconciler('leader', 'renew the server certificate', serverCertificateRenewalTask(context, renew))
@@ -96,6 +104,6 @@ export class InvitationService {
 
   /** Returns the problems for the federation status. */
   problems(): readonly FederationProblem[] {
-    return [...readState(this.#context, recordedProblems), ...pendingCaProblems(this.#context)]
+    return [...readState(this.#context, readLeaderTaskProblems), ...findCaActivationProblems(this.#context)]
   }
 }

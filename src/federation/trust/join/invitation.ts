@@ -12,7 +12,7 @@ import { joinError } from './errors.ts'
  * Placeholder for the primary's name. A datacenter that is configured only with `federation.invitation_file` uses it
  * until the invitation is redeemed.
  */
-export const PENDING_PRIMARY = 'pending-invitation'
+export const PLACEHOLDER_PRIMARY_NAME = 'pending-invitation'
 export const MAX_INVITATION_CHARACTERS = 8192
 export const MAX_INVITATION_GATEWAYS = 16
 
@@ -46,11 +46,11 @@ const isBoolean = (value: unknown) => typeof value === 'boolean'
 const isAddress = (value: unknown) => matches(/^[\w.:[\]-]{3,300}$/)(value) && !!parseHostPort(String(value))?.port
 
 /** Whether a name is valid for the `datacenter` setting. */
-export const isInvitableName = matches(/^[a-z0-9_-]{1,64}$/)
+export const isValidDatacenterName = matches(/^[a-z0-9_-]{1,64}$/)
 
 const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = {
-  primary: isInvitableName,
-  datacenter: isInvitableName,
+  primary: isValidDatacenterName,
+  datacenter: isValidDatacenterName,
   gateways: (value) =>
     Array.isArray(value) && value.length > 0 && value.length <= MAX_INVITATION_GATEWAYS && value.every(isAddress),
   caId: matches(/^[0-9a-f]{64}$/),

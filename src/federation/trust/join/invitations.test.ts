@@ -5,16 +5,16 @@ import assert from 'node:assert/strict'
 import { createPublicKey } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { credentialHash, Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import { activeMember, withUpdatedMember } from '#ca'
+import { findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { FederationTrust, RedeemInvitationRequest, ServerCA } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { peerRejectionReason } from '../identity/peer-check.ts'
-import { isRenewalDue, nextCredential } from '../identity/renewal.ts'
+import { isCertOrCredentialRenewalDue, nextMemberCredential } from '../identity/renewal.ts'
 import { activateServerCa, generateServerCa, stageServerCa } from '../identity/server-cas.ts'
-import { DAY_MS, issueServerCertificate, newServerKey } from '../identity/server-certificates.ts'
-import { putJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
+import { DAY_MS, generateServerKey, issueServerCertificate } from '../identity/server-certificates.ts'
+import { putJsonSecret, WAN_IDENTITY_SECRET_NAME } from '../identity/stored-identity.ts'
 import { redeemInvitation, storeInvitation } from './invitations.ts'
 import { wouldLegacyMembersRejectInvitee } from './invite-operations.ts'
 
@@ -41,7 +41,7 @@ async function primary(t: TestContext) {
   const evict = () => {
     const ended = { Status: 'evicted', EndedAt: new Date(NOW_MS + 1).toISOString() }
     return state.write((tx) =>
-      tx.updateFederationTrust((all) => withUpdatedMember(all, 'dc2', (one) => ({ ...one, ...ended }))),
+      tx.updateFederationTrust((all) => withUpdatedFederationMember(all, 'dc2', (one) => ({ ...one, ...ended }))),
     )
   }
   return { state, record, invite, redeem, evict }
@@ -50,15 +50,15 @@ async function primary(t: TestContext) {
 test('a redemption can be repeated with the same key and credential, and in no other way', async (t) => {
   const { record, invite, redeem } = await primary(t)
   await invite('one')
-  const key = newServerKey()
-  const outcomes = await Promise.allSettled([redeem('one', key), redeem('one', newServerKey())])
+  const key = generateServerKey()
+  const outcomes = await Promise.allSettled([redeem('one', key), redeem('one', generateServerKey())])
   assert.deepEqual(
     outcomes.map(({ status }) => status),
     ['fulfilled', 'rejected'],
   )
   const before = record()
   const again = await redeem('one', key, { wallMs: NOW_MS + 60 * MINUTE_MS })
-  assert.equal(again.ID, activeMember(before, 'dc2')?.ID)
+  assert.equal(again.ID, findActiveFederationMember(before, 'dc2')?.ID)
   await assert.rejects(redeem('one', key, { credential: 'other' }), /already been used/)
   await assert.rejects(redeem('one', key, { wallMs: NOW_MS + 2 * DAY_MS }), /already been used/)
   assert.deepEqual(record(), before)
@@ -66,7 +66,7 @@ test('a redemption can be repeated with the same key and credential, and in no o
 
 test('an eviction voids used and unused invitations, and a later invitation revives no certificate', async (t) => {
   const { record, invite, redeem, evict } = await primary(t)
-  const key = newServerKey()
+  const key = generateServerKey()
   await invite('used')
   const { ID } = await redeem('used', key)
   await invite('unused')
@@ -74,7 +74,7 @@ test('an eviction voids used and unused invitations, and a later invitation revi
   await assert.rejects(redeem('used', key), /already been used/)
   await assert.rejects(redeem('unused', key), /was evicted since it was invited/)
   await invite('later', NOW_MS + 2)
-  const current = await redeem('later', newServerKey(), { credential: 'new' })
+  const current = await redeem('later', generateServerKey(), { credential: 'new' })
   const refusal = (memberId: string, datacenters = ['dc2'], notAfterMs = NOW_MS + 1) =>
     peerRejectionReason(record(), { datacenters, memberId, notAfterMs }, 'generated', NOW_MS)
   assert.equal(refusal(current.ID), undefined)
@@ -85,7 +85,7 @@ test('an eviction voids used and unused invitations, and a later invitation revi
 
 test('a certificate is renewed after 10 of its 30 days, or when a later CA becomes active', async (t) => {
   const { state, invite, redeem } = await primary(t)
-  const keyPem = newServerKey()
+  const keyPem = generateServerKey()
   await invite('one')
   const member = await redeem('one', keyPem)
   const sources = { clock: systemClock, random: systemRandom }
@@ -96,9 +96,10 @@ test('a certificate is renewed after 10 of its 30 days, or when a later CA becom
     stageServerCa(tx, first, '')
     activateServerCa(tx, first.id, false)
     stageServerCa(tx, second, '')
-    putJsonSecret(tx, WAN_IDENTITY, { certPem, keyPem, receivedAtMs: NOW_MS })
+    putJsonSecret(tx, WAN_IDENTITY_SECRET_NAME, { certPem, keyPem, receivedAtMs: NOW_MS })
   })
-  const isDueAfter = (days: number) => state.read((tx) => isRenewalDue(tx, 'dc2', NOW_MS + days * DAY_MS)).value
+  const isDueAfter = (days: number) =>
+    state.read((tx) => isCertOrCredentialRenewalDue(tx, 'dc2', NOW_MS + days * DAY_MS)).value
   assert.deepEqual([0, 9.9, 10.1].map(isDueAfter), [false, false, true])
   await state.write((tx) => activateServerCa(tx, second.id, false))
   assert.equal(isDueAfter(0), true)
@@ -107,13 +108,15 @@ test('a certificate is renewed after 10 of its 30 days, or when a later CA becom
 test('a renewal keeps the credential, unless a rotation asks for a new one', async (t) => {
   const { state, invite, redeem } = await primary(t)
   await invite('one')
-  await redeem('one', newServerKey())
-  const next = () => state.read((tx) => nextCredential(tx, 'dc2', 'fresh')).value
+  await redeem('one', generateServerKey())
+  const next = () => state.read((tx) => nextMemberCredential(tx, 'dc2', 'fresh')).value
   assert.equal(next(), '')
   await state.write((tx) => tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, 'c'))
   assert.equal(next(), 'c')
   await state.write((tx) =>
-    tx.updateFederationTrust((all) => withUpdatedMember(all, 'dc2', (one) => ({ ...one, RenewalWanted: 'rotation' }))),
+    tx.updateFederationTrust((all) =>
+      withUpdatedFederationMember(all, 'dc2', (one) => ({ ...one, RenewalWanted: 'rotation' })),
+    ),
   )
   assert.equal(next(), 'fresh')
 })
@@ -121,7 +124,7 @@ test('a renewal keeps the credential, unless a rotation asks for a new one', asy
 test('a Consul member prevents only invitations that add a datacenter which it cannot verify', async (t) => {
   const { record, invite, redeem } = await primary(t)
   await invite('one')
-  await redeem('one', newServerKey())
+  await redeem('one', generateServerKey())
   const sources = { clock: systemClock, random: systemRandom }
   const signer = ServerCA.of({ CertPEM: generateServerCa(sources).certPem })
   const tlsCaPem = generateServerCa(sources).certPem

@@ -6,13 +6,13 @@
  */
 import { hash, type KeyObject } from 'node:crypto'
 import { credentialHash, type Random, uuid } from '#base'
-import { activeMember, activeMembers, withUpdatedMember } from '#ca'
+import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { FederationMember, type FederationTrust, type RedeemInvitationRequest } from '#codec'
 import type { WriteTx } from '#state'
-import { RENEWAL_PREFIX } from '../identity/renewal.ts'
+import { RENEWAL_ID_SECRET_PREFIX } from '../identity/renewal.ts'
 import { DAY_MS } from '../identity/server-certificates.ts'
-import { putJsonSecret, readJsonSecret, type TrustReader } from '../identity/stored-identity.ts'
-import { MAX_ACTIVE_MEMBERS } from '../registration.ts'
+import { putJsonSecret, readJsonSecret, type TrustTablesReader } from '../identity/stored-identity.ts'
+import { MAX_MEMBER_DATACENTERS } from '../registration.ts'
 import { joinError } from './errors.ts'
 
 const PREFIX = 'invitation/'
@@ -53,7 +53,7 @@ export function storeInvitation(tx: WriteTx, id: string, invitation: StoredInvit
 
 /** Returns the invitation whose secret a request presents. @throws INVITATION_REFUSED */
 export function authenticateInvitation(
-  tx: TrustReader,
+  tx: TrustTablesReader,
   { Member, InvitationID, Secret }: RedeemInvitationRequest,
 ): StoredInvitation {
   const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter: Member.slice(0, 64), reason })
@@ -77,7 +77,7 @@ export function redeemInvitation(
   const { datacenter } = invitation
   const refused = (reason: string) => joinError('INVITATION_REFUSED', { datacenter, reason })
   const trust = tx.federationTrust()
-  const before = activeMember(trust, datacenter)
+  const before = findActiveFederationMember(trust, datacenter)
   const keyHash = hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex')
   const redeemedBy = `${keyHash} ${request.CredentialHash}`
   if (invitation.redeemedBy !== undefined) {
@@ -90,14 +90,14 @@ export function redeemInvitation(
     Datacenter === datacenter && Status !== 'active' && Date.parse(EndedAt) > invitation.createdAtMs
   if (trust?.Members?.some(endedLater)) throw refused('the datacenter has left or was evicted since it was invited')
   if (datacenter === trust?.Primary) throw refused('the datacenter is the primary')
-  if (!before && activeMembers(trust).length >= MAX_ACTIVE_MEMBERS)
+  if (!before && activeFederationMembers(trust).length >= MAX_MEMBER_DATACENTERS)
     throw refused('the federation has reached the maximum number of member datacenters')
   const member = admittedMember(before, invitation, { ID: uuid(random), hash: request.CredentialHash, wallMs })
   tx.updateFederationTrust((each): FederationTrust => {
-    if (before) return withUpdatedMember(each, datacenter, () => member)
+    if (before) return withUpdatedFederationMember(each, datacenter, () => member)
     return { ...each, Members: [...(each.Members ?? []), member] }
   })
-  tx.deleteTrustSecret(RENEWAL_PREFIX + datacenter)
+  tx.deleteTrustSecret(RENEWAL_ID_SECRET_PREFIX + datacenter)
   putJsonSecret<StoredInvitation>(tx, PREFIX + request.InvitationID, { ...invitation, redeemedBy })
   return member
 }
@@ -112,7 +112,7 @@ function admittedMember(
     before ?? FederationMember.of({ Datacenter: datacenter, Status: 'active', JoinedBy: 'invitation', JoinedAt })
   // Assigning a new member ID revokes the certificates issued under an earlier invitation. A member that is converting
   // from the federation secret retains its ID and `JoinedBy`, so that its current certificate works until all of its
-  // servers have switched (settlement.ts).
+  // servers have switched (revoke-old-credentials.ts).
   const Converting = member.JoinedBy !== 'invitation'
   return {
     ...member,

@@ -4,33 +4,38 @@
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import { credentialHash, formatHostPort, parseDuration, uuid } from '#base'
-import { activeMember, withIssuerBinding, withUpdatedMember } from '#ca'
+import { findActiveFederationMember, withIssuerBindingEnabled, withUpdatedFederationMember } from '#ca'
 import {
   Empty,
+  FederationInviteReply,
+  FederationInviteRequest,
   type FederationTrust,
   GrantConfigWriteRequest,
-  InviteReply,
-  InviteRequest,
   type ServerCA,
   ServerCAExport,
   ServerCARequest,
 } from '#codec'
-import { type AclPermissions, type CallContext, callOperation, writeOperation } from '#endpoints'
-import { catalogGateways } from '../../gateways/federation-states.ts'
-import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
+import { type AclPermissions, type CallContext, defineCallOperation, defineWriteOperation } from '#endpoints'
+import { listLocalMeshGateways } from '../../gateways/federation-states.ts'
+import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
 import { membersNotTrustingCa, type ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
 import {
   activateServerCa,
   chainsToTlsCa,
+  findStagedServerCa,
   generateServerCa,
-  stagedServerCa,
   stageServerCa,
 } from '../identity/server-cas.ts'
 import { DAY_MS } from '../identity/server-certificates.ts'
-import { readIssuedIdentity, serverSigner } from '../identity/stored-identity.ts'
-import { type JoinContext, readState } from './context.ts'
+import { readActiveServerCaWithKey, readIssuedWanCertificate } from '../identity/stored-identity.ts'
+import { type FederationJoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'
-import { isInvitableName, MAX_INVITATION_GATEWAYS, PENDING_PRIMARY, renderInvitation } from './invitation.ts'
+import {
+  isValidDatacenterName,
+  MAX_INVITATION_GATEWAYS,
+  PLACEHOLDER_PRIMARY_NAME,
+  renderInvitation,
+} from './invitation.ts'
 import { storeInvitation } from './invitations.ts'
 
 const DEFAULT_TTL = '15m'
@@ -44,12 +49,15 @@ export function authorizeTrustChange<A>(_: A, permissions: AclPermissions): void
 }
 
 /** Applies checks beyond ACL permissions to a federation change. Returns the reason to deny it, or undefined. */
-function callerRefusal(context: JoinContext, { permissions, callerDatacenter }: CallContext): string | undefined {
+function callerRefusal(
+  context: FederationJoinContext,
+  { permissions, callerDatacenter }: CallContext,
+): string | undefined {
   if (readState(context, (tx) => tx.aclTokens.get(permissions.accessor)?.Local))
     return 'a global ACL token is required, but the token is local'
   // Deny requests forwarded by an invited datacenter. It can capture the tokens that it forwards, and could use one to
   // take over another member or widen its own permissions.
-  const caller = activeMember(context.core.record(), callerDatacenter ?? '')
+  const caller = findActiveFederationMember(context.core.record(), callerDatacenter ?? '')
   const isInvited = caller?.JoinedBy === 'invitation' || caller?.Converting
   if (!isInvited || caller.Datacenter === context.core.datacenter) return undefined
   return `datacenter "${caller.Datacenter}" joined by invitation, so it may not send this command. Run the command in the primary`
@@ -75,17 +83,17 @@ export function wouldLegacyMembersRejectInvitee(
   // The primary itself presents a certificate from an exclusive CA, so every member that can connect trusts that CA.
   if (signer.Exclusive || chainsToTlsCa(signer.CertPEM, tlsCaPem)) return false
   // Always allow inviting an invited member again, which is its only way to recover from an expired certificate.
-  return activeMember(trust, datacenter)?.JoinedBy !== 'invitation'
+  return findActiveFederationMember(trust, datacenter)?.JoinedBy !== 'invitation'
 }
 
-export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler) {
+export function createInviteOperation(context: FederationJoinContext, keeper: ServerCaReconciler) {
   const { core, domain, acls, caFiles } = context
 
   /** Returns why the members could not verify the invited datacenter's servers, or undefined. */
   const signerRefusal = async (datacenter: string): Promise<string | undefined> => {
     await caFiles?.read()
     if (caFiles) await keeper.reconcile()
-    const signer = readState(context, serverSigner)
+    const signer = readState(context, readActiveServerCaWithKey)
     const [unsupported] = core.unsupportedMembers()
     if (
       unsupported &&
@@ -94,16 +102,16 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
       return `datacenter "${unsupported.Datacenter}" would not trust the invited datacenter's servers, because ${unsupported.Reason}. Upgrade "${unsupported.Datacenter}", or set federation.server_ca in the primary to the CA that "${unsupported.Datacenter}" already trusts`
     }
     if (signer || (!caFiles && !core.record()?.ServerCAs?.length)) return undefined
-    const names = membersNotTrustingCa(context, stagedServerCa(core.record())?.ID ?? '').map(
+    const names = membersNotTrustingCa(context, findStagedServerCa(core.record())?.ID ?? '').map(
       (each) => `"${each.Datacenter}"`,
     )
     return `the primary's new server CA is not active yet; activation is waiting for ${names.join(', ') || 'the primary'}`
   }
 
-  return writeOperation({
+  return defineWriteOperation({
     name: 'Federation.Invite',
-    args: InviteRequest,
-    reply: InviteReply,
+    args: FederationInviteRequest,
+    reply: FederationInviteReply,
     scope: 'primary',
     onLeader: true,
     checkSent: () => core.requireSupport(),
@@ -113,13 +121,13 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
         joinError('INVITE_NOT_POSSIBLE', { datacenter: datacenter.slice(0, 64), reason })
       const { state, clock, random } = call
       core.requireRecord()
-      if (!isInvitableName(datacenter) || datacenter === PENDING_PRIMARY) {
+      if (!isValidDatacenterName(datacenter) || datacenter === PLACEHOLDER_PRIMARY_NAME) {
         throw refused('the name must be 1 to 64 characters long and contain only a-z, 0-9, - and _')
       }
       if (datacenter === core.datacenter) throw refused('it is the primary')
       const ttlMs = Math.ceil((parseDuration(TTL || DEFAULT_TTL) ?? 0) / NS_PER_MS)
       if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
-      const gateways = gatewayAddresses(readState(context, catalogGateways), 'wan', 'local')
+      const gateways = usableGatewayAddresses(readState(context, listLocalMeshGateways), 'wan', 'local')
       if (gateways.length === 0)
         throw refused('the primary has no healthy mesh gateway that exposes its servers (-expose-servers)')
       const reason =
@@ -135,9 +143,9 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
           stageServerCa(tx, ca, context.local()?.caPem ?? '')
           activateServerCa(tx, ca.id, false)
         }
-        const signer = serverSigner(tx)
+        const signer = readActiveServerCaWithKey(tx)
         if (!signer) throw refused("the primary's new server CA is not active yet")
-        tx.updateFederationTrust(withIssuerBinding)
+        tx.updateFederationTrust(withIssuerBindingEnabled)
         storeInvitation(tx, id, { datacenter, secretHash: credentialHash(secret), createdAtMs, expiresAtMs, prefixes })
         return signer.ca.ID
       })
@@ -146,14 +154,18 @@ export function inviteOperation(context: JoinContext, keeper: ServerCaReconciler
         ...{ primary: core.datacenter, datacenter, gateways: addresses.slice(0, MAX_INVITATION_GATEWAYS), caId },
         ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
       })
-      return InviteReply.of({ Invitation, Datacenter: datacenter, ExpiresAt: new Date(expiresAtMs).toISOString() })
+      return FederationInviteReply.of({
+        Invitation,
+        Datacenter: datacenter,
+        ExpiresAt: new Date(expiresAtMs).toISOString(),
+      })
     },
   })
 }
 
-export function grantOperation(context: JoinContext) {
+export function createGrantConfigWriteOperation(context: FederationJoinContext) {
   const { core } = context
-  return writeOperation({
+  return defineWriteOperation({
     name: 'Federation.Grant',
     args: GrantConfigWriteRequest,
     reply: Empty,
@@ -167,19 +179,21 @@ export function grantOperation(context: JoinContext) {
       if (reason !== undefined) throw refused(reason)
       const granted = { ConfigWritePrefixes: distinct(ConfigWritePrefixes ?? []) }
       await call.state.write((tx) => {
-        const member = activeMember(tx.federationTrust(), Member)
+        const member = findActiveFederationMember(tx.federationTrust(), Member)
         if (!member) throw refused('it is not a member of the federation')
         if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
-        tx.updateFederationTrust((trust) => withUpdatedMember(trust, Member, (each) => ({ ...each, ...granted })))
+        tx.updateFederationTrust((trust) =>
+          withUpdatedFederationMember(trust, Member, (each) => ({ ...each, ...granted })),
+        )
       })
       return Empty.of()
     },
   })
 }
 
-export function serverCaOperation(context: JoinContext) {
+export function createExportServerCaOperation(context: FederationJoinContext) {
   const { core } = context
-  return callOperation({
+  return defineCallOperation({
     name: 'Federation.ExportServerCA',
     args: ServerCARequest,
     reply: ServerCAExport,
@@ -191,9 +205,9 @@ export function serverCaOperation(context: JoinContext) {
       const refused = (reason: string) => joinError('SERVER_CA_NOT_EXPORTED', { reason })
       if (!core.isPrimary) throw refused(`datacenter "${core.datacenter}" is not the primary`)
       const cas = core.record()?.ServerCAs ?? []
-      const isIssued = readState(context, readIssuedIdentity) !== undefined
+      const isIssued = readState(context, readIssuedWanCertificate) !== undefined
       if (!isIssued) return ServerCAExport.of({ Source: 'tls' })
-      const signer = readState(context, serverSigner)
+      const signer = readState(context, readActiveServerCaWithKey)
       if (!signer) throw refused("the primary's new CA is not active yet")
       const { ca, keyPem } = signer
       if (ca.Source === 'generated' && context.acls) {

@@ -5,22 +5,27 @@
  * with the same key and credential. Neither is used until the response has been stored.
  */
 import { createPublicKey } from 'node:crypto'
-import { codeOf, credentialHash, messageOf } from '#base'
-import { JoinReply, JoinRequest, RedeemInvitationRequest } from '#codec'
-import { MEMBER_CREDENTIAL_SECRET_NAME, writeOperation } from '#endpoints'
+import { credentialHash, errorCodeOf, errorMessageOf } from '#base'
+import { FederationJoinReply, FederationJoinRequest, RedeemInvitationRequest } from '#codec'
+import { defineWriteOperation, MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import { parseGossipKey } from '#gossip'
-import { asServer } from '../../wan/servers.ts'
-import { choosePrimary } from '../effective-primary.ts'
-import { PENDING_RENEWAL } from '../identity/renewal.ts'
-import { firstCertificate, newServerKey, serverCsr } from '../identity/server-certificates.ts'
-import { type IssuedIdentity, putJsonSecret, readJsonSecret, WAN_IDENTITY } from '../identity/stored-identity.ts'
-import { trustUnsupportedReason } from '../waits.ts'
-import { type JoinContext, readState, recordProblem } from './context.ts'
+import { parseServerMember } from '../../wan/servers.ts'
+import { trustUnsupportedReason } from '../blocking-datacenters.ts'
+import { storePrimaryLocation } from '../effective-primary.ts'
+import { PENDING_RENEWAL_SECRET_NAME } from '../identity/renewal.ts'
+import { createServerCsr, generateServerKey, parseFirstCertificate } from '../identity/server-certificates.ts'
+import {
+  type IssuedWanCertificate,
+  putJsonSecret,
+  readJsonSecret,
+  WAN_IDENTITY_SECRET_NAME,
+} from '../identity/stored-identity.ts'
+import { type FederationJoinContext, readState, recordLeaderTaskProblem } from './context.ts'
 import { joinError } from './errors.ts'
 import { type Invitation, MAX_INVITATION_CHARACTERS, parseInvitation } from './invitation.ts'
 import { authorizeTrustChange } from './invite-operations.ts'
-import { sendRedemption } from './redeem-client.ts'
-import { readSmallFile } from './small-file.ts'
+import { readSmallFile } from './polled-file.ts'
+import { sendRedeemInvitationRequest } from './redeem-client.ts'
 import { storeWanKeys } from './wan-keyring.ts'
 
 const PENDING_JOIN = 'pending-join'
@@ -35,18 +40,18 @@ interface PendingJoin {
   readonly credential: string
 }
 
-export class Joiner {
-  readonly #context: JoinContext
+export class FederationJoiner {
+  readonly #context: FederationJoinContext
   readonly #onJoined: () => void
   #last: Promise<unknown> = Promise.resolve()
   /** The last invitation that the primary rejected, and the error. The same invitation is not sent again. */
   #refused: { readonly text: string; readonly error: unknown } | undefined
   #lastLogged = ''
 
-  readonly operation = writeOperation({
+  readonly operation = defineWriteOperation({
     name: 'Federation.Join',
-    args: JoinRequest,
-    reply: JoinReply,
+    args: FederationJoinRequest,
+    reply: FederationJoinReply,
     scope: 'here',
     onLeader: true,
     hasExternalEffects: true,
@@ -58,11 +63,11 @@ export class Joiner {
         throw joinError('INVITATION_REFUSED', { datacenter, reason: 'it has already been used' })
       }
       await this.#join(invitation, signal() ?? new AbortController().signal)
-      return JoinReply.of({ Datacenter: datacenter, Primary: invitation.primary })
+      return FederationJoinReply.of({ Datacenter: datacenter, Primary: invitation.primary })
     },
   })
 
-  constructor(context: JoinContext, onJoined: () => void) {
+  constructor(context: FederationJoinContext, onJoined: () => void) {
     this.#context = context
     this.#onJoined = onJoined
   }
@@ -70,23 +75,23 @@ export class Joiner {
   /** Redeems the invitation in a file, unless it is already redeemed. Failures appear in the federation status.
    * @param path - empty if no file is configured */
   async joinWithFile(path: string, signal: AbortSignal): Promise<void> {
-    if (path === '') return recordProblem(this.#context, TASK, undefined)
+    if (path === '') return recordLeaderTaskProblem(this.#context, TASK, undefined)
     const error = await this.#tryFile(path, signal).catch((thrown: unknown) => thrown)
     if (signal.aborted) return
     const { core } = this.#context
     const hasJoined = core.isPrimary || readState(this.#context, (tx) => tx.trustSecrets.get(REDEEMED)) !== undefined
-    await recordProblem(this.#context, TASK, hasJoined ? undefined : error)
+    await recordLeaderTaskProblem(this.#context, TASK, hasJoined ? undefined : error)
     // After joining, a bad invitation file is not a status problem. Log it anyway, in case an operator is inviting the
     // datacenter again.
-    if (!hasJoined || error === undefined || messageOf(error) === this.#lastLogged) return
-    this.#lastLogged = messageOf(error)
-    const level = codeOf((error as Error).cause) === 'ENOENT' ? 'debug' : 'info'
+    if (!hasJoined || error === undefined || errorMessageOf(error) === this.#lastLogged) return
+    this.#lastLogged = errorMessageOf(error)
+    const level = errorCodeOf((error as Error).cause) === 'ENOENT' ? 'debug' : 'info'
     core.dependencies.log[level]('ignoring federation.invitation_file', { reason: this.#lastLogged })
   }
 
   async #tryFile(path: string, signal: AbortSignal): Promise<void> {
     const text = await readSmallFile(path, MAX_INVITATION_CHARACTERS).catch((error: unknown) => {
-      const reason = codeOf(error) === 'ENOENT' ? 'the file does not exist' : messageOf(error)
+      const reason = errorCodeOf(error) === 'ENOENT' ? 'the file does not exist' : errorMessageOf(error)
       throw joinError('INVITATION_INVALID', { source: path, reason }, error)
     })
     if (this.#refused?.text === text) throw this.#refused.error
@@ -118,28 +123,33 @@ export class Joiner {
     const { keyPem, credential } = await this.#prepare(invitation)
     const request = RedeemInvitationRequest.of({
       ...{ Member: datacenter, InvitationID: id, Secret: invitation.secret },
-      ...{ CSR: serverCsr(keyPem, datacenter, domain), CredentialHash: credentialHash(credential) },
+      ...{ CSR: createServerCsr(keyPem, datacenter, domain), CredentialHash: credentialHash(credential) },
     })
-    const { CertPEM, Trust, SecretGossipKeys } = await sendRedemption(invitation, request, { clock, signal }).catch(
-      async (error: unknown) => {
-        if (joinError.is(error, 'INVITATION_REFUSED')) await state.write((tx) => tx.deleteTrustSecret(PENDING_JOIN))
-        throw error
-      },
-    )
+    const { CertPEM, Trust, SecretGossipKeys } = await sendRedeemInvitationRequest(invitation, request, {
+      clock,
+      signal,
+    }).catch(async (error: unknown) => {
+      if (joinError.is(error, 'INVITATION_REFUSED')) await state.write((tx) => tx.deleteTrustSecret(PENDING_JOIN))
+      throw error
+    })
     const isComplete = Trust?.Primary === primary && Trust.ServerCAs?.some(({ ID }) => ID === invitation.caId)
-    if (!Trust || !isComplete || !firstCertificate(CertPEM).publicKey.equals(createPublicKey(keyPem))) {
+    if (!Trust || !isComplete || !parseFirstCertificate(CertPEM).publicKey.equals(createPublicKey(keyPem))) {
       throw joinError('JOIN_UNREACHABLE', { primary, reason: 'the response does not match the request' })
     }
     const keys = (SecretGossipKeys ?? []).map((key) => parseGossipKey(key).base64)
     await state.write((tx) => {
       tx.putFederationTrust({ ...Trust, CreateIndex: 0, ModifyIndex: 0 })
-      choosePrimary(tx, { Datacenter: primary, Gateways: gateways })
-      putJsonSecret<IssuedIdentity>(tx, WAN_IDENTITY, { certPem: CertPEM, keyPem, receivedAtMs: clock.wallMs() })
+      storePrimaryLocation(tx, { Datacenter: primary, Gateways: gateways })
+      putJsonSecret<IssuedWanCertificate>(tx, WAN_IDENTITY_SECRET_NAME, {
+        certPem: CertPEM,
+        keyPem,
+        receivedAtMs: clock.wallMs(),
+      })
       tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, credential)
       storeWanKeys(tx, id, keys)
       putJsonSecret(tx, REDEEMED, [...(readJsonSecret<string[]>(tx, REDEEMED) ?? []), id].slice(-MAX_REDEEMED))
       tx.deleteTrustSecret(PENDING_JOIN)
-      tx.deleteTrustSecret(PENDING_RENEWAL)
+      tx.deleteTrustSecret(PENDING_RENEWAL_SECRET_NAME)
     })
     log.info('joined the federation by invitation', { primary })
     this.#onJoined()
@@ -172,7 +182,9 @@ export class Joiner {
       const [own, other] = [onOff(wan.encrypted), onOff(!wan.encrypted)]
       throw impossible(`has gossip encryption (setting "encrypt") ${own}, but the federation has it ${other}`)
     }
-    const servers = lan.members().flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
+    const servers = lan
+      .members()
+      .flatMap((member) => (member.status === 'left' ? [] : (parseServerMember(member) ?? [])))
     const unsupported = trustUnsupportedReason(servers)
     if (unsupported !== undefined) throw impossible(`must be upgraded first: ${unsupported}`)
   }
@@ -187,7 +199,7 @@ export class Joiner {
     if (known) return known
     const { state, random } = this.#context.core.dependencies
     const credential = random.bytes(32).toString('base64url')
-    const fresh: PendingJoin = { invitationId: invitation.id, keyPem: newServerKey(), credential }
+    const fresh: PendingJoin = { invitationId: invitation.id, keyPem: generateServerKey(), credential }
     const { value } = await state.write((tx) => {
       const stored = readJsonSecret<PendingJoin>(tx, PENDING_JOIN)
       if (stored?.invitationId === invitation.id) return stored

@@ -3,14 +3,14 @@
  * has presented a certificate from the CA that the invitation pins.
  */
 import type { TLSSocket } from 'node:tls'
-import { type Clock, messageOf, parseHostPort } from '#base'
+import { type Clock, errorMessageOf, parseHostPort } from '#base'
 import { decode, encode, RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
-import { dialPinnedTls, JOIN_ALPN, netError, RpcCaller } from '#net'
-import { caIdOf, isSignedBy } from '../identity/server-certificates.ts'
-import { peerChainOf } from '../identity/wan-identity.ts'
+import { dialPinnedTls, FEDERATION_JOIN_ALPN, netError, RpcStreamClient } from '#net'
+import { computeCaId, isSignedBy } from '../identity/server-certificates.ts'
+import { getPeerCertificateChain } from '../identity/wan-identity.ts'
 import { joinError } from './errors.ts'
 import type { Invitation } from './invitation.ts'
-import { REDEEM_METHOD } from './redeem-operation.ts'
+import { REDEEM_INVITATION_RPC_METHOD } from './redeem-operation.ts'
 
 const GATEWAY_TIMEOUT_MS = 5_000
 const MAX_REPLY_BYTES = 4 * 1024 * 1024
@@ -20,7 +20,7 @@ const REFUSAL = /the primary refuses the invitation for datacenter "[^"]*", beca
  * Redeems an invitation, trying each of the primary's gateways in turn.
  * @throws INVITATION_REFUSED, INVITATION_PIN_MISMATCH, JOIN_UNREACHABLE
  */
-export async function sendRedemption(
+export async function sendRedeemInvitationRequest(
   invitation: Invitation,
   request: RedeemInvitationRequest,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
@@ -41,16 +41,16 @@ export async function sendRedemption(
       socket = await dialPinnedTls({
         ...at,
         servername,
-        alpn: JOIN_ALPN,
+        alpn: FEDERATION_JOIN_ALPN,
         verify,
         timeoutMs: GATEWAY_TIMEOUT_MS,
         signal,
       })
-      const caller = new RpcCaller(socket, { target: servername, maxBodyBytes: MAX_REPLY_BYTES })
+      const caller = new RpcStreamClient(socket, { target: servername, maxBodyBytes: MAX_REPLY_BYTES })
       const limit = AbortSignal.any([signal, AbortSignal.timeout(2 * GATEWAY_TIMEOUT_MS)])
       return decode(
         RedeemInvitationReply,
-        await caller.call(1, REDEEM_METHOD, encode(RedeemInvitationRequest, request), limit),
+        await caller.call(1, REDEEM_INVITATION_RPC_METHOD, encode(RedeemInvitationRequest, request), limit),
       )
     } catch (error) {
       signal.throwIfAborted()
@@ -62,12 +62,12 @@ export async function sendRedemption(
     }
   }
   const mismatch = failures.find((error) => joinError.is(error, 'INVITATION_PIN_MISMATCH'))
-  throw mismatch ?? joinError('JOIN_UNREACHABLE', { primary, reason: messageOf(failures[0]) }, failures[0])
+  throw mismatch ?? joinError('JOIN_UNREACHABLE', { primary, reason: errorMessageOf(failures[0]) }, failures[0])
 }
 
 function isPinned(socket: TLSSocket, caId: string, servername: string, wallMs: number): boolean {
-  const [leaf, ca] = peerChainOf(socket)
-  if (!leaf || !ca || caIdOf(ca) !== caId || !isSignedBy(leaf, ca)) return false
+  const [leaf, ca] = getPeerCertificateChain(socket)
+  if (!leaf || !ca || computeCaId(ca) !== caId || !isSignedBy(leaf, ca)) return false
   // The same CA signs the certificates of all members, so also check that the name is the primary's.
   const isPrimary = leaf.checkHost(servername, { subject: 'never', wildcards: false }) !== undefined
   return isPrimary && wallMs < leaf.validToDate.getTime()

@@ -3,25 +3,25 @@
  * caller needs no client certificate.
  */
 import { createPublicKey } from 'node:crypto'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import { RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
-import { writeOperation } from '#endpoints'
+import { defineWriteOperation } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import { isCredentialHash } from '../identity/renewal.ts'
-import { DAY_MS, issueServerCertificate, newServerKey, publicKeyFromCsr } from '../identity/server-certificates.ts'
-import { serverSigner } from '../identity/stored-identity.ts'
-import { type JoinContext, readState } from './context.ts'
+import { DAY_MS, generateServerKey, issueServerCertificate, publicKeyFromCsr } from '../identity/server-certificates.ts'
+import { readActiveServerCaWithKey } from '../identity/stored-identity.ts'
+import { type FederationJoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'
 import { authenticateInvitation, redeemInvitation } from './invitations.ts'
 
-export const REDEEM_METHOD = 'Federation.Redeem'
+export const REDEEM_INVITATION_RPC_METHOD = 'Federation.Redeem'
 /** Maximum size of a Federation.Redeem request, which has only a P-256 CSR and a few short strings. */
-export const MAX_REDEEM_BYTES = 4096
+export const MAX_REDEEM_REQUEST_BYTES = 4096
 
-export function redeemOperation(context: JoinContext) {
+export function createRedeemInvitationOperation(context: FederationJoinContext) {
   const { core, domain } = context
-  return writeOperation({
-    name: REDEEM_METHOD,
+  return defineWriteOperation({
+    name: REDEEM_INVITATION_RPC_METHOD,
     args: RedeemInvitationRequest,
     reply: RedeemInvitationReply,
     scope: 'here',
@@ -36,7 +36,7 @@ export function redeemOperation(context: JoinContext) {
       if (!isCredentialHash(args.CredentialHash)) throw refused('the request has no valid credential hash')
       const publicKey = publicKeyFromCsr(args.CSR, datacenter)
       const { value: CertPEM } = await state.write((tx) => {
-        const signer = serverSigner(tx)
+        const signer = readActiveServerCaWithKey(tx)
         if (!signer) throw joinError('SERVER_CERTIFICATE_REFUSED', { datacenter, reason: 'the primary has no CA' })
         const order = { publicKey, wallMs: clock.wallMs(), random, domain }
         return issueServerCertificate(signer, { ...order, member: redeemInvitation(tx, args, order) })
@@ -45,7 +45,7 @@ export function redeemOperation(context: JoinContext) {
       const Trust = core.requireRecord()
       // Check the membership again. If the datacenter was just evicted, the keyring may hold a new key that it must not
       // get.
-      if (!activeMember(Trust, datacenter)?.CredentialHashes?.includes(args.CredentialHash)) {
+      if (!findActiveFederationMember(Trust, datacenter)?.CredentialHashes?.includes(args.CredentialHash)) {
         throw refused('the datacenter was evicted')
       }
       log.info('a datacenter has redeemed its invitation', { datacenter })
@@ -59,20 +59,20 @@ export function redeemOperation(context: JoinContext) {
  * The certificate is signed by the active server CA, which invitations pin. The CA in the `tls` settings would prove
  * nothing, because the federation secret contains its key.
  */
-export function joinIdentitySource(context: JoinContext): () => TlsIdentity | undefined {
+export function createJoinTlsIdentityGetter(context: FederationJoinContext): () => TlsIdentity | undefined {
   const { core, domain } = context
   const { clock, random } = core.dependencies
   let cached: { readonly caPem: string; readonly untilMs: number; readonly identity?: TlsIdentity } | undefined
   return () => {
-    const signer = core.isPrimary ? readState(context, serverSigner) : undefined
-    const member = signer && activeMember(core.record(), core.datacenter)
+    const signer = core.isPrimary ? readState(context, readActiveServerCaWithKey) : undefined
+    const member = signer && findActiveFederationMember(core.record(), core.datacenter)
     const local = context.local()
     if (!signer || !member || !local) return undefined
     const wallMs = clock.wallMs()
     if (cached?.caPem === signer.certPem && wallMs < cached.untilMs) return cached.identity
     cached = { caPem: signer.certPem, untilMs: wallMs + DAY_MS }
     try {
-      const keyPem = newServerKey()
+      const keyPem = generateServerKey()
       const certPem = issueServerCertificate(signer, {
         member,
         domain,

@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { readJsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
-import type { JoinContext } from './context.ts'
+import { readJsonSecret, WAN_GOSSIP_KEYS_SECRET_NAME } from '../identity/stored-identity.ts'
+import type { FederationJoinContext } from './context.ts'
 import { storeWanKeys, syncWanKeyring } from './wan-keyring.ts'
 
 test('a server takes the keys of a join or of a missed rotation, but not those of a restored snapshot', async (t) => {
@@ -26,11 +26,14 @@ test('a server takes the keys of a join or of a missed rotation, but not those o
     return () => {}
   }
   const core = { dependencies: { state, wan: { localKeys } }, addReconciler, addTask() {} }
-  syncWanKeyring({ core } as unknown as JoinContext, () => {})
+  syncWanKeyring({ core } as unknown as FederationJoinContext, () => {})
   const keysAfter = async (joinId: string, key: string, generation: number) => {
     await state.write((tx) => storeWanKeys(tx, joinId, [key], generation))
     for (const work of reconcilers) await work()
-    return [...keyring, ...(state.read((tx) => readJsonSecret<{ keys: string[] }>(tx, WAN_KEYS)).value?.keys ?? [])]
+    return [
+      ...keyring,
+      ...(state.read((tx) => readJsonSecret<{ keys: string[] }>(tx, WAN_GOSSIP_KEYS_SECRET_NAME)).value?.keys ?? []),
+    ]
   }
   assert.deepEqual(await keysAfter('first', 'joined', 0), ['joined', 'joined'])
   assert.deepEqual(await keysAfter('first', 'rotated', 3), ['rotated', 'rotated'])

@@ -6,8 +6,8 @@
  * a join, or if its keyring has none of them. Older keys from a restored snapshot are ignored.
  */
 import type { WriteTx } from '#state'
-import { putJsonSecret, readJsonSecret, WAN_KEYS } from '../identity/stored-identity.ts'
-import { type JoinContext, readState } from './context.ts'
+import { putJsonSecret, readJsonSecret, WAN_GOSSIP_KEYS_SECRET_NAME } from '../identity/stored-identity.ts'
+import { type FederationJoinContext, readState } from './context.ts'
 
 interface StoredKeys {
   /** The ID of the invitation that the keys came with. */
@@ -18,18 +18,18 @@ interface StoredKeys {
 }
 
 export function storeWanKeys(tx: WriteTx, joinId: string, keys: readonly string[], generation = 0): void {
-  if (keys.length > 0) putJsonSecret<StoredKeys>(tx, WAN_KEYS, { joinId, keys, generation })
+  if (keys.length > 0) putJsonSecret<StoredKeys>(tx, WAN_GOSSIP_KEYS_SECRET_NAME, { joinId, keys, generation })
 }
 
 /**
  * Syncs the WAN keyring with the store.
  * @param onAdopted - called once this server has installed the stored keys and can join the WAN pool
  */
-export function syncWanKeyring(context: JoinContext, onAdopted: () => void): void {
+export function syncWanKeyring(context: FederationJoinContext, onAdopted: () => void): void {
   const { core } = context
   const { wan, state } = core.dependencies
   if (!wan) return
-  const storedKeys = () => readState(context, (tx) => readJsonSecret<StoredKeys>(tx, WAN_KEYS))
+  const storedKeys = () => readState(context, (tx) => readJsonSecret<StoredKeys>(tx, WAN_GOSSIP_KEYS_SECRET_NAME))
   const overlap = (stored: StoredKeys, own: readonly string[]) => own.some((key) => stored.keys.includes(key))
   let seen = storedKeys()?.joinId
   /** The stored keys that this server has last compared with its own. */
@@ -56,7 +56,7 @@ export function syncWanKeyring(context: JoinContext, onAdopted: () => void): voi
     const keys = await wan.localKeys()
     if (keys.join() === stored.keys.join()) return
     await state.write((tx) => {
-      if (readJsonSecret<StoredKeys>(tx, WAN_KEYS)?.joinId !== stored.joinId) return
+      if (readJsonSecret<StoredKeys>(tx, WAN_GOSSIP_KEYS_SECRET_NAME)?.joinId !== stored.joinId) return
       storeWanKeys(tx, stored.joinId, keys, latest + 1)
     })
   })

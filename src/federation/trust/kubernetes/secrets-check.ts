@@ -57,7 +57,7 @@ export const secretsStatusOperation: CallOperation<SecretsStatusRequest, Secrets
   run: async ({ state }) => state.read(statusOf).value,
 }
 
-export const secretsCheckOperation: CallOperation<StaleSecretsReportRequest, Empty> = {
+export const reportStaleSecretsOperation: CallOperation<StaleSecretsReportRequest, Empty> = {
   name: 'Federation.SecretsCheck',
   access: 'write',
   args: StaleSecretsReportRequest,
@@ -76,7 +76,7 @@ export const secretsCheckOperation: CallOperation<StaleSecretsReportRequest, Emp
 }
 
 /** Registers the operations, and adds the stale Secrets to this datacenter's reports. */
-export function addSecretsCheck(core: TrustCore): void {
-  core.addOperations(secretsStatusOperation, secretsCheckOperation)
+export function setUpStaleSecretsCheck(core: TrustCore): void {
+  core.addOperations(secretsStatusOperation, reportStaleSecretsOperation)
   core.contributeStaleSecrets(() => staleSecrets(core.dependencies.state.read(statusOf).value))
 }

@@ -4,7 +4,7 @@
  * Objects are deleted before the objects that they link to, so a cleanup that is interrupted can run again.
  */
 import { ANONYMOUS_ACCESSOR } from '#acl'
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import type { ACLRole, FederationMember } from '#codec'
 import type { CallContext } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
@@ -33,7 +33,7 @@ export function deleteReplicationTokens(
   caller: string,
 ): AclCleanupResult {
   const trust = tx.federationTrust()
-  const users = activeMembers(trust).filter(
+  const users = activeFederationMembers(trust).filter(
     ({ Datacenter, JoinedBy }) => Datacenter !== trust?.Primary && JoinedBy !== 'invitation',
   )
   const accessors = new Set(ended.flatMap(({ ReplicationAccessors }) => ReplicationAccessors ?? []))
@@ -110,7 +110,7 @@ async function deleteAll(state: CallContext['state'], find: (tx: ReadTx) => read
  *
  * @returns descriptions of the deleted objects, such as "roles a, b"
  */
-export async function deleteAclObjects(
+export async function deleteDatacenterAclObjects(
   { state, permissions }: CallContext,
   datacenter: string,
 ): Promise<readonly string[]> {

@@ -7,15 +7,15 @@ import { compareTrustVersions } from '#ca'
 import {
   DCSpecificRequest,
   type FederationMember,
+  FederationMemberSummary,
   FederationMembers,
   type FederationTrust,
-  MemberReportSummary,
-  MemberSummary,
+  MemberTrustReportSummary,
   ZERO_TIME,
 } from '#codec'
 import type { ReadOperation } from '#endpoints'
-import { type MembersView, memberNotReadyReason } from '../waits.ts'
-import { evaluateProtections } from './protections.ts'
+import { type FederationMembersView, memberNotReadyReason } from '../blocking-datacenters.ts'
+import { evaluateSecurityFeatures } from './protections.ts'
 
 export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = {
   name: 'Federation.Members',
@@ -31,9 +31,10 @@ export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = 
     // `serversOf` returns nothing, because a query's result may depend only on the store, not on gossip.
     const view = { trust, reportOf: (name: string) => tx.memberReports.get(name), serversOf: () => [] }
     const reportOf = (member: FederationMember) => {
-      if (member.Status !== 'active') return MemberReportSummary.of()
-      if (member.Unsupported !== '') return MemberReportSummary.of({ State: 'unsupported', Reason: member.Unsupported })
-      if (Primary !== datacenter) return MemberReportSummary.of({ State: 'unknown' })
+      if (member.Status !== 'active') return MemberTrustReportSummary.of()
+      if (member.Unsupported !== '')
+        return MemberTrustReportSummary.of({ State: 'unsupported', Reason: member.Unsupported })
+      if (Primary !== datacenter) return MemberTrustReportSummary.of({ State: 'unknown' })
       return summarizeReport(view, member)
     }
     return FederationMembers.of({
@@ -43,14 +44,14 @@ export const listMembers: ReadOperation<DCSpecificRequest, FederationMembers> = 
         NotAfter: new Date(new X509Certificate(CertPEM).validTo).toISOString(),
       })),
       Members: (trust.Members ?? []).map((member) => summarizeMember(member, reportOf(member))),
-      Protections: evaluateProtections(trust, Primary === datacenter ? view : undefined),
+      Protections: evaluateSecurityFeatures(trust, Primary === datacenter ? view : undefined),
     })
   },
 }
 
-function summarizeMember(member: FederationMember, Report: MemberReportSummary): MemberSummary {
+function summarizeMember(member: FederationMember, Report: MemberTrustReportSummary): FederationMemberSummary {
   const { Datacenter, ID, Status, JoinedBy, JoinedAt, EndedAt, Absent, Lost, HeldSecret } = member
-  return MemberSummary.of({
+  return FederationMemberSummary.of({
     ...{ Datacenter, ID, Status, JoinedBy, JoinedAt, EndedAt, Absent, Lost, HeldSecret, Report },
     ConfigWritePrefixes: member.ConfigWritePrefixes ?? [],
     Issuers: (member.Issuers ?? []).map(({ Subject, RootID, NotAfter, Released }) => ({
@@ -63,9 +64,9 @@ function summarizeMember(member: FederationMember, Report: MemberReportSummary):
 }
 
 function summarizeReport(
-  view: MembersView & { readonly trust: FederationTrust },
+  view: FederationMembersView & { readonly trust: FederationTrust },
   member: FederationMember,
-): MemberReportSummary {
+): MemberTrustReportSummary {
   const report = view.reportOf(member.Datacenter)
   const Reason = memberNotReadyReason(view, member, (server) =>
     compareTrustVersions(server, view.trust) < 0 ? 'has not applied the latest change' : undefined,
@@ -74,7 +75,7 @@ function summarizeReport(
   const [first] = servers
     .filter(({ CertificateNotAfter }) => CertificateNotAfter !== ZERO_TIME)
     .sort((one, other) => Date.parse(one.CertificateNotAfter) - Date.parse(other.CertificateNotAfter))
-  return MemberReportSummary.of({
+  return MemberTrustReportSummary.of({
     State: Reason === undefined ? 'current' : 'behind',
     Reason: Reason ?? '',
     ServerCAID: first?.ServerCAID ?? '',

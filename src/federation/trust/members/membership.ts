@@ -2,10 +2,10 @@
  * Adds the management of members to federation trust: the operator's RPCs, the enforcement of evictions on every
  * server, and the primary's tracking of which members are present.
  */
-import { activeMembers, isFormerMember } from '#ca'
+import { activeFederationMembers, isFormerFederationMember } from '#ca'
 import type { FederationTrust } from '#codec'
 import type { Gossip } from '#gossip'
-import type { DatacenterGate } from '../../wan/datacenter-gate.ts'
+import type { RemovedDatacenterBlocker } from '../../wan/datacenter-gate.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { listMembers } from './list.ts'
@@ -13,7 +13,7 @@ import { trackMemberPresence } from './presence.ts'
 import { removeMemberOperation } from './removal.ts'
 
 export interface MembershipDependencies {
-  readonly gate: DatacenterGate
+  readonly gate: RemovedDatacenterBlocker
   readonly restrictWan: Gossip['restrictWan']
 }
 
@@ -44,11 +44,11 @@ function restrictionsOf(trust: FederationTrust | undefined, own: string) {
   const isOther = (name: string) => name !== own && name !== trust?.Primary
   // A datacenter that was invited again has several entries, and the last one counts.
   const statuses = new Map(trust?.Members?.map(({ Datacenter, Status }) => [Datacenter, Status]))
-  const former = [...statuses.keys()].filter((name) => isOther(name) && isFormerMember(trust, name))
+  const former = [...statuses.keys()].filter((name) => isOther(name) && isFormerFederationMember(trust, name))
   return {
     evicted: former.filter((name) => statuses.get(name) !== 'left'),
     left: former.filter((name) => statuses.get(name) === 'left'),
-    limited: activeMembers(trust).flatMap(({ Datacenter, JoinedBy }) =>
+    limited: activeFederationMembers(trust).flatMap(({ Datacenter, JoinedBy }) =>
       JoinedBy === 'invitation' && isOther(Datacenter) ? [Datacenter] : [],
     ),
   }

@@ -7,7 +7,7 @@ import { silentLogger, systemClock } from '#base'
 import { FederationMember, FederationState, ServiceExport } from '#codec'
 import type { GossipEvent, Member } from '#gossip'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
-import { asServer } from '../../wan/servers.ts'
+import { parseServerMember } from '../../wan/servers.ts'
 import type { TrustCore, TrustTask } from '../trust-core.ts'
 import { trackMemberPresence } from './presence.ts'
 
@@ -36,7 +36,7 @@ test('a member that has left is absent, and one that gossip has forgotten after 
       emit = listener
     },
   }
-  const servers = (name: string) => pool.map(asServer).filter((each) => each?.datacenter === name)
+  const servers = (name: string) => pool.map(parseServerMember).filter((each) => each?.datacenter === name)
   trackMemberPresence({
     datacenter: 'dc1',
     record,

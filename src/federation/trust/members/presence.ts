@@ -6,12 +6,12 @@
  * deleted, and trust changes do not wait for it. It retains its credentials and issuers, and is present again as soon
  * as one of its servers rejoins.
  */
-import { activeMember, activeMembers, withUpdatedMember } from '#ca'
+import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
 import { deleteFederationStateRetainingExports } from '#endpoints'
-import { asServer } from '../../wan/servers.ts'
+import { parseServerMember } from '../../wan/servers.ts'
+import { trustUnsupportedReason } from '../blocking-datacenters.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { trustUnsupportedReason } from '../waits.ts'
 
 /** Maximum length of a member's `Unsupported` text, which includes a node name received through gossip. */
 const MAX_REASON_LENGTH = 200
@@ -28,8 +28,9 @@ export function trackMemberPresence(core: TrustCore): void {
   core.addTask('server', (signal) => {
     const stop = wan?.on((event) => {
       if (event.type !== 'member-reap') return
-      for (const server of event.members.flatMap((member) => asServer(member) ?? [])) {
-        if (server.status === 'failed') seen.delete(activeMember(core.record(), server.datacenter)?.ID ?? '')
+      for (const server of event.members.flatMap((member) => parseServerMember(member) ?? [])) {
+        if (server.status === 'failed')
+          seen.delete(findActiveFederationMember(core.record(), server.datacenter)?.ID ?? '')
       }
     })
     signal.addEventListener('abort', () => stop?.(), { once: true })
@@ -46,17 +47,19 @@ export function trackMemberPresence(core: TrustCore): void {
     return { ...member, Absent, AbsentSince, Unsupported }
   }
   const changedIn = (trust: FederationTrust | undefined) =>
-    trust?.Primary === core.datacenter ? activeMembers(trust).filter((member) => observed(member) !== member) : []
+    trust?.Primary === core.datacenter
+      ? activeFederationMembers(trust).filter((member) => observed(member) !== member)
+      : []
   core.addReconciler('primary', 'record which member datacenters are in the WAN pool', async () => {
-    const inPool = new Set(wan?.members().map((member) => asServer(member)?.datacenter))
-    for (const { Datacenter, ID } of activeMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
+    const inPool = new Set(wan?.members().map((member) => parseServerMember(member)?.datacenter))
+    for (const { Datacenter, ID } of activeFederationMembers(core.record())) if (inPool.has(Datacenter)) seen.add(ID)
     // Use one transaction per member: the retained ServiceExports of several members could exceed the size limit.
     for (const { ID, Datacenter: datacenter } of changedIn(core.record())) {
       const { value: hasDeparted } = await state.write((tx) => {
         const before = changedIn(tx.federationTrust()).find((member) => member.ID === ID)
         if (before === undefined) return false
         const after = observed(before)
-        tx.updateFederationTrust((trust) => withUpdatedMember(trust, datacenter, () => after))
+        tx.updateFederationTrust((trust) => withUpdatedFederationMember(trust, datacenter, () => after))
         return after.Absent && deleteFederationStateRetainingExports(tx, datacenter)
       })
       if (hasDeparted) log.info('deleted the federation state of a departed datacenter', { datacenter })

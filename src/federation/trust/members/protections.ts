@@ -2,10 +2,10 @@
  * Computes from the trust record which of the federation's security protections are in effect. For each protection that
  * is not, lists the datacenters that block it. Pure.
  */
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import { type BlockingDatacenter, type FederationMember, type FederationTrust, SecurityFeatureStatus } from '#codec'
+import { type FederationMembersView, membersToWaitFor } from '../blocking-datacenters.ts'
 import { membersBlockingIssuerBinding } from '../mesh-ca/issuer-binding.ts'
-import { type MembersView, presentMembers } from '../waits.ts'
 
 const DESCRIPTIONS = {
   eviction: 'all datacenters reject an evicted datacenter',
@@ -43,16 +43,16 @@ function identityRemedy({ IssuerBinding }: FederationTrust): string {
  * Returns the state of each security protection, for `hanse federation status`.
  * @param view - the members' reports; undefined outside the primary
  */
-export function evaluateProtections(
+export function evaluateSecurityFeatures(
   trust: FederationTrust,
-  view: MembersView | undefined,
+  view: FederationMembersView | undefined,
 ): readonly SecurityFeatureStatus[] {
-  const unsupported = presentMembers(trust).flatMap(({ Datacenter, Unsupported: Reason }) =>
+  const unsupported = membersToWaitFor(trust).flatMap(({ Datacenter, Unsupported: Reason }) =>
     Reason === '' ? [] : [{ Datacenter, Reason }],
   )
   const upgrade = unsupported.length === 0 ? '' : UPGRADE
   const unbound = view && trust.IssuerBinding === 'preparing' ? membersBlockingIssuerBinding(view) : unsupported
-  const uninvited = activeMembers(trust)
+  const uninvited = activeFederationMembers(trust)
     .filter(({ Datacenter, JoinedBy }) => Datacenter !== trust.Primary && JoinedBy !== 'invitation')
     .map(because('it has not joined by invitation'))
   const convert = uninvited.length === 0 ? '' : 'make these datacenters rejoin by invitation: hanse federation invite'
@@ -69,7 +69,7 @@ export function evaluateProtections(
 }
 
 /** Returns all protections as not in effect, for a federation whose primary does not support the trust record. */
-export function protectionsWithLegacyPrimary(primary: BlockingDatacenter): readonly SecurityFeatureStatus[] {
+export function securityStatusForLegacyPrimary(primary: BlockingDatacenter): readonly SecurityFeatureStatus[] {
   return (Object.keys(DESCRIPTIONS) as (keyof typeof DESCRIPTIONS)[]).map((name) =>
     protection(name, [primary], UPGRADE),
   )

@@ -7,12 +7,12 @@
  */
 import { aclError } from '#acl'
 import { foldCase, InterruptibleSleep, uuid } from '#base'
-import { activeMember, withIssuerBinding } from '#ca'
+import { findActiveFederationMember, withIssuerBindingEnabled } from '#ca'
 import {
   type BlockingDatacenter,
   FederationMember,
   type FederationTrust,
-  RemovedMember,
+  RemoveMemberReply,
   RemoveMemberRequest,
 } from '#codec'
 import type { AclPermissions, AuthorizationContext, CallContext, CallOperation } from '#endpoints'
@@ -20,9 +20,9 @@ import type { ReadTx, WriteTx } from '#state'
 import { LEAVE_GRACE_MS } from '../../wan/datacenter-gate.ts'
 import { membershipError } from '../errors.ts'
 import { isDatacenterName } from '../registration.ts'
-import { withRotation } from '../rotation/rotation-record.ts'
+import { withRotationScheduled } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { deleteAclObjects, deleteReplicationTokens } from './acl-cleanup.ts'
+import { deleteDatacenterAclObjects, deleteReplicationTokens } from './acl-cleanup.ts'
 
 type Ending = 'evicted' | 'left'
 
@@ -35,12 +35,12 @@ const REPORT_WAIT_MS: Readonly<Record<Ending, number>> = { evicted: 5_000, left:
 export function removeMemberOperation(
   core: TrustCore,
   ending: Ending,
-): CallOperation<RemoveMemberRequest, RemovedMember> {
+): CallOperation<RemoveMemberRequest, RemoveMemberReply> {
   return {
     name: ending === 'evicted' ? 'Federation.Evict' : 'Federation.Leave',
     access: 'write',
     args: RemoveMemberRequest,
-    reply: RemovedMember,
+    reply: RemoveMemberReply,
     scope: 'primary',
     checkSent({ Member }) {
       core.requireSupport()
@@ -66,7 +66,7 @@ async function remove(
   context: CallContext,
   datacenter: string,
   ending: Ending,
-): Promise<RemovedMember> {
+): Promise<RemoveMemberReply> {
   core.requireRecord()
   const { state, clock, acl, permissions, log } = context
   const { value } = await state.write((tx) => {
@@ -80,10 +80,10 @@ async function remove(
   const trust = core.requireRecord()
   const Status = entries.at(-1)?.Status ?? ending
   if (!isRepeated) log.warn('a datacenter is no longer a member of the federation', { datacenter, status: Status })
-  const objects = acl.enabled ? await deleteAclObjects(context, datacenter) : []
+  const objects = acl.enabled ? await deleteDatacenterAclObjects(context, datacenter) : []
   const NotApplied = await untilApplied(core, trust, deadlineMs, context.signal())
   const issuers = entries.flatMap(({ Issuers }) => Issuers ?? []).map(({ Subject }) => `issuer ${Subject}`)
-  return RemovedMember.of({
+  return RemoveMemberReply.of({
     Datacenter: datacenter,
     Status,
     Repeated: isRepeated,
@@ -126,7 +126,7 @@ function endMembership(tx: WriteTx, context: CallContext, datacenter: string, St
   const trust = tx.federationTrust()
   if (trust?.Primary !== context.datacenter) throw membershipError('TRUST_NOT_READY', context)
   if (datacenter === trust.Primary) throw membershipError('REMOVE_PRIMARY', { datacenter })
-  const known = activeMember(trust, datacenter) ?? entriesOf(trust, datacenter).at(-1)
+  const known = findActiveFederationMember(trust, datacenter) ?? entriesOf(trust, datacenter).at(-1)
   if (known === undefined && !(isDatacenterName(datacenter) && isKnown(tx, context, datacenter))) {
     throw membershipError('MEMBER_UNKNOWN', { datacenter: datacenter.slice(0, 64) })
   }
@@ -142,7 +142,9 @@ function endMembership(tx: WriteTx, context: CallContext, datacenter: string, St
   const Members = [...(trust.Members ?? []).filter((each) => each !== known), tombstone]
   if (Status === 'left') return tx.updateFederationTrust((before) => ({ ...before, Members }))
   const rotation = { id: uuid(context.random), targets: ['gossip'], wallMs } as const
-  return tx.updateFederationTrust((before) => withRotation(withIssuerBinding({ ...before, Members }), rotation))
+  return tx.updateFederationTrust((before) =>
+    withRotationScheduled(withIssuerBindingEnabled({ ...before, Members }), rotation),
+  )
 }
 
 /**

@@ -2,33 +2,33 @@
  * The trust-related parts of `hanse federation status`: security protections, and evictions that are missing in the
  * primary, for example after a snapshot restore.
  */
-import { isFormerMember } from '#ca'
+import { isFormerFederationMember } from '#ca'
 import type { SecurityFeatureStatus } from '#codec'
 import type { FederationProblem } from '../../status/status.ts'
-import { lostEvictionsOf } from '../replica.ts'
+import { trustUnsupportedReason } from '../blocking-datacenters.ts'
+import { readEvictionsMissingInPrimary } from '../replica.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { trustUnsupportedReason } from '../waits.ts'
-import { evaluateProtections, protectionsWithLegacyPrimary } from './protections.ts'
+import { evaluateSecurityFeatures, securityStatusForLegacyPrimary } from './protections.ts'
 
 /** Maximum number of EVICTION_LOST problems per reporting member, so that a hostile member cannot flood the status. */
 const MAX_LOST_PER_MEMBER = 8
 
 /** Returns the state of each security protection. Empty if the state is unknown, for example without a federation. */
-export function currentProtections(core: TrustCore): readonly SecurityFeatureStatus[] {
+export function readSecurityFeatureStatus(core: TrustCore): readonly SecurityFeatureStatus[] {
   const servers = core.isPrimary ? [] : core.dependencies.router.servers(core.primary)
   const trust = core.record()
   if (trust !== undefined && core.primarySupportsTrust)
-    return evaluateProtections(trust, core.isPrimary ? core.view : undefined)
+    return evaluateSecurityFeatures(trust, core.isPrimary ? core.view : undefined)
   const Reason = trustUnsupportedReason(servers)
-  return Reason === undefined ? [] : protectionsWithLegacyPrimary({ Datacenter: core.primary, Reason })
+  return Reason === undefined ? [] : securityStatusForLegacyPrimary({ Datacenter: core.primary, Reason })
 }
 
-export function lostEvictionProblems(core: TrustCore): readonly FederationProblem[] {
+export function findMissingEvictionProblems(core: TrustCore): readonly FederationProblem[] {
   const lost = core.dependencies.state.read((tx) => {
-    if (!core.isPrimary) return lostEvictionsOf(tx).map((name) => ({ name, witness: core.datacenter }))
+    if (!core.isPrimary) return readEvictionsMissingInPrimary(tx).map((name) => ({ name, witness: core.datacenter }))
     return tx.memberReports.all().flatMap(({ Datacenter: witness, LostEvictions }) =>
       (LostEvictions ?? [])
-        .filter((name) => !isFormerMember(tx.federationTrust(), name))
+        .filter((name) => !isFormerFederationMember(tx.federationTrust(), name))
         .slice(0, MAX_LOST_PER_MEMBER)
         .map((name) => ({ name, witness })),
     )

@@ -4,18 +4,18 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { keyIdOf } from '#ca'
+import { subjectKeyIdOf } from '#ca'
 import {
   createCertificateAuthority,
   FederationMember,
   FederationTrust,
-  MemberReport,
+  MemberTrustReport,
   MeshIssuer,
   ProxyTrustReport,
   ServerTrustReport,
 } from '#codec'
 import { membersBlockingIssuerBinding, withIssuersReconciled } from './issuer-binding.ts'
-import { hasEarlierRelease } from './usage.ts'
+import { mayHaveLegacyHanseMember } from './usage.ts'
 
 const HOUR_MS = 3_600_000
 const FACTS = { rootIds: ['root'], leafTtlMs: HOUR_MS, nowMs: Date.UTC(2027, 0, 1) }
@@ -25,7 +25,7 @@ function issuer(Subject: string, more: Partial<MeshIssuer> = {}): MeshIssuer {
   return MeshIssuer.of({ Subject, CertPEM, RootID: 'root', NotAfter: '2028-01-01T00:00:00Z', Released: true, ...more })
 }
 
-const keyOf = ({ CertPEM }: MeshIssuer) => keyIdOf(new X509Certificate(CertPEM))
+const keyOf = ({ CertPEM }: MeshIssuer) => subjectKeyIdOf(new X509Certificate(CertPEM))
 const [one, two, next] = [issuer('CN=dc1.1'), issuer('CN=dc2.1'), issuer('CN=dc2.2', { Released: false })]
 
 function server(signing: MeshIssuer, proxies: Partial<ProxyTrustReport> = {}, more: Partial<ServerTrustReport> = {}) {
@@ -53,7 +53,7 @@ function viewOf(IssuerBinding: string, Issuers: MeshIssuer[], servers: Record<st
   )
   return {
     trust: FederationTrust.of({ Version: 5, IssuerBinding, Members }),
-    reportOf: (name: string) => servers[name] && MemberReport.of({ Servers: [servers[name]] }),
+    reportOf: (name: string) => servers[name] && MemberTrustReport.of({ Servers: [servers[name]] }),
     serversOf: (name: string) => [{ node: 's', status: 'alive', isHanse: false, trust: !!servers[name] } as const],
   }
 }
@@ -99,7 +99,7 @@ test('a replaced issuer is pruned after twice the leaf TTL, unless a leaf still 
 
 test('an earlier release still counts while gossip does not know its servers', () => {
   const counts = (Unsupported: string, servers: readonly { isHanse: boolean; trust: boolean }[]) =>
-    hasEarlierRelease({
+    mayHaveLegacyHanseMember({
       trust: FederationTrust.of({ Members: [FederationMember.of({ Status: 'active', Unsupported })] }),
       reportOf: () => undefined,
       serversOf: () => servers.map((each) => ({ node: 's', status: 'alive', ...each })),

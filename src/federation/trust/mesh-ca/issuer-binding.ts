@@ -3,7 +3,7 @@
  * enforces issuer binding once all proxies are ready, releases a new issuer for signing once all proxies trust it, and
  * prunes unused issuers. Pure.
  */
-import { compareTrustVersions, issuerKeyId, issuerPolicyOf } from '#ca'
+import { compareTrustVersions, issuerKeyId, issuerPolicyFromTrustRecord } from '#ca'
 import {
   type BlockingDatacenter,
   type FederationMember,
@@ -11,8 +11,13 @@ import {
   type MeshIssuer,
   ZERO_TIME,
 } from '#codec'
-import { type MembersView, membersFailingCheck, type ServerReportCheck } from '../waits.ts'
-import { appendLaggingProxies, keyIdsInUse, reportingMembersFailingCheck, requireCompleteProxyReport } from './usage.ts'
+import { type FederationMembersView, membersFailingCheck, type ServerReportCheck } from '../blocking-datacenters.ts'
+import {
+  appendLaggingProxies,
+  caKeyIdsInUse,
+  requireCompleteProxyReport,
+  trustCapableMembersFailingCheck,
+} from './usage.ts'
 
 /** The inputs from the primary's CA that determine which issuers can be pruned. */
 export interface IssuerPruningInputs {
@@ -36,10 +41,10 @@ function trustsIssuers(issuers: readonly MeshIssuer[]): ServerReportCheck {
  * Returns the members that are not ready for issuer binding to be enforced: either their traffic would be rejected, or
  * their proxies would not check issuers.
  */
-export function membersBlockingIssuerBinding(view: MembersView): readonly BlockingDatacenter[] {
+export function membersBlockingIssuerBinding(view: FederationMembersView): readonly BlockingDatacenter[] {
   const { trust } = view
   if (!trust) return []
-  const trustsAll = trustsIssuers(issuerPolicyOf(trust)?.Issuers ?? [])
+  const trustsAll = trustsIssuers(issuerPolicyFromTrustRecord(trust)?.Issuers ?? [])
   return membersFailingCheck(view, (server, member) => {
     // A server with an outdated trust record could start signing with a new intermediate before all proxies trust it.
     if (compareTrustVersions(server, trust) < 0) return 'has not applied the current trust record'
@@ -57,7 +62,7 @@ export function membersBlockingIssuerBinding(view: MembersView): readonly Blocki
 }
 
 /** Returns the position of the oldest issuer that one of the member's servers signs with; -1 if that is unknown. */
-function oldestSigning(view: MembersView, { Datacenter, Issuers }: FederationMember): number {
+function oldestSigning(view: FederationMembersView, { Datacenter, Issuers }: FederationMember): number {
   const report = view.reportOf(Datacenter)
   if (!report?.Servers?.length || report.Unreported?.length) return -1
   const subjects = (Issuers ?? []).map(({ Subject }) => Subject)
@@ -65,7 +70,7 @@ function oldestSigning(view: MembersView, { Datacenter, Issuers }: FederationMem
 }
 
 function advancedIssuers(
-  view: MembersView,
+  view: FederationMembersView,
   member: FederationMember,
   facts: IssuerPruningInputs,
 ): readonly MeshIssuer[] {
@@ -76,7 +81,7 @@ function advancedIssuers(
   // secondary may still trust that root.
   if (member.Status !== 'active') return issuers.filter(isValid)
   const signing = oldestSigning(view, member)
-  const inUse = keyIdsInUse(view.reportOf(member.Datacenter))
+  const inUse = caKeyIdsInUse(view.reportOf(member.Datacenter))
   // Wait two leaf TTLs before pruning, even if no report lists the issuer. Reports do not cover leaves that
   // applications obtained with their own CSRs.
   const isSpent = (issuer: MeshIssuer) =>
@@ -88,7 +93,7 @@ function advancedIssuers(
     if (position < signing && issuer.ReplacedAt === ZERO_TIME) {
       return { ...issuer, ReplacedAt: new Date(nowMs).toISOString() }
     }
-    const isDue = !issuer.Released && reportingMembersFailingCheck(view, trustsIssuers([issuer])).length === 0
+    const isDue = !issuer.Released && trustCapableMembersFailingCheck(view, trustsIssuers([issuer])).length === 0
     return isDue ? { ...issuer, Released: true } : issuer
   })
 }
@@ -98,7 +103,7 @@ function advancedIssuers(
  * trust record, or the same object if nothing changes.
  */
 export function withIssuersReconciled(
-  view: MembersView & { readonly trust: FederationTrust },
+  view: FederationMembersView & { readonly trust: FederationTrust },
   facts: IssuerPruningInputs,
 ): FederationTrust {
   const { trust } = view

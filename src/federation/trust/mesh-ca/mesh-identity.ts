@@ -2,7 +2,7 @@
  * Integrates the mesh CA with federation trust. The CA gets access to the members' reports, each server reports its
  * signing certificate, and the primary's leader releases and prunes issuers in the trust record.
  */
-import { type CADriver, type MemberTrustView, readSigningCertificate, subjectOf } from '#ca'
+import { type CADriver, certificateSubject, type DatacenterTrustStatus, readSigningCertificate } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
 import type { ReadTx } from '#state'
 import { watchState } from '../reconcile.ts'
@@ -10,20 +10,26 @@ import { withRegisteredMember } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { withIssuersReconciled } from './issuer-binding.ts'
 import { meshRootRotation } from './root-rotation.ts'
-import { hasEarlierRelease, keyIdsInUse, reportingMembersFailingCheck, rootUsage, trustsRoot } from './usage.ts'
+import {
+  caKeyIdsInUse,
+  checkRootInUse,
+  mayHaveLegacyHanseMember,
+  requireRootTrusted,
+  trustCapableMembersFailingCheck,
+} from './usage.ts'
 
 /** Returns the interface through which the mesh CA queries the member datacenters' trust reports. */
-export function createMemberTrustView(core: TrustCore): MemberTrustView {
+export function createMemberTrustView(core: TrustCore): DatacenterTrustStatus {
   const { state, random, clock } = core.dependencies
   return {
     trustOf(rootId) {
       if (core.record()?.Primary !== core.datacenter) return 'some'
-      if (reportingMembersFailingCheck(core.view, trustsRoot(rootId)).length > 0) return 'some'
+      if (trustCapableMembersFailingCheck(core.view, requireRootTrusted(rootId)).length > 0) return 'some'
       return core.unsupportedMembers().length > 0 ? 'reporting' : 'all'
     },
-    useOf: (rootId) => rootUsage(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
-    keyIdsInUse: (datacenter) => keyIdsInUse(core.reportOf(datacenter)),
-    hasEarlierRelease: () => hasEarlierRelease(core.view),
+    useOf: (rootId) => checkRootInUse(core.view, state.read((tx) => tx.caRoots()).value?.Roots ?? [], rootId),
+    keyIdsInUse: (datacenter) => caKeyIdsInUse(core.reportOf(datacenter)),
+    hasEarlierRelease: () => mayHaveLegacyHanseMember(core.view),
     registered: (trust, datacenter) =>
       withRegisteredMember(trust, datacenter, { random, wallMs: () => clock.wallMs() }),
   }
@@ -32,7 +38,7 @@ export function createMemberTrustView(core: TrustCore): MemberTrustView {
 function signingReport(tx: ReadTx): Partial<ServerTrustReport> {
   const signing = readSigningCertificate(tx)
   if (!signing) return {}
-  const SigningSubject = signing.isRoot ? '' : subjectOf(signing.certPem)
+  const SigningSubject = signing.isRoot ? '' : certificateSubject(signing.certPem)
   return { SigningSubject, SigningKeyID: signing.keyId, SigningRootID: signing.rootId }
 }
 
@@ -57,7 +63,7 @@ async function advanceIssuers(core: TrustCore, ca: CADriver): Promise<void> {
 }
 
 /** Registers the CA's tasks, its fields in the server's trust report, and the rotation of the mesh's root. */
-export function connectMeshCa(core: TrustCore, ca: CADriver): void {
+export function setUpMeshCaTrust(core: TrustCore, ca: CADriver): void {
   const { state } = core.dependencies
   core.contribute(() => state.read(signingReport).value)
   core.addTask('server', (signal) => {

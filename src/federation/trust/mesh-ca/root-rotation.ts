@@ -2,18 +2,18 @@
  * Rotates the mesh's root CA, which also replaces every intermediate and leaf. The CA does the work
  * (ca/primary-staging.ts). The steps here trigger each stage, and use the members' reports to detect its completion.
  */
-import { activeMembers, type CADriver, withIssuerBinding } from '#ca'
+import { activeFederationMembers, type CADriver, withIssuerBindingEnabled } from '#ca'
 import type { BlockingDatacenter } from '#codec'
+import { membersFailingCheck, type ServerReportCheck } from '../blocking-datacenters.ts'
 import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { membersFailingCheck, type ServerReportCheck } from '../waits.ts'
 import {
   appendLaggingProxies,
-  reportingMembersFailingCheck,
+  checkIssuersAreCurrent,
+  requireCertsChainToRoots,
   requireCompleteProxyReport,
-  trustsRoot,
-  usesNoOutdatedIssuer,
-  usesOnlyRoots,
+  requireRootTrusted,
+  trustCapableMembersFailingCheck,
 } from './usage.ts'
 
 const BLOCKERS = {
@@ -29,25 +29,26 @@ export function meshRootRotation(core: TrustCore, ca: CADriver): StagedRotation 
   // Normally, skip members that send no reports: the cross-signed certificate lets them verify the new root. A
   // compromised root must not cross-sign, so in that case wait for all members.
   const waits = ({ compromised }: RotationStepContext, check: ServerReportCheck) =>
-    (compromised ? membersFailingCheck : reportingMembersFailingCheck)(core.view, check)
+    (compromised ? membersFailingCheck : trustCapableMembersFailingCheck)(core.view, check)
 
   async function advance(
     step: 'distribute' | 'activate' | 'retire',
     run: RotationStepContext,
   ): Promise<readonly BlockingDatacenter[]> {
-    if (core.requireRecord().IssuerBinding === '') await core.update(withIssuerBinding)
+    if (core.requireRecord().IssuerBinding === '') await core.update(withIssuerBindingEnabled)
     const progress = await ca.rotate({ step, id: run.id, compromised: run.compromised })
     if (!('rootId' in progress)) return own(BLOCKERS[progress.kind])
     if (progress.kind === 'staged') {
-      const distrusting = waits(run, trustsRoot(progress.rootId))
+      const distrusting = waits(run, requireRootTrusted(progress.rootId))
       if (step === 'distribute' || distrusting.length > 0) return distrusting
       return own(
         'the new root is not active yet: datacenters that do not report their progress are given time to fetch the root first',
       )
     }
     if (step === 'distribute') return []
-    if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, usesNoOutdatedIssuer)
-    if (step === 'activate') return waits(run, usesOnlyRoots(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
+    if (step === 'activate' && ca.hasRootFiles && !run.compromised) return waits(run, checkIssuersAreCurrent)
+    if (step === 'activate')
+      return waits(run, requireCertsChainToRoots(ca.ca.roots.filter(({ ID }) => ID === progress.rootId)))
     return run.compromised ? waits(run, hasDropped(core.requireRecord().DroppedRoots ?? [])) : []
   }
 
@@ -86,7 +87,7 @@ function remainingSteps(core: TrustCore, ca: CADriver, compromised: boolean): re
   if (!compromised)
     return [...steps, 'The old mesh root stays trusted for twice the leaf certificate lifetime (LeafCertTTL).']
   if (ca.hasRootFiles) steps.push('Revoke the old mesh CA in your PKI.')
-  const gone = activeMembers(core.record()).filter(({ Lost, Absent }) => Lost || Absent)
+  const gone = activeFederationMembers(core.record()).filter(({ Lost, Absent }) => Lost || Absent)
   return [
     ...steps,
     ...gone.map(

@@ -5,13 +5,18 @@
  * signing without waiting for them.
  */
 import { X509Certificate } from 'node:crypto'
-import { activeMembers, issuerKeyId, keyIdOf } from '#ca'
-import type { BlockingDatacenter, CARoot, MemberReport, ServerTrustReport } from '#codec'
-import { type MembersView, membersFailingCheck, membersWithoutTrustSupport, type ServerReportCheck } from '../waits.ts'
+import { activeFederationMembers, issuerKeyId, subjectKeyIdOf } from '#ca'
+import type { BlockingDatacenter, CARoot, MemberTrustReport, ServerTrustReport } from '#codec'
+import {
+  type FederationMembersView,
+  membersFailingCheck,
+  membersWithoutTrustSupport,
+  type ServerReportCheck,
+} from '../blocking-datacenters.ts'
 
 /** Whether any member datacenter runs, or might run, a Hanse release without federation trust. */
-export function hasEarlierRelease(view: MembersView): boolean {
-  return activeMembers(view.trust).some(({ Datacenter, Unsupported }) => {
+export function mayHaveLegacyHanseMember(view: FederationMembersView): boolean {
+  return activeFederationMembers(view.trust).some(({ Datacenter, Unsupported }) => {
     const servers = view.serversOf(Datacenter)
     // Right after startup, gossip may not list the member's servers yet. Fall back to the value in the trust record.
     return servers.length === 0 ? Unsupported !== '' : servers.some(({ isHanse, trust }) => isHanse && !trust)
@@ -19,8 +24,8 @@ export function hasEarlierRelease(view: MembersView): boolean {
 }
 
 /** Returns the members whose servers fail `check`, except those that cannot send reports (Consul, older releases). */
-export function reportingMembersFailingCheck(
-  view: MembersView,
+export function trustCapableMembersFailingCheck(
+  view: FederationMembersView,
   check: ServerReportCheck,
 ): readonly BlockingDatacenter[] {
   const silent = new Set(membersWithoutTrustSupport(view).map(({ Datacenter }) => Datacenter))
@@ -38,7 +43,7 @@ export function requireCompleteProxyReport(check: ServerReportCheck): ServerRepo
 }
 
 /** Checks that all of a server's proxies trust a root. */
-export function trustsRoot(rootId: string): ServerReportCheck {
+export function requireRootTrusted(rootId: string): ServerReportCheck {
   return requireCompleteProxyReport((server) =>
     server.Proxies.TrustedRoots?.includes(rootId)
       ? undefined
@@ -47,9 +52,9 @@ export function trustsRoot(rootId: string): ServerReportCheck {
 }
 
 /** Checks that a server's signing certificate and all of its proxies' leaves chain to one of these roots. */
-export function usesOnlyRoots(roots: readonly CARoot[]): ServerReportCheck {
+export function requireCertsChainToRoots(roots: readonly CARoot[]): ServerReportCheck {
   const ids = roots.map(({ ID }) => ID)
-  const rootKeys = roots.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
+  const rootKeys = roots.map(({ RootCert }) => subjectKeyIdOf(new X509Certificate(RootCert)))
   return requireCompleteProxyReport((server, { Issuers }) => {
     if (!ids.includes(server.SigningRootID)) return 'still issues certificates that chain to an old root'
     const issuerKeys = (Issuers ?? []).filter(({ RootID }) => ids.includes(RootID)).map(issuerKeyId)
@@ -60,7 +65,7 @@ export function usesOnlyRoots(roots: readonly CARoot[]): ServerReportCheck {
 }
 
 /** Checks that a server and its proxies' leaves use only issuers that are in the trust record and not outdated. */
-export const usesNoOutdatedIssuer: ServerReportCheck = requireCompleteProxyReport((server, { Issuers }) => {
+export const checkIssuersAreCurrent: ServerReportCheck = requireCompleteProxyReport((server, { Issuers }) => {
   const current = (Issuers ?? []).filter(({ Outdated }) => !Outdated).map(issuerKeyId)
   if (!current.includes(server.SigningKeyID)) return 'still signs with an old intermediate'
   const isDone = (server.Proxies.LeafAuthorityKeyIDs ?? []).every((keyId) => current.includes(keyId))
@@ -68,7 +73,7 @@ export const usesNoOutdatedIssuer: ServerReportCheck = requireCompleteProxyRepor
 })
 
 /** Returns the key IDs of the CAs that a member's servers sign with, or that its leaves come from. */
-export function keyIdsInUse(report: MemberReport | undefined): readonly string[] {
+export function caKeyIdsInUse(report: MemberTrustReport | undefined): readonly string[] {
   return (report?.Servers ?? []).flatMap(({ SigningKeyID, Proxies }) => [
     SigningKeyID,
     ...(Proxies.LeafAuthorityKeyIDs ?? []),
@@ -79,15 +84,19 @@ export function keyIdsInUse(report: MemberReport | undefined): readonly string[]
  * Returns whether any member datacenter may still have leaves that chain to a root.
  * @param roots - all roots of the primary
  */
-export function rootUsage(view: MembersView, roots: readonly CARoot[], rootId: string): 'yes' | 'no' | 'unknown' {
+export function checkRootInUse(
+  view: FederationMembersView,
+  roots: readonly CARoot[],
+  rootId: string,
+): 'yes' | 'no' | 'unknown' {
   // Include lost and absent datacenters: without servers, their proxies continue to use their existing leaves.
-  const isKeptFor = activeMembers(view.trust).some(({ Lost, Absent, Issuers }) => {
+  const isKeptFor = activeFederationMembers(view.trust).some(({ Lost, Absent, Issuers }) => {
     if (!Lost && !Absent) return false
     return Issuers?.length ? Issuers.some(({ RootID }) => RootID === rootId) : Lost
   })
   if (
     isKeptFor ||
-    reportingMembersFailingCheck(view, usesOnlyRoots(roots.filter(({ ID }) => ID !== rootId))).length > 0
+    trustCapableMembersFailingCheck(view, requireCertsChainToRoots(roots.filter(({ ID }) => ID !== rootId))).length > 0
   )
     return 'yes'
   return membersWithoutTrustSupport(view).length > 0 ? 'unknown' : 'no'

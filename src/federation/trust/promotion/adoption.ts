@@ -6,7 +6,7 @@
  */
 import { type Random, uuid } from '#base'
 import {
-  CopiedAclIds,
+  AclIdMapping,
   type FederationMember,
   type FederationTrust,
   FollowedPrimary,
@@ -14,10 +14,15 @@ import {
 } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME, WRITE_FENCE_KEY } from '#endpoints'
 import type { WriteTx } from '#state'
-import { type RotationTarget, runningRotation, unfinishedTargets, withRotation } from '../rotation/rotation-record.ts'
+import {
+  type RotationTarget,
+  runningRotation,
+  unfinishedRotationTargets,
+  withRotationScheduled,
+} from '../rotation/rotation-record.ts'
 
 /** The `trustSecrets` key of the credential that a primary will authenticate with if it is demoted to a secondary. */
-export const STANDBY_CREDENTIAL = 'standby-credential'
+export const STANDBY_CREDENTIAL_KEY = 'standby-credential'
 
 export interface PromotionContext {
   readonly datacenter: string
@@ -40,7 +45,7 @@ export function applyPromotion(
     tx.putFederationTrust({ ...trust, ...notice, Version: 0 })
     // Accept the new primary without `hanse federation follow-primary`. Its store ID is recorded on first contact.
     const ClusterID = tx.caRoots()?.ClusterID ?? ''
-    const followed = { Datacenter: notice.Primary, ClusterID, EndIsNoted: true, Copies: CopiedAclIds.of() }
+    const followed = { Datacenter: notice.Primary, ClusterID, EndIsNoted: true, Copies: AclIdMapping.of() }
     tx.putFollowedPrimary(FollowedPrimary.of(followed))
   }
 }
@@ -52,9 +57,9 @@ export function applyPromotion(
  */
 function stepDown(tx: WriteTx, wasConcurrent: boolean): void {
   tx.putTrustSecret(WRITE_FENCE_KEY, 'demoted')
-  const standby = tx.trustSecrets.get(STANDBY_CREDENTIAL)
+  const standby = tx.trustSecrets.get(STANDBY_CREDENTIAL_KEY)
   if (standby !== undefined && !wasConcurrent) tx.putTrustSecret(MEMBER_CREDENTIAL_SECRET_NAME, standby)
-  tx.deleteTrustSecret(STANDBY_CREDENTIAL)
+  tx.deleteTrustSecret(STANDBY_CREDENTIAL_KEY)
 }
 
 function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionContext): void {
@@ -79,9 +84,13 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionCo
   const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
   const own: RotationTarget[] = trust.ServerCAs?.length ? ['server-ca', 'mesh-root'] : ['mesh-root']
   // Restart the targets of an unfinished rotation, because its new keys also existed only in the old primary.
-  const targets = [...own, ...unfinishedTargets(running)].filter((each) => !skipsServerCa || each !== 'server-ca')
+  const targets = [...own, ...unfinishedRotationTargets(running)].filter(
+    (each) => !skipsServerCa || each !== 'server-ca',
+  )
   const request = { id: uuid(random), targets, wallMs, compromised, retireLast: true }
-  tx.putFederationTrust(withRotation({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request))
+  tx.putFederationTrust(
+    withRotationScheduled({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request),
+  )
   tx.deleteTrustSecret(WRITE_FENCE_KEY)
   // Mark ACLs as bootstrapped, because that marker is not replicated. Without the marker, anyone could bootstrap a
   // management token here.

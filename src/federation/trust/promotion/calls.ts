@@ -2,7 +2,7 @@
  * RPCs between datacenters during a promotion. They carry no ACL token, because the primary may be down and unable to
  * resolve it.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import { decode, EmptyReadRequest, encode } from '#codec'
 import type { CallOperation } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
@@ -38,6 +38,6 @@ export function pingDatacenter(core: TrustCore, datacenter: string): Promise<boo
 
 /** Sanitizes an error or text from another datacenter for display: truncates it and replaces control characters. */
 export function sanitizeForDisplay(cause: unknown): string {
-  const text = typeof cause === 'string' ? cause : messageOf(cause)
+  const text = typeof cause === 'string' ? cause : errorMessageOf(cause)
   return text.slice(0, MAX_REASON_LENGTH).replace(/\p{Cc}/gu, ' ')
 }

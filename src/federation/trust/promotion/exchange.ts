@@ -3,16 +3,16 @@
  * that they have. A datacenter that was unreachable, including the old primary, therefore learns of a promotion from
  * the first member that it reaches.
  */
-import { type Logger, messageOf } from '#base'
-import { activeMembers } from '#ca'
+import { errorMessageOf, type Logger } from '#base'
+import { activeFederationMembers } from '#ca'
 import { type PromotionNotice, PromotionNoticeReply, PromotionNoticeRequest } from '#codec'
 import { ANY_DATACENTER, type CallOperation } from '#endpoints'
 import { rateLimitedLogger } from '#net'
 import type { ReadTx } from '#state'
-import type { Reachability } from '../../gateways/reachability.ts'
-import { asServer } from '../../wan/servers.ts'
+import type { ReachabilityTracker } from '../../gateways/reachability.ts'
+import { parseServerMember } from '../../wan/servers.ts'
+import { trustUnsupportedReason } from '../blocking-datacenters.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { trustUnsupportedReason } from '../waits.ts'
 import { applyPromotion, type PromotionContext } from './adoption.ts'
 import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import {
@@ -26,19 +26,19 @@ const RETRY_MS = 1_000
 /** How often an exchange is repeated, in case the peer has restored a snapshot or received a newer promotion. */
 const REPEAT_MS = 30_000
 
-export function promotionContext({ datacenter, endpoints, dependencies }: TrustCore): PromotionContext {
+export function createPromotionContext({ datacenter, endpoints, dependencies }: TrustCore): PromotionContext {
   const { random, clock } = dependencies
   return { datacenter, hasAcls: endpoints.acl.enabled, random, wallMs: clock.wallMs() }
 }
 
-export class PromotionExchange {
+export class PromotionPropagator {
   readonly #core: TrustCore
-  readonly #reachability: Pick<Reachability, 'path' | 'onChange'>
+  readonly #reachability: Pick<ReachabilityTracker, 'path' | 'onChange'>
   readonly #refusals: Logger
   /** Asks the primary whether it knows of a promotion. Set on the leader. */
   #askPrimary = () => {}
 
-  constructor(core: TrustCore, reachability: Pick<Reachability, 'path' | 'onChange'>) {
+  constructor(core: TrustCore, reachability: Pick<ReachabilityTracker, 'path' | 'onChange'>) {
     this.#core = core
     this.#reachability = reachability
     this.#refusals = rateLimitedLogger(core.dependencies.log, core.dependencies.clock)
@@ -96,7 +96,7 @@ export class PromotionExchange {
         : await state
             .write((tx) => {
               const verdict = judge(tx)
-              if (verdict.trust) applyPromotion(tx, verdict.trust, notice, promotionContext(core))
+              if (verdict.trust) applyPromotion(tx, verdict.trust, notice, createPromotionContext(core))
               return verdict
             })
             .then(({ value }) => value)
@@ -124,7 +124,10 @@ export class PromotionExchange {
           return true
         },
         (error: unknown) => {
-          log.trace('failed to exchange promotion notices with a datacenter', { datacenter, error: messageOf(error) })
+          log.trace('failed to exchange promotion notices with a datacenter', {
+            datacenter,
+            error: errorMessageOf(error),
+          })
           return false
         },
       )
@@ -156,7 +159,7 @@ export class PromotionExchange {
       this.#reachability.onChange((datacenter) => again([datacenter])),
       wan?.on((event) => {
         if (event.type !== 'member-join' && event.type !== 'member-update') return
-        again(event.members.map((member) => asServer(member)?.datacenter))
+        again(event.members.map((member) => parseServerMember(member)?.datacenter))
       }),
     ]
     signal.addEventListener('abort', () => stops.map((stop) => stop?.()), { once: true })
@@ -177,7 +180,7 @@ export class PromotionExchange {
     const trust = core.record()
     const names =
       this.#shouldPollAllMembers || trust?.Promotion
-        ? activeMembers(trust).map(({ Datacenter }) => Datacenter)
+        ? activeFederationMembers(trust).map(({ Datacenter }) => Datacenter)
         : [core.primary]
     return names.filter((name) => {
       const alive = core.dependencies.router.servers(name).filter(({ status }) => status === 'alive')

@@ -9,19 +9,19 @@ import {
   encode,
   FederationMember,
   FederationTrust,
-  Promotion,
+  PromotionProof,
   ReplicaState,
   ReplicaStateRequest,
 } from '#codec'
 import { WRITE_FENCE_KEY } from '#endpoints'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { Handover } from './handover.ts'
+import { PrimaryHandover } from './handover.ts'
 
 const Members = ['dc1', 'dc2'].map((Datacenter) =>
   FederationMember.of({ Datacenter, ID: Datacenter, Status: 'active' }),
 )
-const Notice = { Primary: 'dc2', Epoch: 1, Promotion: Promotion.of({ From: 'dc1', MemberID: 'dc2' }) }
+const Notice = { Primary: 'dc2', Epoch: 1, Promotion: PromotionProof.of({ From: 'dc1', MemberID: 'dc2' }) }
 const CURRENT = ReplicaState.of({ Version: 1 })
 
 /** @param respond - simulates the candidate; its argument is whether global writes are blocked */
@@ -46,7 +46,7 @@ async function primary(
     },
   } as unknown as TrustCore
   const wire = { name: 'Federation.ReplicaState', args: ReplicaStateRequest, reply: ReplicaState }
-  const start = () => new Handover(core, { ...wire, access: 'call', scope: 'here', run: async () => CURRENT })
+  const start = () => new PrimaryHandover(core, { ...wire, access: 'call', scope: 'here', run: async () => CURRENT })
   const { operation } = start()
   return {
     handOver: () => endpoints.call(operation, { Notice }),

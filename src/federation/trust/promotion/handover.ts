@@ -7,7 +7,7 @@
  * leader removes the fence.
  */
 import { sleep, uuid } from '#base'
-import { activeMember, compareTrustVersions } from '#ca'
+import { compareTrustVersions, findActiveFederationMember } from '#ca'
 import {
   Empty,
   type PromotionNotice,
@@ -17,19 +17,19 @@ import {
 } from '#codec'
 import { ANY_DATACENTER, type CallOperation, WRITE_FENCE_KEY } from '#endpoints'
 import type { ReadTx } from '#state'
-import { storedPrimary } from '../effective-primary.ts'
+import { readStoredPrimaryLocation } from '../effective-primary.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { applyPromotion } from './adoption.ts'
 import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
-import { promotionContext } from './exchange.ts'
+import { createPromotionContext } from './exchange.ts'
 import { invalidPromotionReason, unauthorizedPromotionReason } from './notice.ts'
 
 /** Timeout for the candidate to catch up on replication. Applies twice: before and after global writes are blocked. */
 const CATCH_UP_MS = 5_000
 const RETRY_MS = 100
 
-export class Handover {
+export class PrimaryHandover {
   readonly #core: TrustCore
   readonly #replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
   /** The ID of the handover that this server is running. The write fence stores the same ID. */
@@ -64,7 +64,7 @@ export class Handover {
     const { state, random, log } = this.#core.dependencies
     const candidate = sanitizeForDisplay(notice.Primary)
     const begun = state.read((tx) => this.#requireValid(tx, notice)).value
-    requireSupportedMembers(this.#core, candidate)
+    requireMembersSupportPromotion(this.#core, candidate)
     if (this.#running !== undefined) {
       throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'another promotion is in progress' })
     }
@@ -98,7 +98,7 @@ export class Handover {
     if (trust?.Primary !== datacenter || From !== datacenter || notice.Epoch !== trust.Epoch + 1) {
       throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'the primary has changed in the meantime' })
     }
-    const isMember = activeMember(trust, notice.Primary)?.ID === MemberID
+    const isMember = findActiveFederationMember(trust, notice.Primary)?.ID === MemberID
     const invalid =
       invalidPromotionReason(trust, notice) ?? (isMember && !PrimaryLost ? undefined : 'it is not a secondary')
     if (invalid !== undefined) throw promotionError('PROMOTION_INVALID', { candidate, reason: invalid })
@@ -146,7 +146,7 @@ export class Handover {
         throw promotionError('PROMOTION_CONFLICT', { candidate: notice.Primary, reason })
       }
       if (compareTrustVersions(replica, trust) !== 0) return false
-      applyPromotion(tx, trust, notice, promotionContext(this.#core))
+      applyPromotion(tx, trust, notice, createPromotionContext(this.#core))
       return true
     })
     return value
@@ -156,7 +156,7 @@ export class Handover {
     const { datacenter, dependencies } = this.#core
     const isAbandoned = (tx: ReadTx) => {
       const fence = tx.trustSecrets.get(WRITE_FENCE_KEY)
-      const primary = storedPrimary(tx)?.Datacenter ?? this.#core.primary
+      const primary = readStoredPrimaryLocation(tx)?.Datacenter ?? this.#core.primary
       return fence !== undefined && fence !== this.#running && primary === datacenter
     }
     if (!dependencies.state.read(isAbandoned).value) return
@@ -170,7 +170,11 @@ export class Handover {
  * @param isExcused - whether a member may be ignored
  * @throws PROMOTION_UNSUPPORTED
  */
-export function requireSupportedMembers(core: TrustCore, candidate: string, isExcused = (_: string) => false): void {
+export function requireMembersSupportPromotion(
+  core: TrustCore,
+  candidate: string,
+  isExcused = (_: string) => false,
+): void {
   const unsupported = core.unsupportedMembers().filter(({ Datacenter }) => !isExcused(Datacenter))
   if (unsupported.length === 0) return
   const reasons = unsupported.map(

@@ -3,15 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { GLOBAL_MANAGEMENT_ID, hashedToken } from '#acl'
+import { GLOBAL_MANAGEMENT_ID, replaceSecretWithVerifier } from '#acl'
 import { seededRandom, shuffled, uuid } from '#base'
 import {
   ACLPolicy,
   ACLToken,
   FederationMember,
   FederationTrust,
-  Promotion,
   type PromotionNotice,
+  PromotionProof,
   ReplicaState,
 } from '#codec'
 import { type State, StoredRoots } from '#state'
@@ -42,8 +42,8 @@ before(async () => {
 })
 after(() => all.close())
 
-function notice(Primary: string, Epoch: number, fields: Partial<Promotion> = {}): PromotionNotice {
-  return { Primary, Epoch, Promotion: Promotion.of({ From: 'dc1', At: AT, MemberID: `id-${Primary}`, ...fields }) }
+function notice(Primary: string, Epoch: number, fields: Partial<PromotionProof> = {}): PromotionNotice {
+  return { Primary, Epoch, Promotion: PromotionProof.of({ From: 'dc1', At: AT, MemberID: `id-${Primary}`, ...fields }) }
 }
 
 /** Stores the hashed replica of a new token, and signs a promotion of dc2 with that token. */
@@ -54,7 +54,7 @@ async function signedBy(
 ): Promise<PromotionNotice> {
   const Policies = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
   const token = ACLToken.of({ AccessorID: uuid(random), SecretID: uuid(random), Policies, ...fields })
-  await state.write((tx) => tx.putAclToken(hashedToken(token)))
+  await state.write((tx) => tx.putAclToken(replaceSecretWithVerifier(token)))
   return state.read((tx) =>
     signPromotionNotice(tx, notice(Primary, 1, { AccessorID: token.AccessorID, MemberID }), token.SecretID),
   ).value
@@ -66,7 +66,7 @@ const refusalOf = (promotion: PromotionNotice) =>
 test('the signature covers every field, and the cluster ID', async () => {
   const [signed, other] = [await signedBy(), await signedBy()]
   assert.equal(refusalOf(signed), undefined)
-  const changes: readonly Partial<Promotion>[] = [
+  const changes: readonly Partial<PromotionProof>[] = [
     { From: 'dc3' },
     { At: '2026-01-02T00:00:00.000Z' },
     { MemberID: 'id-dc1' },
@@ -129,5 +129,8 @@ test('a candidate lags unless it has the same records as another secondary, or p
     /"dc3" has acl-tokens up to index 9/,
   )
   assert.match(describeReplicaLag(replica(9, 'one'), replica(0, 'other'), 'dc3') ?? '', /may be newer/)
-  assert.match(describeReplicaLag(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '', /newer list of member datacenters/)
+  assert.match(
+    describeReplicaLag(replica(9, 'same'), replica(9, 'same', 2), 'dc3') ?? '',
+    /newer list of member datacenters/,
+  )
 })

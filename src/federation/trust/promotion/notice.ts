@@ -6,10 +6,10 @@
  * replica of that token. The signature covers the cluster ID, the candidate's member ID and the epoch, so it is valid
  * in one federation, for one membership, and only until the next promotion.
  */
-import { AuthorizerCache, isExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
-import { activeMember, isFormerMember } from '#ca'
+import { AuthorizerCache, isTokenExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import type { FederationTrust, PromotionNotice } from '#codec'
-import { type AclPort, expandTokenLinks } from '#endpoints'
+import { type AclSettingsAndTokens, expandTokenLinks } from '#endpoints'
 import type { ReadTx } from '#state'
 import { isDatacenterName } from '../registration.ts'
 
@@ -19,7 +19,7 @@ const MAX_FIELD_LENGTH = 128
 
 /** What a datacenter needs, besides its store, to verify a promotion. */
 export interface PromotionVerificationContext {
-  readonly acl: Pick<AclPort, 'enabled' | 'defaultPolicy'>
+  readonly acl: Pick<AclSettingsAndTokens, 'enabled' | 'defaultPolicy'>
   readonly wallMs: number
 }
 
@@ -67,7 +67,8 @@ export function invalidPromotionReason(trust: FederationTrust, { Primary, Epoch,
   // Reject the member ID of a former member. Allow an unknown ID, because that member may have joined while this
   // datacenter was unreachable.
   const named = trust.Members?.find(({ ID }) => ID === MemberID)
-  if (named && named !== activeMember(trust, Primary)) return `"${Primary}" is no longer a member of the federation`
+  if (named && named !== findActiveFederationMember(trust, Primary))
+    return `"${Primary}" is no longer a member of the federation`
   return undefined
 }
 
@@ -80,19 +81,20 @@ export function unauthorizedPromotionReason(
   const trust = tx.federationTrust()
   // Without ACLs there is no token to verify, and every member can already change everything, so membership is enough.
   if (!acl.enabled) {
-    const isMember = activeMember(trust, notice.Primary)?.ID === notice.Promotion.MemberID
+    const isMember = findActiveFederationMember(trust, notice.Primary)?.ID === notice.Promotion.MemberID
     return isMember ? undefined : `"${notice.Primary}" is not a member of the federation`
   }
   const token = tx.aclTokens.get(notice.Promotion.AccessorID)
   if (token === undefined)
     return 'the token that signed the promotion is not replicated to the datacenter that must verify the signature'
-  if (token.Local || isExpired(token, wallMs)) return 'the token that signed the promotion is local or has expired'
+  if (token.Local || isTokenExpired(token, wallMs)) return 'the token that signed the promotion is local or has expired'
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
   // Also check by name: an evicted datacenter may still have a token, and could pass invalidPromotionReason() with an invented
   // member ID.
-  if (isFormerMember(trust, notice.Primary)) return `"${notice.Primary}" is no longer a member of the federation`
+  if (isFormerFederationMember(trust, notice.Primary))
+    return `"${notice.Primary}" is no longer a member of the federation`
   // Evaluate the token's permissions as they apply in the primary, because a secondary may write policies that apply to
   // itself.
   const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, trust?.Primary ?? '')

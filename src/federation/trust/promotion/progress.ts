@@ -5,7 +5,7 @@
  * secondary needs them to determine whether its replica is newer than another secondary's.
  */
 import { createHash } from 'node:crypto'
-import { messageOf, type Timer } from '#base'
+import { errorMessageOf, type Timer } from '#base'
 import { configEntryName, type ReplicaProgress } from '#codec'
 import type { ReadTx } from '#state'
 import type { ReplicationStatus } from '../../replication/replication.ts'
@@ -89,7 +89,9 @@ export function persistReplicationProgress(core: TrustCore, statuses: () => Stat
     const text = JSON.stringify(stored)
     await state
       .write((tx) => tx.putTrustSecret(STORED_PROGRESS, text))
-      .catch((error: unknown) => log.debug('failed to store the progress of replication', { error: messageOf(error) }))
+      .catch((error: unknown) =>
+        log.debug('failed to store the progress of replication', { error: errorMessageOf(error) }),
+      )
   }
   schedule()
   const stop = () => {

@@ -5,16 +5,16 @@
  * (the future primary) receives the signed promotion only after all checks have passed, so it cannot replay a rejected
  * promotion.
  */
-import { messageOf } from '#base'
-import { activeMember, activeMembers } from '#ca'
+import { errorMessageOf } from '#base'
+import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import {
   type BlockingDatacenter,
   type FederationMember,
   type FederationTrust,
-  PromoteReply,
-  PromoteRequest,
-  Promotion,
+  PromoteDatacenterReply,
+  PromoteDatacenterRequest,
   type PromotionNotice,
+  PromotionProof,
   type ReplicaState,
   type ReplicaStateRequest,
 } from '#codec'
@@ -22,8 +22,8 @@ import type { CallContext, CallOperation } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
 import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
-import type { PromotionExchange } from './exchange.ts'
-import { type Handover, requireSupportedMembers } from './handover.ts'
+import type { PromotionPropagator } from './exchange.ts'
+import { type PrimaryHandover, requireMembersSupportPromotion } from './handover.ts'
 import { latestPromotionNotice, signPromotionNotice, unauthorizedPromotionReason } from './notice.ts'
 import { describeReplicaLag } from './replica-state.ts'
 
@@ -32,17 +32,19 @@ const HANDOVER_TIMEOUT_MS = 25_000
 
 export interface PromoteDependencies {
   readonly core: TrustCore
-  readonly exchange: PromotionExchange
-  readonly handover: Handover
+  readonly exchange: PromotionPropagator
+  readonly handover: PrimaryHandover
   readonly replicaState: CallOperation<ReplicaStateRequest, ReplicaState>
 }
 
-export function promoteOperation(parts: PromoteDependencies): CallOperation<PromoteRequest, PromoteReply> {
+export function promoteOperation(
+  parts: PromoteDependencies,
+): CallOperation<PromoteDatacenterRequest, PromoteDatacenterReply> {
   return {
     name: 'Federation.Promote',
     access: 'write',
-    args: PromoteRequest,
-    reply: PromoteReply,
+    args: PromoteDatacenterRequest,
+    reply: PromoteDatacenterReply,
     scope: 'here',
     hasExternalEffects: true,
     authorize(_, permissions) {
@@ -53,12 +55,16 @@ export function promoteOperation(parts: PromoteDependencies): CallOperation<Prom
   }
 }
 
-async function promote(parts: PromoteDependencies, context: CallContext, args: PromoteRequest): Promise<PromoteReply> {
+async function promote(
+  parts: PromoteDependencies,
+  context: CallContext,
+  args: PromoteDatacenterRequest,
+): Promise<PromoteDatacenterReply> {
   const { core } = parts
   const trust = core.requireRecord()
   const candidate = sanitizeForDisplay(args.Candidate || core.datacenter)
   const invalid = (reason: string) => promotionError('PROMOTION_INVALID', { candidate, reason })
-  const member = activeMember(trust, candidate)
+  const member = findActiveFederationMember(trust, candidate)
   if (member === undefined) throw invalid('it is not a member of the federation')
   if (args.Force && !args.PrimaryLost) throw invalid('-force applies only with -primary-lost')
   if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
@@ -74,11 +80,11 @@ function signedNotice(
   { state, acl, clock, permissions }: CallContext,
   { Primary: From, Epoch }: FederationTrust,
   { Datacenter: candidate, ID: MemberID }: FederationMember,
-  { PrimaryLost, Force, Token }: PromoteRequest,
+  { PrimaryLost, Force, Token }: PromoteDatacenterRequest,
 ): PromotionNotice {
   const wallMs = clock.wallMs()
   const AccessorID = acl.enabled ? permissions.accessor : ''
-  const promotion = Promotion.of({ From, At: new Date(wallMs).toISOString(), AccessorID, MemberID, PrimaryLost })
+  const promotion = PromotionProof.of({ From, At: new Date(wallMs).toISOString(), AccessorID, MemberID, PrimaryLost })
   const unsigned = { Primary: candidate, Epoch: Epoch + 1, Promotion: promotion }
   if (!acl.enabled) return unsigned
   return state.read((tx) => {
@@ -102,7 +108,7 @@ async function handOver({ core, handover }: PromoteDependencies, Notice: Promoti
     await callDatacenter(core, promotion.From, handover.operation, { Notice }, HANDOVER_TIMEOUT_MS)
   } catch (error) {
     if (promotionError.is(error)) throw error
-    const [, reason] = /Cannot promote "[^"]*": (.*)/s.exec(messageOf(error)) ?? []
+    const [, reason] = /Cannot promote "[^"]*": (.*)/s.exec(errorMessageOf(error)) ?? []
     if (reason !== undefined)
       throw promotionError('PROMOTION_REFUSED', { candidate, reason: sanitizeForDisplay(reason) }, error)
     const facts = { candidate, datacenter: promotion.From, reason: sanitizeForDisplay(error) }
@@ -122,9 +128,9 @@ async function requireReplaceable(
   const responds = (witness: string) => promotionError('PROMOTION_PRIMARY_RESPONDS', { candidate, primary, witness })
   if (core.isPrimary) throw responds(primary)
   const isUnseen = (name: string) => core.dependencies.router.servers(name).length === 0
-  requireSupportedMembers(core, candidate, (name) => name === primary || (force && isUnseen(name)))
+  requireMembersSupportPromotion(core, candidate, (name) => name === primary || (force && isUnseen(name)))
   const ask = (name: string) => callDatacenter(core, name, replicaState, { CatchUp: false })
-  const names = activeMembers(trust).map(({ Datacenter }) => Datacenter)
+  const names = activeFederationMembers(trust).map(({ Datacenter }) => Datacenter)
   const others = names.filter((name) => name !== primary && name !== candidate)
   const [own, ...replicas] = await Promise.all([
     ask(candidate).catch((error: unknown) => {
@@ -165,7 +171,7 @@ async function announce(
   parts: PromoteDependencies,
   notice: PromotionNotice | null,
   From: string,
-): Promise<PromoteReply> {
+): Promise<PromoteDatacenterReply> {
   const { core, exchange } = parts
   const trust = core.requireRecord()
   const { Primary, Epoch } = notice ?? trust
@@ -187,7 +193,7 @@ async function announce(
     })
   })
   if (reason !== undefined) throw promotionError('PROMOTION_CONFLICT', { candidate: Primary, reason })
-  const others = activeMembers(trust).filter(({ Datacenter }) => Datacenter !== Primary)
+  const others = activeFederationMembers(trust).filter(({ Datacenter }) => Datacenter !== Primary)
   const outcomes = await Promise.all(
     others.map(async ({ Datacenter }): Promise<BlockingDatacenter> => {
       if (Datacenter === From && notice?.Promotion.PrimaryLost) return { Datacenter, Reason: 'it is lost' }
@@ -198,5 +204,11 @@ async function announce(
     }),
   )
   const Following = outcomes.flatMap(({ Datacenter, Reason }) => (Reason === '' ? [Datacenter] : []))
-  return PromoteReply.of({ Primary, Epoch, From, Following, Pending: outcomes.filter(({ Reason }) => Reason !== '') })
+  return PromoteDatacenterReply.of({
+    Primary,
+    Epoch,
+    From,
+    Following,
+    Pending: outcomes.filter(({ Reason }) => Reason !== ''),
+  })
 }

@@ -3,19 +3,19 @@
  * credential for a later demotion.
  */
 import { credentialHash } from '#base'
-import { activeMember, activeMembers, withUpdatedMember } from '#ca'
+import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import type { FederationTrust } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
-import type { Reachability } from '../../gateways/reachability.ts'
-import { storedPrimary } from '../effective-primary.ts'
+import type { ReachabilityTracker } from '../../gateways/reachability.ts'
+import { readStoredPrimaryLocation } from '../effective-primary.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { STANDBY_CREDENTIAL } from './adoption.ts'
-import { PromotionExchange } from './exchange.ts'
-import { Handover } from './handover.ts'
+import { STANDBY_CREDENTIAL_KEY } from './adoption.ts'
+import { PromotionPropagator } from './exchange.ts'
+import { PrimaryHandover } from './handover.ts'
 import { persistReplicationProgress } from './progress.ts'
 import { promoteOperation } from './promote.ts'
-import { type ReplicaSources, replicaStateOperation } from './replica-state.ts'
+import { type ReplicaStateDependencies, replicaStateOperation } from './replica-state.ts'
 
 const CREDENTIAL_BYTES = 32
 /** The prefixes of the trust secrets that only a primary may hold: the keys of server CAs, and pending invitations. */
@@ -23,11 +23,11 @@ const PRIMARY_SECRETS = ['server-ca/', 'invitation/']
 
 export function setUpPromotion(
   core: TrustCore,
-  sources: ReplicaSources & { readonly reachability: Reachability },
+  sources: ReplicaStateDependencies & { readonly reachability: ReachabilityTracker },
 ): void {
   const replicaState = replicaStateOperation(core, sources)
-  const exchange = new PromotionExchange(core, sources.reachability)
-  const handover = new Handover(core, replicaState)
+  const exchange = new PromotionPropagator(core, sources.reachability)
+  const handover = new PrimaryHandover(core, replicaState)
   const promote = promoteOperation({ core, exchange, handover, replicaState })
   core.addOperations(promote, handover.operation, exchange.operation, replicaState)
   core.addTask('leader', (signal) => exchange.lead(signal))
@@ -49,7 +49,11 @@ export function setUpPromotion(
 async function overrulePromotion({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const isOverruled = (tx: ReadTx) => {
     const trust = tx.federationTrust()
-    return Boolean(trust?.Promotion) && trust?.Primary !== datacenter && storedPrimary(tx)?.Datacenter === datacenter
+    return (
+      Boolean(trust?.Promotion) &&
+      trust?.Primary !== datacenter &&
+      readStoredPrimaryLocation(tx)?.Datacenter === datacenter
+    )
   }
   if (!state.read(isOverruled).value) return
   const own = (trust: FederationTrust) => ({ ...trust, Primary: datacenter, Epoch: trust.Epoch + 1, Promotion: null })
@@ -64,15 +68,15 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
   const { state, random } = dependencies
   const isMissing = (tx: ReadTx) => {
     const trust = tx.federationTrust()
-    const own = activeMember(trust, datacenter)
-    if (trust?.Primary !== datacenter || own === undefined || activeMembers(trust).length < 2) return false
+    const own = findActiveFederationMember(trust, datacenter)
+    if (trust?.Primary !== datacenter || own === undefined || activeFederationMembers(trust).length < 2) return false
     const isKnown = (name: string, hashes: readonly string[] | null) => {
       const secret = tx.trustSecrets.get(name)
       return secret !== undefined && hashes?.includes(credentialHash(secret))
     }
     return (
       !isKnown(MEMBER_CREDENTIAL_SECRET_NAME, own.CredentialHashes) &&
-      !isKnown(STANDBY_CREDENTIAL, [own.StandbyCredentialHash])
+      !isKnown(STANDBY_CREDENTIAL_KEY, [own.StandbyCredentialHash])
     )
   }
   if (!state.read(isMissing).value) return
@@ -80,18 +84,20 @@ async function prepareStandbyCredential({ datacenter, dependencies }: TrustCore)
   const StandbyCredentialHash = credentialHash(credential)
   await state.write((tx) => {
     if (!isMissing(tx)) return
-    tx.putTrustSecret(STANDBY_CREDENTIAL, credential)
+    tx.putTrustSecret(STANDBY_CREDENTIAL_KEY, credential)
     tx.updateFederationTrust((trust) =>
-      withUpdatedMember(trust, datacenter, (own) => ({ ...own, StandbyCredentialHash })),
+      withUpdatedFederationMember(trust, datacenter, (own) => ({ ...own, StandbyCredentialHash })),
     )
   })
 }
 
 /** Clears the `Lost` flag of a former primary once it has sent a trust report as a secondary. */
 async function recordReturns(core: TrustCore): Promise<void> {
-  for (const { Datacenter, Lost } of activeMembers(core.record())) {
+  for (const { Datacenter, Lost } of activeFederationMembers(core.record())) {
     if (!Lost || core.reportOf(Datacenter) === undefined) continue
-    await core.update((trust) => withUpdatedMember(trust, Datacenter, (member) => ({ ...member, Lost: false })))
+    await core.update((trust) =>
+      withUpdatedFederationMember(trust, Datacenter, (member) => ({ ...member, Lost: false })),
+    )
   }
 }
 

@@ -4,8 +4,8 @@
 import { compareTrustVersions } from '#ca'
 import { ReplicaState, ReplicaStateRequest } from '#codec'
 import { ANY_DATACENTER, type CallOperation, hasReplicatedFromPrimary } from '#endpoints'
-import type { Reachability } from '../../gateways/reachability.ts'
-import type { Replicators } from '../../replication/replicators.ts'
+import type { ReachabilityTracker } from '../../gateways/reachability.ts'
+import type { ReplicationManager } from '../../replication/replicators.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { pingDatacenter } from './calls.ts'
 import { readReplicationProgress } from './progress.ts'
@@ -16,13 +16,13 @@ import { readReplicationProgress } from './progress.ts'
  */
 const SAME_OUTAGE_MS = 3_000
 
-export interface ReplicaSources {
-  readonly replicators: Pick<Replicators, 'status' | 'replicateNow' | 'wake'>
-  readonly reachability: Pick<Reachability, 'path'>
+export interface ReplicaStateDependencies {
+  readonly replicators: Pick<ReplicationManager, 'status' | 'replicateNow' | 'wake'>
+  readonly reachability: Pick<ReachabilityTracker, 'path'>
 }
 
 /** Returns why this secondary's replica is known to be incomplete, or '' if there is no known problem. */
-function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources): string {
+function knownLag(core: TrustCore, { replicators, reachability }: ReplicaStateDependencies): string {
   const { state, clock } = core.dependencies
   const followed = state.read((tx) => tx.followedPrimary()).value
   if (followed === undefined || !hasReplicatedFromPrimary(followed)) return 'it has never replicated from the primary'
@@ -41,7 +41,7 @@ function knownLag(core: TrustCore, { replicators, reachability }: ReplicaSources
 }
 
 /** Replicates everything that the primary has now. @returns why that failed, or '' */
-async function catchUp({ replicators }: ReplicaSources): Promise<string> {
+async function catchUp({ replicators }: ReplicaStateDependencies): Promise<string> {
   replicators.wake()
   const types = Object.keys(replicators.status)
   const worked = await Promise.all(types.map((type) => replicators.replicateNow(type)))
@@ -52,7 +52,7 @@ async function catchUp({ replicators }: ReplicaSources): Promise<string> {
 /** Declares the RPC with which a secondary's leader describes its replica. */
 export function replicaStateOperation(
   core: TrustCore,
-  sources: ReplicaSources,
+  sources: ReplicaStateDependencies,
 ): CallOperation<ReplicaStateRequest, ReplicaState> {
   return {
     name: 'Federation.ReplicaState',

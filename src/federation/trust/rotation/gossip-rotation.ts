@@ -6,17 +6,17 @@
  * keys are derived from one seed, which is stored only in the primary and deleted when the rotation ends.
  */
 import { createHmac } from 'node:crypto'
-import { messageOf } from '#base'
-import { isFormerMember } from '#ca'
+import { errorMessageOf } from '#base'
+import { isFormerFederationMember } from '#ca'
 import { type BlockingDatacenter, type FederationMember, KeyringRequest } from '#codec'
 import { internal } from '#endpoints'
-import type { KeyOperations } from '#gossip'
+import type { KeyringManager } from '#gossip'
+import { membersToWaitFor } from '../blocking-datacenters.ts'
 import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { presentMembers } from '../waits.ts'
 import { createKeyringToken, deleteKeyringToken, hasKeyringToken } from './keyring-token.ts'
-import { advanceKeyringToStage, type KeyStage, type PoolKeyring } from './pool-key.ts'
-import { membersWithStaleTrustRecord } from './settled.ts'
+import { membersWithStaleTrustRecord } from './lagging-members.ts'
+import { advanceKeyringToStage, type GossipKeyRotationStage, type KeyringOperationRunner } from './pool-key.ts'
 
 /** Key prefix in the `trustSecrets` table for the rotation's ACL token and its seed (`seed/<rotation ID>`). */
 const SECRETS = 'gossip-rotation/'
@@ -26,7 +26,7 @@ const SEED_BYTES = 32
 /** Internal.KeyringOperation, sent to one datacenter. With `Forwarded`, that datacenter changes only its LAN pool. */
 const remoteKeyringOperation = { ...internal.keyringOperation, scope: 'datacenter' } as const
 
-export function gossipRotation(core: TrustCore): StagedRotation {
+export function gossipKeyRotation(core: TrustCore): StagedRotation {
   return {
     outlook: ({ compromised }) => ({
       revokes: compromised ? ['every gossip key'] : [],
@@ -45,7 +45,7 @@ export function gossipRotation(core: TrustCore): StagedRotation {
 async function advance(
   core: TrustCore,
   run: RotationStepContext,
-  stage: KeyStage,
+  stage: GossipKeyRotationStage,
 ): Promise<readonly BlockingDatacenter[]> {
   const away = waitingForPools(core)
   if (away.length > 0) return away
@@ -53,7 +53,7 @@ async function advance(
   const behind = membersWithStaleTrustRecord(core)
   if (behind.length > 0) return behind
   // Read before the first await, so that these are the members that the checks above have seen.
-  const members = presentMembers(core.record())
+  const members = membersToWaitFor(core.record())
   const { seed, token } = await materialOf(core, run.id)
   const { lan, wan } = core.dependencies
   const keyFor = (purpose: string) => createHmac('sha256', seed).update(purpose).digest('base64')
@@ -68,7 +68,7 @@ async function advance(
   ]
   const waits = await Promise.all(
     pools.map(async ({ Datacenter, name, keyring, key }) => {
-      const reason = await advanceKeyringToStage(keyring, key, stage).catch(messageOf)
+      const reason = await advanceKeyringToStage(keyring, key, stage).catch(errorMessageOf)
       return reason === undefined ? [] : [{ Datacenter, Reason: `${name} pool: ${reason}` }]
     }),
   )
@@ -82,7 +82,7 @@ async function advance(
 function waitingForPools(core: TrustCore): readonly BlockingDatacenter[] {
   const { router } = core.dependencies
   const trust = core.record()
-  const away = presentMembers(trust, { includeLost: true }).flatMap(({ Datacenter, Lost }) => {
+  const away = membersToWaitFor(trust, { includeLost: true }).flatMap(({ Datacenter, Lost }) => {
     if (Lost)
       return [
         {
@@ -99,7 +99,7 @@ function waitingForPools(core: TrustCore): readonly BlockingDatacenter[] {
   })
   const lingering = router
     .servers()
-    .filter(({ datacenter, status }) => status === 'alive' && isFormerMember(trust, datacenter))
+    .filter(({ datacenter, status }) => status === 'alive' && isFormerFederationMember(trust, datacenter))
     .map(({ datacenter, node }) => ({
       Datacenter: datacenter,
       Reason: `it is no longer a member, but server "${node}" is still in the WAN pool`,
@@ -129,7 +129,7 @@ async function materialOf(core: TrustCore, id: string): Promise<{ readonly seed:
   return value
 }
 
-function localPool(keys: KeyOperations): PoolKeyring {
+function localPool(keys: KeyringManager): KeyringOperationRunner {
   return async (operation, key) => {
     const result = await (operation === 'list' ? keys.list() : keys[operation](key))
     const { keys: Keys, primaryKeys: PrimaryKeys, numNodes: NumNodes, messages: Messages, error = '' } = result
@@ -137,7 +137,7 @@ function localPool(keys: KeyOperations): PoolKeyring {
   }
 }
 
-function remotePool(core: TrustCore, Datacenter: string, Token: string, signal: AbortSignal): PoolKeyring {
+function remotePool(core: TrustCore, Datacenter: string, Token: string, signal: AbortSignal): KeyringOperationRunner {
   return async (Operation, Key) => {
     const request = KeyringRequest.of({ Datacenter, Token, Operation, Key, Forwarded: true })
     const { Responses } = await core.endpoints.call(remoteKeyringOperation, request, { internal: true, signal })

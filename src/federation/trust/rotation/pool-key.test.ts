@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { advanceKeyringToStage, type KeyStage, type PoolKeyringResult } from './pool-key.ts'
+import { advanceKeyringToStage, type GossipKeyRotationStage, type PoolKeyringResult } from './pool-key.ts'
 
 /** Runs one attempt on a pool of two nodes. @param failing - the operation that one node fails */
-async function attempt(stage: KeyStage, listed: Partial<PoolKeyringResult>, failing = '') {
+async function attempt(stage: GossipKeyRotationStage, listed: Partial<PoolKeyringResult>, failing = '') {
   const sent: string[] = []
   const pool = async (operation: string, key: string): Promise<PoolKeyringResult> => {
     const empty = { Keys: null, PrimaryKeys: null, NumNodes: 2, Messages: null, Error: '' }

@@ -9,8 +9,8 @@ import type { KeyringResponse } from '#codec'
 export type KeyringOperation = 'list' | 'install' | 'use' | 'remove'
 export type PoolKeyringResult = Pick<KeyringResponse, 'Keys' | 'PrimaryKeys' | 'NumNodes' | 'Messages' | 'Error'>
 /** Runs a keyring operation on every node of one pool. */
-export type PoolKeyring = (operation: KeyringOperation, key: string) => Promise<PoolKeyringResult>
-export type KeyStage = 'installed' | 'primary' | 'only'
+export type KeyringOperationRunner = (operation: KeyringOperation, key: string) => Promise<PoolKeyringResult>
+export type GossipKeyRotationStage = 'installed' | 'primary' | 'only'
 
 /** Maximum number of keys removed per attempt. Bounds the work, because a remote pool can list any number of keys. */
 const MAX_REMOVALS = 8
@@ -20,9 +20,9 @@ const MAX_REMOVALS = 8
  * @returns why the pool has not reached the stage yet, or undefined once it has
  */
 export async function advanceKeyringToStage(
-  pool: PoolKeyring,
+  pool: KeyringOperationRunner,
   key: string,
-  stage: KeyStage,
+  stage: GossipKeyRotationStage,
 ): Promise<string | undefined> {
   const listed = await pool('list', '')
   if (isUnencrypted(listed)) return undefined

@@ -4,7 +4,7 @@
  * Servers that leave may only be restarting, for an upgrade or with `leave_on_terminate`. Rotation steps skip absent
  * members and take only seconds, so without this pause a restarting member would miss the new keys and be locked out.
  */
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust } from '#codec'
 
 export const RESTART_GRACE_MS = 15 * 60_000
@@ -15,7 +15,7 @@ export function possiblyRestartingMembers(
   wallMs: number,
 ): readonly BlockingDatacenter[] {
   if (trust?.Rotation?.Compromised) return []
-  return activeMembers(trust).flatMap(({ Datacenter, Absent, AbsentSince, Lost }) => {
+  return activeFederationMembers(trust).flatMap(({ Datacenter, Absent, AbsentSince, Lost }) => {
     const untilMs = Date.parse(AbsentSince) + RESTART_GRACE_MS
     if (!Absent || Lost || wallMs >= untilMs) return []
     const until = new Date(untilMs).toISOString()

@@ -10,7 +10,7 @@ import { openMemoryStore } from '#store'
 import type { RotationStep } from '../staged-rotation.ts'
 import { RESTART_GRACE_MS } from './restarts.ts'
 import { RotationDriver } from './rotation-driver.ts'
-import { runningRotation, withRotation } from './rotation-record.ts'
+import { runningRotation, withRotationScheduled } from './rotation-record.ts'
 
 async function drive(t: TestContext, step: RotationStep, unsettled: () => readonly BlockingDatacenter[] = () => []) {
   const dependencies = { clock: systemClock, log: silentLogger }
@@ -44,7 +44,7 @@ async function drive(t: TestContext, step: RotationStep, unsettled: () => readon
   const start = (id: string) =>
     state.write((tx) =>
       tx.updateFederationTrust((trust) =>
-        withRotation({ ...trust, Primary: 'dc1' }, { id, targets: ['gossip'], wallMs: 1, supersede: true }),
+        withRotationScheduled({ ...trust, Primary: 'dc1' }, { id, targets: ['gossip'], wallMs: 1, supersede: true }),
       ),
     )
   const until = async (holds: (trust: FederationTrust) => unknown): Promise<FederationTrust> => {

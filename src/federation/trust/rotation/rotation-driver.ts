@@ -3,12 +3,18 @@
  *
  * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
  */
-import { type Clock, escapeControlCharacters, InterruptibleSleep, type Logger, messageOf } from '#base'
-import type { BlockingDatacenter, Rotation } from '#codec'
+import { type Clock, errorMessageOf, escapeControlCharacters, InterruptibleSleep, type Logger } from '#base'
+import type { BlockingDatacenter, TrustRotation } from '#codec'
 import type { State, WriteTx } from '#state'
 import type { StagedRotation } from '../staged-rotation.ts'
 import { possiblyRestartingMembers } from './restarts.ts'
-import { type CurrentStep, currentStep, type RotationTarget, runningRotation, withStepDone } from './rotation-record.ts'
+import {
+  nextRotationStep,
+  type PendingRotationStep,
+  type RotationTarget,
+  runningRotation,
+  withRotationStepDone,
+} from './rotation-record.ts'
 
 /** How soon a waiting step runs again if neither the trust record nor a report changes. */
 const RETRY_MS = 1_000
@@ -30,7 +36,7 @@ export interface RotationDriverDependencies {
   readonly log: Logger
 }
 
-const withoutDurations = (waits: Rotation['WaitingFor']) =>
+const withoutDurations = (waits: TrustRotation['WaitingFor']) =>
   JSON.stringify(waits).replaceAll(/[\d.]+ (?:ms|s|min|h)\b/g, '')
 
 /** The registry of StagedRotations, and the leader task that runs them. */
@@ -70,7 +76,7 @@ export class RotationDriver {
       try {
         if (rotation && (await this.#advance(rotation, signal))) continue
       } catch (error) {
-        if (!signal.aborted) log.warn('failed to record the progress of the rotation', { error: messageOf(error) })
+        if (!signal.aborted) log.warn('failed to record the progress of the rotation', { error: errorMessageOf(error) })
       }
       if (rotation) await pause.wait(MIN_INTERVAL_MS, signal)
       const cancel = watch.onFire(() => pause.end())
@@ -80,9 +86,9 @@ export class RotationDriver {
   }
 
   /** Runs the current step once, and records the result. @returns whether the step is complete */
-  async #advance(rotation: Rotation, signal: AbortSignal): Promise<boolean> {
+  async #advance(rotation: TrustRotation, signal: AbortSignal): Promise<boolean> {
     const { state, clock, log } = this.#dependencies
-    const step = currentStep(rotation)
+    const step = nextRotationStep(rotation)
     const waits = step ? await this.#attempt(rotation, step, signal) : []
     if (signal.aborted) return false
     if (waits.length > 0) {
@@ -93,13 +99,17 @@ export class RotationDriver {
       const stored = this.#sameStep(tx, rotation)
       if (stored === undefined) return false
       if (step?.stage === 'retire') this.rotationOf(step.target)?.end?.(tx)
-      return tx.updateFederationTrust((trust) => ({ ...trust, Rotation: withStepDone(stored, clock.wallMs()) }))
+      return tx.updateFederationTrust((trust) => ({ ...trust, Rotation: withRotationStepDone(stored, clock.wallMs()) }))
     })
     if (isRecorded) log.info('rotation step complete', { rotation: rotation.ID, step: step?.name })
     return true
   }
 
-  async #attempt(rotation: Rotation, step: CurrentStep, signal: AbortSignal): Promise<readonly BlockingDatacenter[]> {
+  async #attempt(
+    rotation: TrustRotation,
+    step: PendingRotationStep,
+    signal: AbortSignal,
+  ): Promise<readonly BlockingDatacenter[]> {
     const { state, unsettled, clock } = this.#dependencies
     const Datacenter = state.datacenter
     const staged = this.rotationOf(step.target)
@@ -119,11 +129,11 @@ export class RotationDriver {
       const waits = await staged[step.stage]({ id: step.materialId, compromised: rotation.Compromised, signal })
       return waits.length > 0 ? waits : obstacles()
     } catch (error) {
-      return [{ Datacenter, Reason: messageOf(error) }]
+      return [{ Datacenter, Reason: errorMessageOf(error) }]
     }
   }
 
-  async #recordWaits(rotation: Rotation, waits: readonly BlockingDatacenter[]): Promise<void> {
+  async #recordWaits(rotation: TrustRotation, waits: readonly BlockingDatacenter[]): Promise<void> {
     const WaitingFor = waits.slice(0, MAX_WAITS).map(({ Datacenter, Reason }) => ({
       Datacenter,
       Reason: escapeControlCharacters(Reason.slice(0, MAX_REASON_LENGTH)),
@@ -142,7 +152,7 @@ export class RotationDriver {
   }
 
   /** Returns the stored rotation, unless it was superseded, or advanced by another leader, while the step ran. */
-  #sameStep(tx: WriteTx, { ID, Done }: Rotation): Rotation | undefined {
+  #sameStep(tx: WriteTx, { ID, Done }: TrustRotation): TrustRotation | undefined {
     const trust = tx.federationTrust()
     const stored = trust?.Primary === this.#dependencies.state.datacenter ? runningRotation(trust) : undefined
     return stored?.ID === ID && stored.Done === Done ? stored : undefined

@@ -4,7 +4,7 @@
 import { isUuid } from '#acl'
 import { uuid } from '#base'
 import { deriveRotationId } from '#client'
-import { RotateRequest, type RotationPlan, RotationStatus, RotationStatusRequest } from '#codec'
+import { type RotationPlan, RotationStatus, RotationStatusRequest, StartRotationRequest } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
 import type { WriteTx } from '#state'
 import type { TrustCore } from '../trust-core.ts'
@@ -13,18 +13,18 @@ import type { RotationDriver } from './rotation-driver.ts'
 import {
   manualStepsAfterRotation,
   planRotation,
-  type RotationChoice,
+  type RotationOptions,
   type RotationPlanInputs,
   rotationToSchedule,
 } from './rotation-plan.ts'
-import { withRotation } from './rotation-record.ts'
+import { withRotationScheduled } from './rotation-record.ts'
 
 export function rotationOperations(
   core: TrustCore,
   driver: RotationDriver,
 ): {
   readonly status: CallOperation<RotationStatusRequest, RotationStatus>
-  readonly rotate: CallOperation<RotateRequest, RotationStatus>
+  readonly rotate: CallOperation<StartRotationRequest, RotationStatus>
 } {
   const inputsOf = ({ state, acl }: CallContext): RotationPlanInputs => ({
     trust: core.requireRecord(),
@@ -62,7 +62,7 @@ export function rotationOperations(
       ...shared,
       name: 'Federation.Rotate',
       access: 'write',
-      args: RotateRequest,
+      args: StartRotationRequest,
       authorize(_, permissions) {
         permissions.need(permissions.allows.aclWrite(), 'acl:write')
         permissions.need(permissions.allows.operatorWrite(), 'operator:write')
@@ -81,7 +81,7 @@ export function rotationOperations(
 }
 
 /** Plans a rotation for this caller. @throws ROTATION_TARGET_UNKNOWN, ROTATION_THROUGH_MEMBER */
-function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: RotationPlanInputs): RotationPlan {
+function planFor({ permissions }: CallContext, choice: RotationOptions, inputs: RotationPlanInputs): RotationPlan {
   const plan = planRotation(choice, inputs)
   if (plan.ReplacesManagementToken && permissions.withholdsSecrets) throw rotationError('ROTATION_THROUGH_MEMBER', {})
   return plan
@@ -91,7 +91,7 @@ function planFor({ permissions }: CallContext, choice: RotationChoice, inputs: R
  * Validates a rotation request against its plan.
  * @throws ROTATION_PREVENTED, ROTATION_RECIPIENTS_CHANGED, ROTATION_SECRET_INVALID
  */
-function checkRequest(args: RotateRequest, plan: RotationPlan): void {
+function checkRequest(args: StartRotationRequest, plan: RotationPlan): void {
   if (plan.PreventedBy?.length) {
     const obstacles = plan.PreventedBy.map(
       ({ Target, Datacenter, Reason }) => `datacenter "${Datacenter}" prevents ${Target}: ${Reason}`,
@@ -116,7 +116,7 @@ function checkRequest(args: RotateRequest, plan: RotationPlan): void {
 /** Starts or queues the requested rotation in the trust record. @throws ROTATION_SECRET_INVALID */
 function record(
   tx: WriteTx,
-  args: RotateRequest,
+  args: StartRotationRequest,
   { id, driver, context }: { readonly id: string; readonly driver: RotationDriver; readonly context: CallContext },
 ): void {
   const trust = tx.federationTrust()
@@ -127,6 +127,6 @@ function record(
   if (managementSecret !== '' && tx.aclTokens.bySecret(managementSecret) !== undefined) {
     throw rotationError('ROTATION_SECRET_INVALID', { reason: 'is the secret of an existing token' })
   }
-  tx.updateFederationTrust((before) => withRotation(before, { ...change, id, wallMs: context.wallMs() }))
+  tx.updateFederationTrust((before) => withRotationScheduled(before, { ...change, id, wallMs: context.wallMs() }))
   for (const target of change.targets) driver.rotationOf(target)?.begin?.(tx, { id, compromised, managementSecret })
 }

@@ -3,9 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FederationMember, FederationTrust, type Rotation } from '#codec'
-import { coveredTargets, planRotation } from './rotation-plan.ts'
-import { currentStep, type RotationRequest, runningRotation, withRotation, withStepDone } from './rotation-record.ts'
+import { FederationMember, FederationTrust, type TrustRotation } from '#codec'
+import { expandRotationTargets, planRotation } from './rotation-plan.ts'
+import {
+  nextRotationStep,
+  type RotationRequest,
+  runningRotation,
+  withRotationScheduled,
+  withRotationStepDone,
+} from './rotation-record.ts'
 
 const IDLE = FederationTrust.of({
   Primary: 'dc1',
@@ -13,24 +19,24 @@ const IDLE = FederationTrust.of({
 })
 const ALL = ['replication', 'server-ca', 'mesh-root', 'gossip'] as const
 
-const rotationOf = (trust: FederationTrust): Rotation => trust.Rotation ?? assert.fail('there is no rotation')
+const rotationOf = (trust: FederationTrust): TrustRotation => trust.Rotation ?? assert.fail('there is no rotation')
 const request = (trust: FederationTrust, change: Omit<RotationRequest, 'id' | 'wallMs'>, id = 'first') =>
-  withRotation(trust, { id, wallMs: 1_000, ...change })
+  withRotationScheduled(trust, { id, wallMs: 1_000, ...change })
 
 function after(steps: number, trust: FederationTrust): FederationTrust {
-  return steps === 0 ? trust : after(steps - 1, { ...trust, Rotation: withStepDone(rotationOf(trust), 2_000) })
+  return steps === 0 ? trust : after(steps - 1, { ...trust, Rotation: withRotationStepDone(rotationOf(trust), 2_000) })
 }
 
 const planOf = (trust: FederationTrust, Target: string, Compromised = false) =>
   planRotation({ Target, Compromised }, { trust, states: [], acls: true, outlookOf: () => ({}) })
 
 test('stolen material covers what its holder could fetch, and tokens come first', () => {
-  const covered = (Target: string, acls = true) => coveredTargets({ Target, Compromised: true }, acls)
+  const covered = (Target: string, acls = true) => expandRotationTargets({ Target, Compromised: true }, acls)
   for (const target of ['all', 'replication']) assert.deepEqual(covered(target), ['tokens', ...ALL])
   for (const target of ['server-ca', 'mesh-root', 'gossip']) assert.deepEqual(covered(target), [target])
   assert.deepEqual(covered('server-ca', false), ALL)
-  assert.deepEqual(coveredTargets({ Target: 'all', Compromised: false }, true), ALL)
-  assert.deepEqual(coveredTargets({ Target: 'replication', Compromised: false }, true), ['replication'])
+  assert.deepEqual(expandRotationTargets({ Target: 'all', Compromised: false }, true), ALL)
+  assert.deepEqual(expandRotationTargets({ Target: 'replication', Compromised: false }, true), ['replication'])
   for (const target of ['tokens', '', 'Gossip']) assert.throws(() => covered(target), /the target must be gossip,/)
 })
 
@@ -40,12 +46,12 @@ test('after an eviction at any step, a gossip key is generated that the evicted 
     let trust = request(after(done, started), { targets: ['gossip'] }, 'second')
     const begun = new Set<string>()
     for (let each = 0; each <= done; each++) {
-      const step = currentStep(rotationOf(after(each, started)))
+      const step = nextRotationStep(rotationOf(after(each, started)))
       if (step?.target === 'gossip') begun.add(step.materialId)
     }
     let last = ''
     for (; runningRotation(trust); trust = after(1, trust)) {
-      const step = currentStep(rotationOf(trust))
+      const step = nextRotationStep(rotationOf(trust))
       if (step?.name === 'gossip:retire') last = step.materialId
     }
     assert.ok(last !== '' && !begun.has(last), `after ${done} steps, the key is ${last}`)
@@ -72,7 +78,7 @@ test('a compromise supersedes a rotation, and takes over its unfinished targets'
   const plan = planOf(trust, 'gossip', true)
   assert.deepEqual([plan.Action, plan.Targets], ['supersede', ['server-ca', 'mesh-root', 'gossip']])
   const superseded = request(trust, { targets: ['gossip'], compromised: true }, 'second')
-  assert.equal(currentStep(rotationOf(superseded))?.materialId, 'second')
+  assert.equal(nextRotationStep(rotationOf(superseded))?.materialId, 'second')
   assert.equal(planOf(superseded, 'gossip', true).Action, 'attach')
   const promoted = request(superseded, { targets: ['mesh-root'], supersede: true, retireLast: true })
   assert.equal(rotationOf(promoted).Compromised, true)

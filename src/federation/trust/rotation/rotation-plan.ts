@@ -3,9 +3,15 @@
  */
 import { createHash } from 'node:crypto'
 import { formatHostPort } from '#base'
-import { activeMembers } from '#ca'
-import { type FederationState, type FederationTrust, type Rotation, RotationPlan, type RotationRecipient } from '#codec'
-import { gatewayAddresses } from '../../gateways/gateway-locator.ts'
+import { activeFederationMembers } from '#ca'
+import {
+  type FederationState,
+  type FederationTrust,
+  RotationPlan,
+  type RotationRecipient,
+  type TrustRotation,
+} from '#codec'
+import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
 import type { RotationImpact } from '../staged-rotation.ts'
 import { rotationError } from './errors.ts'
 import {
@@ -13,8 +19,8 @@ import {
   type RotationRequest,
   type RotationTarget,
   runningRotation,
-  unfinishedTargets,
-  withRotation,
+  unfinishedRotationTargets,
+  withRotationScheduled,
 } from './rotation-record.ts'
 
 export interface RotationPlanInputs {
@@ -24,7 +30,7 @@ export interface RotationPlanInputs {
   outlookOf(target: string, compromised: boolean): RotationImpact
 }
 
-export interface RotationChoice {
+export interface RotationOptions {
   readonly Target: string
   readonly Compromised: boolean
 }
@@ -35,7 +41,10 @@ export interface RotationChoice {
  *
  * @throws ROTATION_TARGET_UNKNOWN
  */
-export function coveredTargets({ Target, Compromised }: RotationChoice, acls: boolean): readonly RotationTarget[] {
+export function expandRotationTargets(
+  { Target, Compromised }: RotationOptions,
+  acls: boolean,
+): readonly RotationTarget[] {
   const all = ROTATION_TARGETS.filter((target) => target !== 'tokens' || (Compromised && acls))
   if (Target === 'all') return all
   const named = ROTATION_TARGETS.find((target) => target === Target && target !== 'tokens')
@@ -53,13 +62,13 @@ export function coveredTargets({ Target, Compromised }: RotationChoice, acls: bo
  * @throws ROTATION_TARGET_UNKNOWN
  */
 export function rotationToSchedule(
-  choice: RotationChoice,
+  choice: RotationOptions,
   { trust, acls }: Pick<RotationPlanInputs, 'trust' | 'acls'>,
 ): Pick<RotationRequest, 'targets' | 'compromised'> | undefined {
   const { Compromised: compromised } = choice
-  const targets = coveredTargets(choice, acls)
+  const targets = expandRotationTargets(choice, acls)
   const running = runningRotation(trust)
-  const unfinished = unfinishedTargets(running)
+  const unfinished = unfinishedRotationTargets(running)
   const isCovered =
     targets.every((target) => running?.Targets?.includes(target)) &&
     targets.some((target) => unfinished.includes(target))
@@ -74,10 +83,10 @@ export function rotationToSchedule(
 }
 
 /** Returns a preview of the requested rotation, without changing anything. @throws ROTATION_TARGET_UNKNOWN */
-export function planRotation(choice: RotationChoice, inputs: RotationPlanInputs): RotationPlan {
+export function planRotation(choice: RotationOptions, inputs: RotationPlanInputs): RotationPlan {
   const { trust, outlookOf } = inputs
   const change = rotationToSchedule(choice, inputs)
-  const { Rotation: after } = change ? withRotation(trust, { ...change, id: '', wallMs: 0 }) : trust
+  const { Rotation: after } = change ? withRotationScheduled(trust, { ...change, id: '', wallMs: 0 }) : trust
   const outlooks = (change?.targets ?? []).map((Target) => ({
     Target,
     ...outlookOf(Target, after?.Compromised === true),
@@ -86,7 +95,7 @@ export function planRotation(choice: RotationChoice, inputs: RotationPlanInputs)
   const duringAnother = choice.Compromised ? 'supersede' : 'queue'
   return RotationPlan.of({
     Action: change === undefined ? 'attach' : runningRotation(trust) ? duringAnother : 'start',
-    Targets: unfinishedTargets(after ?? undefined),
+    Targets: unfinishedRotationTargets(after ?? undefined),
     Steps: (after?.Steps ?? []).slice(after?.Done),
     Recipients,
     RecipientsDigest: createHash('sha256').update(JSON.stringify(Recipients)).digest('hex'),
@@ -97,12 +106,12 @@ export function planRotation(choice: RotationChoice, inputs: RotationPlanInputs)
 }
 
 function recipientsOf({ trust, states }: RotationPlanInputs): readonly RotationRecipient[] {
-  return activeMembers(trust).map(({ Datacenter, JoinedBy }) => {
+  return activeFederationMembers(trust).map(({ Datacenter, JoinedBy }) => {
     // Unhealthy gateways are listed too, because they receive traffic as soon as they recover.
     const gateways = states
       .find((state) => state.Datacenter === Datacenter)
       ?.MeshGateways?.map((gateway) => ({ ...gateway, Checks: null }))
-    const addresses = gatewayAddresses(gateways, 'wan', 'federation-state')
+    const addresses = usableGatewayAddresses(gateways, 'wan', 'federation-state')
     const Gateways = [...new Set(addresses.map(({ host, port }) => formatHostPort(host, port)))].sort()
     return { Datacenter, JoinedBy, Gateways }
   })
@@ -110,11 +119,11 @@ function recipientsOf({ trust, states }: RotationPlanInputs): readonly RotationR
 
 /** Returns what the operator has to do after a rotation. */
 export function manualStepsAfterRotation(
-  rotation: Rotation,
+  rotation: TrustRotation,
   { trust, outlookOf }: RotationPlanInputs,
 ): readonly string[] {
   const targets = rotation.Targets ?? []
-  const members = activeMembers(trust)
+  const members = activeFederationMembers(trust)
   const remaining = targets.flatMap((target) => outlookOf(target, rotation.Compromised).remaining ?? [])
   const sharing = members.filter(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')
   if (targets.includes('server-ca') && sharing.length > 0) {

@@ -4,7 +4,7 @@
  * A step is named `<target>:<stage>`. There is one rotation at a time: a request during a rotation either appends steps
  * to that rotation or supersedes it.
  */
-import { type FederationTrust, Rotation, ZERO_TIME } from '#codec'
+import { type FederationTrust, TrustRotation, ZERO_TIME } from '#codec'
 
 /**
  * The kinds of trust material, in the order of their rotation. Earlier kinds give access to later ones: a stolen token
@@ -35,7 +35,7 @@ export interface RotationRequest {
 }
 
 /** The step that the primary has to run next. */
-export interface CurrentStep {
+export interface PendingRotationStep {
   readonly name: string
   /** The step's target. Not typed as RotationTarget, because a newer release may have stored an unknown target. */
   readonly target: string
@@ -46,7 +46,7 @@ export interface CurrentStep {
 }
 
 /** Returns the rotation that is in progress, if any. */
-export function runningRotation(trust: FederationTrust | undefined): Rotation | undefined {
+export function runningRotation(trust: FederationTrust | undefined): TrustRotation | undefined {
   const rotation = trust?.Rotation ?? undefined
   return rotation?.FinishedAt === ZERO_TIME ? rotation : undefined
 }
@@ -60,7 +60,7 @@ const inOrder = (targets: readonly string[]) => ROTATION_TARGETS.filter((target)
 const targetOf = (step: string) => step.split(':')[0] ?? ''
 
 /** Returns the targets that have a step left. */
-export function unfinishedTargets(rotation: Rotation | undefined): readonly RotationTarget[] {
+export function unfinishedRotationTargets(rotation: TrustRotation | undefined): readonly RotationTarget[] {
   return inOrder((rotation?.Steps ?? []).slice(rotation?.Done).map(targetOf))
 }
 
@@ -68,14 +68,14 @@ export function unfinishedTargets(rotation: Rotation | undefined): readonly Rota
  * Starts a rotation, or queues the targets behind the rotation in progress. Either way, each target gets material that
  * is generated after this change, so a datacenter that the same transaction evicts never receives it.
  */
-export function withRotation(trust: FederationTrust, request: RotationRequest): FederationTrust {
+export function withRotationScheduled(trust: FederationTrust, request: RotationRequest): FederationTrust {
   const { id, targets, wallMs, compromised = false, supersede = compromised } = request
   const running = runningRotation(trust)
   if (running !== undefined && !supersede) return { ...trust, Rotation: withQueuedTargets(running, targets) }
-  const Targets = inOrder([...targets, ...unfinishedTargets(running)])
+  const Targets = inOrder([...targets, ...unfinishedRotationTargets(running)])
   const steps = rotationSteps(Targets)
   const isLast = (step: string) => request.retireLast === true && step.endsWith(':retire')
-  const rotation = Rotation.of({
+  const rotation = TrustRotation.of({
     ID: id,
     Targets,
     Compromised: compromised || running?.Compromised === true,
@@ -85,7 +85,7 @@ export function withRotation(trust: FederationTrust, request: RotationRequest): 
   return { ...trust, Rotation: rotation }
 }
 
-function withQueuedTargets(rotation: Rotation, targets: readonly RotationTarget[]): Rotation {
+function withQueuedTargets(rotation: TrustRotation, targets: readonly RotationTarget[]): TrustRotation {
   const steps = rotation.Steps ?? []
   // Skip a target only if it is already queued after the current step. The current step (index `Done`) may have
   // generated its keys before this request.
@@ -99,7 +99,7 @@ function withQueuedTargets(rotation: Rotation, targets: readonly RotationTarget[
 }
 
 /** Returns the first step that is not complete, or undefined if all are. */
-export function currentStep({ ID, Steps, Done }: Rotation): CurrentStep | undefined {
+export function nextRotationStep({ ID, Steps, Done }: TrustRotation): PendingRotationStep | undefined {
   const name = Steps?.[Done]
   if (name === undefined) return undefined
   const target = targetOf(name)
@@ -109,7 +109,7 @@ export function currentStep({ ID, Steps, Done }: Rotation): CurrentStep | undefi
 }
 
 /** Marks the current step as complete. */
-export function withStepDone(rotation: Rotation, wallMs: number): Rotation {
+export function withRotationStepDone(rotation: TrustRotation, wallMs: number): TrustRotation {
   const Done = rotation.Done + 1
   const FinishedAt = Done < (rotation.Steps?.length ?? 0) ? ZERO_TIME : new Date(wallMs).toISOString()
   return { ...rotation, Done, FinishedAt, WaitingFor: null }

@@ -3,14 +3,14 @@
  * The components that own the other targets register them.
  */
 import type { TrustCore } from '../trust-core.ts'
-import { gossipRotation } from './gossip-rotation.ts'
+import { gossipKeyRotation } from './gossip-rotation.ts'
+import { membersWithStaleSecrets } from './lagging-members.ts'
 import { RotationDriver } from './rotation-driver.ts'
 import { rotationOperations } from './rotation-operations.ts'
-import { membersWithStaleSecrets } from './settled.ts'
 
 export function setUpRotations(core: TrustCore): RotationDriver {
   const driver = new RotationDriver({ ...core.dependencies, unsettled: () => membersWithStaleSecrets(core) })
-  driver.register('gossip', gossipRotation(core))
+  driver.register('gossip', gossipKeyRotation(core))
   core.addTask('primary', (signal) => void driver.run(signal))
   core.addOperations(...Object.values(rotationOperations(core, driver)))
   return driver

@@ -4,20 +4,20 @@
  * The primary pushes replication tokens. A member with a credential replaces it when it renews its server certificate,
  * so the rotation only requests that renewal.
  */
-import { credentialHash, messageOf } from '#base'
+import { credentialHash, errorMessageOf } from '#base'
 import type { BlockingDatacenter, FederationMember, FederationTrust } from '#codec'
+import { memberNotReadyReason, membersToWaitFor } from '../blocking-datacenters.ts'
 import type { RotationStepContext, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { memberNotReadyReason, presentMembers } from '../waits.ts'
-import { isManagementToken, revokeTokensInBatches } from './exposure.ts'
+import { isManagementToken, revokeTokensInBatches } from './compromised-tokens.ts'
 import {
-  issuedToken,
-  issueTokens,
+  findIssuedReplicationToken,
+  issueReplicationTokens,
   membersUsingReplicationTokens,
   pruneSupersededTokenReferences,
   supersededReplicationTokens,
 } from './replication-tokens.ts'
-import { deliverToken } from './token-delivery.ts'
+import { deliverReplicationToken } from './token-delivery.ts'
 
 /** A new token is sent again if the member has not reported using it within this time. */
 const REDELIVERY_MS = 3_000
@@ -39,14 +39,14 @@ export class ReplicationTokenDistributor {
   async advance({ id, signal }: RotationStepContext): Promise<readonly BlockingDatacenter[]> {
     const core = this.#core
     if (!core.endpoints.acl.enabled) return []
-    await core.dependencies.state.write((tx) => issueTokens(tx, id, core.dependencies))
-    const present = presentMembers(core.record())
+    await core.dependencies.state.write((tx) => issueReplicationTokens(tx, id, core.dependencies))
+    const present = membersToWaitFor(core.record())
     const members = membersUsingReplicationTokens(core.record()).filter(({ ID }) =>
       present.some((each) => each.ID === ID),
     )
     const waits = members.map(async (member) => {
       const Reason = await this.#advanceMember(member, id, signal).catch(
-        (error: unknown) => `it has not received its new replication token: ${messageOf(error)}`,
+        (error: unknown) => `it has not received its new replication token: ${errorMessageOf(error)}`,
       )
       return Reason === undefined ? [] : [{ Datacenter: member.Datacenter, Reason }]
     })
@@ -55,7 +55,7 @@ export class ReplicationTokenDistributor {
 
   async #advanceMember(member: FederationMember, id: string, signal: AbortSignal): Promise<string | undefined> {
     const { state, clock } = this.#core.dependencies
-    const token = state.read((tx) => issuedToken(tx, id, member.Datacenter)).value
+    const token = state.read((tx) => findIssuedReplicationToken(tx, id, member.Datacenter)).value
     if (token === undefined) return 'it has no new replication token yet'
     const hash = credentialHash(token.SecretID)
     const reason = memberNotReadyReason(this.#core.view, member, ({ CredentialHash }) =>
@@ -64,7 +64,7 @@ export class ReplicationTokenDistributor {
     const last = this.#delivered.get(member.Datacenter)
     const isRecent = last?.accessor === token.AccessorID && clock.nowMs() < last.atMs + REDELIVERY_MS
     if (reason === undefined || isRecent) return reason
-    await deliverToken(this.#core, member.Datacenter, token, signal)
+    await deliverReplicationToken(this.#core, member.Datacenter, token, signal)
     this.#delivered.set(member.Datacenter, { accessor: token.AccessorID, atMs: clock.nowMs() })
     return reason
   }
@@ -77,7 +77,7 @@ async function renewCredentials(core: TrustCore, { id }: RotationStepContext): P
       hasCredential(before, member) ? { ...member, RenewalWanted: id } : member
     return { ...before, Members: before.Members?.map(wanted) ?? null }
   })
-  return presentMembers(trust)
+  return membersToWaitFor(trust)
     .filter((member) => hasCredential(trust, member) && member.Renewed !== id)
     .map(({ Datacenter }) => ({ Datacenter, Reason: 'it has not replaced its member credential yet' }))
 }
@@ -112,7 +112,7 @@ export function replicationCredentialRotation(
     },
     // The primary accepts a new token as soon as it exists, so nothing has to wait for it.
     async distribute({ id }) {
-      if (core.endpoints.acl.enabled) await state.write((tx) => issueTokens(tx, id, core.dependencies))
+      if (core.endpoints.acl.enabled) await state.write((tx) => issueReplicationTokens(tx, id, core.dependencies))
       return []
     },
     activate: renew,

@@ -6,11 +6,11 @@
  */
 import { ANONYMOUS_ACCESSOR, formatGoTimestamp, policyHash, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
-import { activeMembers } from '#ca'
+import { activeFederationMembers } from '#ca'
 import { ACLPolicy, ACLToken, type FederationMember, type FederationTrust } from '#codec'
 import { createPrivilegedTokenChecker, isPrivilegedPolicy, REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
-import { isManagementToken } from './exposure.ts'
+import { isManagementToken } from './compromised-tokens.ts'
 
 /** The trust secrets `<ISSUED><rotation ID>/<datacenter>` and `<UNDELIVERED><datacenter>` hold accessor IDs. */
 const ISSUED = 'issued-replication-token/'
@@ -36,7 +36,7 @@ interface Sources {
 
 /** Returns the members that authenticate with a replication token. Excludes members that use the anonymous token. */
 export function membersUsingReplicationTokens(trust: FederationTrust | undefined): readonly FederationMember[] {
-  return activeMembers(trust).filter(
+  return activeFederationMembers(trust).filter(
     ({ Datacenter, JoinedBy, CredentialHashes, ReplicationAccessors }) =>
       Datacenter !== trust?.Primary &&
       JoinedBy !== 'invitation' &&
@@ -65,7 +65,7 @@ export function supersededReplicationTokens(tx: ReadTx, id: string): readonly AC
 }
 
 /** Returns the token that a rotation has issued for a datacenter, unless somebody has deleted it. */
-export function issuedToken(tx: ReadTx, id: string, datacenter: string): ACLToken | undefined {
+export function findIssuedReplicationToken(tx: ReadTx, id: string, datacenter: string): ACLToken | undefined {
   const accessor = tx.trustSecrets.get(`${ISSUED}${id}/${datacenter}`)
   return accessor === undefined ? undefined : tx.aclTokens.get(accessor)
 }
@@ -87,7 +87,7 @@ function linksFor(tx: WriteTx, replaced: readonly ACLToken[], random: Random): P
 }
 
 /** Creates the new replication tokens for the rotation with this ID, skipping any that already exist. */
-export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources): void {
+export function issueReplicationTokens(tx: WriteTx, id: string, { clock, random }: Sources): void {
   const older = supersededReplicationTokens(tx, id)
   const issue = (datacenter: string, Description: string, replaced: readonly ACLToken[]): ACLToken => {
     const ids = { AccessorID: uuid(random), SecretID: uuid(random), CreateTime: formatGoTimestamp(clock.wallMs()) }
@@ -97,13 +97,13 @@ export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources)
     return token
   }
   for (const { Datacenter, ReplicationAccessors } of membersUsingReplicationTokens(tx.federationTrust())) {
-    if (issuedToken(tx, id, Datacenter) !== undefined) continue
+    if (findIssuedReplicationToken(tx, id, Datacenter) !== undefined) continue
     const own = tokensOf(tx, (ReplicationAccessors ?? []).toReversed())
     const { AccessorID } = issue(Datacenter, `Replication token of ${Datacenter}`, [...own, ...older])
     tx.putTrustSecret(UNDELIVERED + Datacenter, AccessorID)
   }
   // A federation that has only ever used invitations has no shared token, and gets none.
-  if (older.length === 0 || issuedToken(tx, id, SHARED) !== undefined) return
+  if (older.length === 0 || findIssuedReplicationToken(tx, id, SHARED) !== undefined) return
   tx.putTrustSecret(
     REPLICATION_TOKEN_SECRET_NAME,
     issue(SHARED, 'Replication token of the federation secret', older).SecretID,
@@ -111,12 +111,12 @@ export function issueTokens(tx: WriteTx, id: string, { clock, random }: Sources)
 }
 
 /** Returns the token that a datacenter has not received yet, if any. */
-export function undeliveredToken(tx: ReadTx, datacenter: string): ACLToken | undefined {
+export function findUndeliveredReplicationToken(tx: ReadTx, datacenter: string): ACLToken | undefined {
   const accessor = tx.trustSecrets.get(UNDELIVERED + datacenter)
   return accessor === undefined ? undefined : tx.aclTokens.get(accessor)
 }
 
-export function markDelivered(tx: WriteTx, datacenter: string, { AccessorID }: ACLToken): void {
+export function markReplicationTokenDelivered(tx: WriteTx, datacenter: string, { AccessorID }: ACLToken): void {
   if (tx.trustSecrets.get(UNDELIVERED + datacenter) === AccessorID) tx.deleteTrustSecret(UNDELIVERED + datacenter)
 }
 

@@ -4,7 +4,7 @@
  * The token is pushed rather than fetched, because an attacker with the old token could fetch it too.
  */
 import { aclError, isUuid } from '#acl'
-import { activeMember } from '#ca'
+import { findActiveFederationMember } from '#ca'
 import {
   type ACLToken,
   decode,
@@ -17,15 +17,15 @@ import {
 } from '#codec'
 import { type CallOperation, MEMBER_CREDENTIAL_SECRET_NAME, REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { TrustCore } from '../trust-core.ts'
-import { lastHandledTokenExposureId, retainExposedCredentials, revokeExposedTokens } from './exposure.ts'
-import { markDelivered } from './replication-tokens.ts'
+import { lastHandledCompromiseId, retainCompromisedCredentials, revokeCompromisedTokens } from './compromised-tokens.ts'
+import { markReplicationTokenDelivered } from './replication-tokens.ts'
 
 const METHOD = 'Federation.SetReplicationToken'
 const CHECK_TIMEOUT_MS = 10_000
 const DELIVERY_TIMEOUT_MS = 20_000
 
 /** Sends a member its new replication token. @throws routing errors, and errors returned by the member */
-export async function deliverToken(
+export async function deliverReplicationToken(
   core: TrustCore,
   datacenter: string,
   token: ACLToken,
@@ -34,21 +34,21 @@ export async function deliverToken(
   const { router, state } = core.dependencies
   const body = encode(ReplicationTokenBody, { SecretID: token.SecretID })
   await router.forward({ datacenter, method: METHOD, body, timeoutMs: DELIVERY_TIMEOUT_MS, own: true, signal })
-  await state.write((tx) => markDelivered(tx, datacenter, token))
+  await state.write((tx) => markReplicationTokenDelivered(tx, datacenter, token))
 }
 
 /**
  * Revokes possibly compromised tokens if the trust record shows a `rotate -compromised` that is not yet handled here. A
  * datacenter that joined after that rotation began revokes nothing.
  */
-export async function handleTokenExposure(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
+export async function handleTokenCompromise(core: TrustCore, trust: FederationTrust | undefined): Promise<void> {
   const { state } = core.dependencies
   const exposure = trust?.TokenExposure
-  const member = activeMember(trust, core.datacenter)
-  if (!exposure || member === undefined || state.read(lastHandledTokenExposureId).value === exposure.ID) return
+  const member = findActiveFederationMember(trust, core.datacenter)
+  if (!exposure || member === undefined || state.read(lastHandledCompromiseId).value === exposure.ID) return
   if (Date.parse(member.JoinedAt) > Date.parse(exposure.At))
-    await state.write((tx) => retainExposedCredentials(tx, exposure.ID))
-  else await revokeExposedTokens(state, exposure)
+    await state.write((tx) => retainCompromisedCredentials(tx, exposure.ID))
+  else await revokeCompromisedTokens(state, exposure)
 }
 
 /** Fetches the trust record with a token, which proves that the primary accepts the token from this datacenter. */
@@ -88,7 +88,7 @@ export function setReplicationTokenOperation(core: TrustCore): CallOperation<Rep
       const trust = await recordFor(core, SecretID)
       // Revoke the compromised tokens first, or an attacker could use them to read the new token and newly replicated
       // data.
-      await handleTokenExposure(core, trust)
+      await handleTokenCompromise(core, trust)
       await state.write((tx) => tx.putTrustSecret(REPLICATION_TOKEN_SECRET_NAME, SecretID))
       return Empty.of()
     },

@@ -20,11 +20,11 @@ import {
   readCompromiseCutoff,
 } from '#endpoints'
 import {
-  lastHandledTokenExposureId,
-  retainExposedCredentials,
+  lastHandledCompromiseId,
+  listCredentialsNeedingReview,
+  retainCompromisedCredentials,
   revokeTokensInBatches,
-  unreviewedExposedCredentials,
-} from './exposure.ts'
+} from './compromised-tokens.ts'
 
 function requireAcl(access: 'read' | 'write', permissions: AclPermissions, facts: AuthorizationContext): void {
   if (!facts.acl.enabled) throw aclError('ACL_DISABLED', {})
@@ -35,7 +35,7 @@ function requireAcl(access: 'read' | 'write', permissions: AclPermissions, facts
  * Returns the replication token issued by the last rotation. A secondary returns its own token, and the primary returns
  * the shared token for the federation secret.
  */
-export const replicationTokenOperation: CallOperation<DCSpecificRequest, ReplicationTokenBody> = {
+export const getReplicationTokenOperation: CallOperation<DCSpecificRequest, ReplicationTokenBody> = {
   name: 'Federation.ReplicationToken',
   access: 'call',
   args: DCSpecificRequest,
@@ -57,7 +57,7 @@ export const replicationTokenOperation: CallOperation<DCSpecificRequest, Replica
 
 function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): CompromisedCredentials {
   const { tokens, methods } = state.read((tx) =>
-    unreviewedExposedCredentials(tx, datacenter === primaryDatacenter),
+    listCredentialsNeedingReview(tx, datacenter === primaryDatacenter),
   ).value
   return CompromisedCredentials.of({
     Datacenter: datacenter,
@@ -67,7 +67,7 @@ function exposedIn({ state, datacenter, primaryDatacenter }: CallContext): Compr
 }
 
 /** Lists a datacenter's possibly compromised tokens and auth methods. */
-export const listExposedCredentialsOperation: CallOperation<DCSpecificRequest, CompromisedCredentials> = {
+export const listCompromisedCredentials: CallOperation<DCSpecificRequest, CompromisedCredentials> = {
   name: 'Federation.Exposed',
   access: 'call',
   args: DCSpecificRequest,
@@ -78,7 +78,7 @@ export const listExposedCredentialsOperation: CallOperation<DCSpecificRequest, C
 }
 
 /** Deletes or approves a datacenter's possibly compromised tokens and auth methods, and returns the unreviewed rest. */
-export const reviewExposedCredentialsOperation: CallOperation<CredentialCleanupRequest, CompromisedCredentials> = {
+export const reviewCompromisedCredentials: CallOperation<CredentialCleanupRequest, CompromisedCredentials> = {
   name: 'Federation.DecideExposed',
   access: 'write',
   args: CredentialCleanupRequest,
@@ -97,7 +97,7 @@ export const reviewExposedCredentialsOperation: CallOperation<CredentialCleanupR
     if (DeleteTokens)
       await revokeTokensInBatches(
         state,
-        (tx) => unreviewedExposedCredentials(tx, datacenter === primaryDatacenter).tokens,
+        (tx) => listCredentialsNeedingReview(tx, datacenter === primaryDatacenter).tokens,
       )
     for (const AuthMethodName of DeleteAuthMethods ? (exposedIn(context).AuthMethods ?? []) : []) {
       await acl.authMethodDelete.run(context, ACLAuthMethodDeleteRequest.of({ AuthMethodName }))
@@ -106,8 +106,8 @@ export const reviewExposedCredentialsOperation: CallOperation<CredentialCleanupR
       await state.write((tx) => {
         // Clear the cutoff only after the revocation has finished. Until then, the cutoff is all that invalidates the
         // compromised privileged tokens.
-        const id = lastHandledTokenExposureId(tx)
-        if (readCompromiseCutoff(tx)?.id === id) retainExposedCredentials(tx, id)
+        const id = lastHandledCompromiseId(tx)
+        if (readCompromiseCutoff(tx)?.id === id) retainCompromisedCredentials(tx, id)
       })
     }
     return exposedIn(context)

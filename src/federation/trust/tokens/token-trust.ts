@@ -2,23 +2,27 @@
  * Adds tokens to federation trust: their rotations, the tasks that keep a datacenter's tokens in line with the trust
  * record, and the status problems.
  */
-import { ANONYMOUS_SECRET, hashedToken, isGuessableSecret } from '#acl'
-import { messageOf } from '#base'
-import { activeMember, activeMembers } from '#ca'
+import { ANONYMOUS_SECRET, isGuessableSecret, replaceSecretWithVerifier } from '#acl'
+import { errorMessageOf } from '#base'
+import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import { REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { lastHandledTokenExposureId, TOKENS_PER_COMMIT, unreviewedExposedCredentials } from './exposure.ts'
-import { compromisedTokenRotation } from './exposure-rotation.ts'
-import { ReplicationTokenDistributor, replicationCredentialRotation } from './replication-rotation.ts'
-import { membersUsingReplicationTokens, undeliveredToken } from './replication-tokens.ts'
-import { deliverToken, handleTokenExposure, setReplicationTokenOperation } from './token-delivery.ts'
+import { compromisedTokenRotation } from './compromised-token-rotation.ts'
 import {
-  listExposedCredentialsOperation,
-  replicationTokenOperation,
-  reviewExposedCredentialsOperation,
+  lastHandledCompromiseId,
+  listCredentialsNeedingReview,
+  MAX_TOKEN_DELETES_PER_TXN,
+} from './compromised-tokens.ts'
+import { ReplicationTokenDistributor, replicationCredentialRotation } from './replication-rotation.ts'
+import { findUndeliveredReplicationToken, membersUsingReplicationTokens } from './replication-tokens.ts'
+import { deliverReplicationToken, handleTokenCompromise, setReplicationTokenOperation } from './token-delivery.ts'
+import {
+  getReplicationTokenOperation,
+  listCompromisedCredentials,
+  reviewCompromisedCredentials,
 } from './token-operations.ts'
 
 /** Registers the rotations, operations and tasks. Call it before the endpoints are created. */
@@ -29,12 +33,12 @@ export function setUpTokenRotation(core: TrustCore): void {
   core.rotations.register('replication', replicationCredentialRotation(core, distribution))
   core.addOperations(
     setReplicationTokenOperation(core),
-    replicationTokenOperation,
-    listExposedCredentialsOperation,
-    reviewExposedCredentialsOperation,
+    getReplicationTokenOperation,
+    listCompromisedCredentials,
+    reviewCompromisedCredentials,
   )
-  core.contribute(() => ({ RevokedExposure: state.read(lastHandledTokenExposureId).value }))
-  core.addReconciler('leader', 'revoke the exposed tokens', () => handleTokenExposure(core, core.record()))
+  core.contribute(() => ({ RevokedExposure: state.read(lastHandledCompromiseId).value }))
+  core.addReconciler('leader', 'revoke the exposed tokens', () => handleTokenCompromise(core, core.record()))
   core.addReconciler('secondary', 'replace the secrets of global tokens with hashes', () => forgetSecrets(core))
   core.addReconciler('primary', 'deliver a replication token', (signal) => deliverToReturned(core, signal))
 }
@@ -49,7 +53,7 @@ export async function overrideStoredReplicationToken(
   if (isPrimary || secret === '' || !state.read(isStored).value) return
   await state
     .write((tx) => isStored(tx) && tx.putTrustSecret(REPLICATION_TOKEN_SECRET_NAME, secret))
-    .catch((error: unknown) => log.error('failed to store the new replication token', { error: messageOf(error) }))
+    .catch((error: unknown) => log.error('failed to store the new replication token', { error: errorMessageOf(error) }))
 }
 
 /**
@@ -61,14 +65,16 @@ async function forgetSecrets({ datacenter, dependencies: { state } }: TrustCore)
     tx.aclTokens.all().filter(({ Local, SecretID }) => !Local && SecretID !== '' && SecretID !== ANONYMOUS_SECRET)
   const isDue = (tx: ReadTx) => {
     const trust = tx.federationTrust()
-    if (trust?.Primary === datacenter || activeMember(trust, datacenter)?.JoinedBy !== 'invitation') return false
+    if (trust?.Primary === datacenter || findActiveFederationMember(trust, datacenter)?.JoinedBy !== 'invitation')
+      return false
     return tx.trustSecrets.get(REPLICATION_TOKEN_SECRET_NAME) !== undefined || withSecrets(tx).length > 0
   }
   while (state.read(isDue).value) {
     await state.write((tx) => {
       if (!isDue(tx)) return
       tx.deleteTrustSecret(REPLICATION_TOKEN_SECRET_NAME)
-      for (const token of withSecrets(tx).slice(0, TOKENS_PER_COMMIT)) tx.putAclToken(hashedToken(token))
+      for (const token of withSecrets(tx).slice(0, MAX_TOKEN_DELETES_PER_TXN))
+        tx.putAclToken(replaceSecretWithVerifier(token))
     })
   }
 }
@@ -78,26 +84,27 @@ async function deliverToReturned(core: TrustCore, signal: AbortSignal): Promise<
   const { state, router } = core.dependencies
   if (runningRotation(core.record())?.Steps?.slice(core.record()?.Rotation?.Done).includes('replication:retire')) return
   const deliveries = membersUsingReplicationTokens(core.record()).map(async ({ Datacenter }) => {
-    const token = state.read((tx) => undeliveredToken(tx, Datacenter)).value
-    if (token && router.aliveServers(Datacenter).length > 0) await deliverToken(core, Datacenter, token, signal)
+    const token = state.read((tx) => findUndeliveredReplicationToken(tx, Datacenter)).value
+    if (token && router.aliveServers(Datacenter).length > 0)
+      await deliverReplicationToken(core, Datacenter, token, signal)
   })
   await Promise.all(deliveries)
 }
 
 /** Returns the problems with this datacenter's tokens, for `hanse federation status`. */
-export function tokenProblems({
+export function findTokenProblems({
   datacenter,
   isPrimary,
   dependencies: { state },
 }: TrustCore): readonly FederationProblem[] {
   return state.read((tx) => {
-    const { tokens, methods } = unreviewedExposedCredentials(tx, isPrimary)
+    const { tokens, methods } = listCredentialsNeedingReview(tx, isPrimary)
     const exposed = {
       Code: 'TOKENS_EXPOSED',
       Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise. The attacker may have read or created them`,
       Hint: 'replace or delete these tokens and auth methods; to list them, run: hanse federation exposed',
     }
-    const hasInvited = activeMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
+    const hasInvited = activeFederationMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =
       isPrimary && hasInvited && tx.aclTokens.all().some(({ Local, SecretID }) => !Local && isGuessableSecret(SecretID))
     // Reading the status needs less permission than reading tokens, so the token is not named.

@@ -2,8 +2,8 @@
  * Test fixture: answers the commands' kubectl and helm calls from objects in memory.
  */
 import type { KubeObject } from '../../api/kube-api.ts'
-import { INJECTION_KEYS } from '../../injection/annotations.ts'
-import { INIT_CONTAINER } from '../../injection/injected-pod.ts'
+import { INJECTED_METADATA_KEYS } from '../../injection/annotations.ts'
+import { INIT_CONTAINER_NAME } from '../../injection/injected-pod.ts'
 import { type PodFields, testPod } from '../../registration/testing/cluster-fixture.ts'
 import type { MeshPod } from '../../registration/trimmed-objects.ts'
 import { ClusterTools } from '../cluster-tools.ts'
@@ -13,7 +13,7 @@ export const SERVER = { metadata: { name: 'server' }, status: { conditions: [{ t
 /** An injected pod in a phase. A pending pod waits for the mesh's init container. */
 export function podIn(phase: string, key: string, fields: PodFields = {}): MeshPod {
   const pod = testPod(key, fields)
-  return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER }] } }
+  return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER_NAME }] } }
 }
 
 export class FakeCluster extends ClusterTools {
@@ -56,7 +56,7 @@ export class FakeCluster extends ClusterTools {
     const isHere = ({ metadata }: KubeObject) => [undefined, metadata.namespace].includes(flag('--namespace'))
     const list = (items: readonly object[]) => JSON.stringify({ items })
     const pods = this.pods.filter(isHere)
-    const isInjected = ({ metadata }: KubeObject) => metadata.labels?.[INJECTION_KEYS.status] !== undefined
+    const isInjected = ({ metadata }: KubeObject) => metadata.labels?.[INJECTED_METADATA_KEYS.status] !== undefined
     const selector = flag('--selector') ?? ''
     if (kind === 'configmaps')
       return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])

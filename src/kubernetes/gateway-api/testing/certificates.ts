@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { secretData } from '../../api/resources.ts'
+import { encodeSecretData } from '../../api/resources.ts'
 import type { ReferencedObjectLookup, SecretOrConfigMap } from '../../controller/referenced-objects.ts'
 
 const dependencies = { clock: systemClock }
@@ -12,7 +12,7 @@ const names = { commonName: 'shop.test', dnsNames: ['shop.test'], ipAddresses: [
 
 export const CA_PEM = ca.certPem
 export const LEAF = createCertificate({ ca, ...names, days: 1 }, dependencies)
-export const TLS_DATA = secretData({ 'tls.crt': LEAF.certPem, 'tls.key': LEAF.keyPem })
+export const TLS_DATA = encodeSecretData({ 'tls.crt': LEAF.certPem, 'tls.key': LEAF.keyPem })
 
 /** Looks up objects by `namespace/name`. */
 export const lookupOf =

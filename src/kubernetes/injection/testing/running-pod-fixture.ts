@@ -3,11 +3,11 @@
  * registrations.
  */
 
-import { POD_LISTENERS_CONFIG } from '#mesh'
-import { createPodRegistrar } from '../../registration/pod-instances.ts'
-import { injectedPod } from '../injected-pod.ts'
+import { POD_LISTENERS_CONFIG_KEY } from '#mesh'
+import { createPodRegistrationBuilder } from '../../registration/pod-instances.ts'
+import { injectSidecar } from '../injected-pod.ts'
 import { InjectionSettings } from '../injection-settings.ts'
-import { podOptions } from '../pod-options.ts'
+import { resolvePodMeshOptions } from '../pod-options.ts'
 import type { InjectablePod } from '../pods.ts'
 
 const SETTINGS = InjectionSettings.of({
@@ -28,15 +28,15 @@ export function runningPod({ name, podIPs, clusterIPs, hostIP, servers }: Runnin
   const metadata = { name, namespace: 'default', uid: name, labels: { app: name } }
   const containers = [{ name, ports: [{ containerPort: 8080 }] }]
   const written: InjectablePod = { metadata, spec: { containers, serviceAccountName: name, nodeName: 'n1' } }
-  const options = podOptions(written, {}, SETTINGS)
-  const pod = injectedPod(written, options, SETTINGS, { ...servers, caPem: '', authMethod: '' })
+  const options = resolvePodMeshOptions(written, {}, SETTINGS)
+  const pod = injectSidecar(written, options, SETTINGS, { ...servers, caPem: '', authMethod: '' })
   const conditions = [{ type: 'Ready', status: 'True' }]
   const status = { podIP: podIPs[0], podIPs: podIPs.map((ip) => ({ ip })), hostIP, conditions }
   const service = { metadata, spec: { selector: metadata.labels, clusterIP: clusterIPs[0], clusterIPs } }
   const [init = '', envoy = ''] = (pod.spec.initContainers ?? []).map(({ command }) =>
     (command as readonly string[]).join(' '),
   )
-  return { init, envoy, registrations: createPodRegistrar([service], SETTINGS)({ ...pod, status }) }
+  return { init, envoy, registrations: createPodRegistrationBuilder([service], SETTINGS)({ ...pod, status }) }
 }
 
 /**
@@ -48,13 +48,13 @@ export function injectedSidecar(written: InjectablePod, freePort: () => number |
   const metrics = { ...SETTINGS.metrics, enabled: false }
   const settings = { ...SETTINGS, qualifiedNames: true, overwriteProbes: true, drainSeconds: 1, metrics }
   const servers = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
-  const pod = injectedPod(written, podOptions(written, {}, settings), settings, servers)
-  const options = podOptions(pod, {}, settings)
+  const pod = injectSidecar(written, resolvePodMeshOptions(written, {}, settings), settings, servers)
+  const options = resolvePodMeshOptions(pod, {}, settings)
   const ports = new Map(options.listeners.map(({ listenerPort }) => [listenerPort, freePort() ?? 0]))
   const listeners = options.listeners.map((each) => ({ ...each, listenerPort: ports.get(each.listenerPort) ?? 0 }))
   const Paths = options.exposedPaths.map(({ path: Path, port: LocalPathPort, listenerPort }) => ({
     ...{ Path, LocalPathPort, ListenerPort: ports.get(listenerPort) },
   }))
   const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.exec?.command ?? []
-  return { listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG]: listeners }, Expose: { Paths } } }
+  return { listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG_KEY]: listeners }, Expose: { Paths } } }
 }

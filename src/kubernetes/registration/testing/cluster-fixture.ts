@@ -1,21 +1,21 @@
 /**
  * Test fixture: builds Kubernetes objects, and shows the registrations and records that they lead to as short texts.
  */
-import { messageOf } from '#base'
+import { errorMessageOf } from '#base'
 import type { KubernetesService, ServicePort } from '#codec'
 import type { KubeObject } from '../../api/kube-api.ts'
 import { InjectionSettings } from '../../injection/injection-settings.ts'
-import { ClusterModel, type ServerState } from '../cluster-model.ts'
-import { InstanceIds } from '../instance-ids.ts'
-import { DEFAULT_RELEASE } from '../pod-authorization.ts'
-import { buildPodRegistrations, type Registration } from '../pod-instances.ts'
+import { DesiredCatalogModel, type ServerState } from '../cluster-model.ts'
+import { InstanceIdAllocator } from '../instance-ids.ts'
+import { DEFAULT_REGISTRATION_SETTINGS } from '../pod-authorization.ts'
+import { buildPodRegistrations, type CatalogRegistration } from '../pod-instances.ts'
 import {
   type EndpointSlice,
   type MeshPod,
   namespacedNameOf,
   SERVICE_NAME_LABEL,
-  type SelectingService,
   type ServicePortSpec,
+  type TrimmedKubeService,
   trimEndpointSlice,
   trimPod,
   trimService,
@@ -74,9 +74,9 @@ export function testPod(key: string, fields: PodFields = {}): MeshPod {
 export function testService(
   key: string,
   ports: readonly ServicePortSpec[] = [{ port: 80, targetPort: 8080 }],
-  spec: SelectingService['spec'] = {},
+  spec: TrimmedKubeService['spec'] = {},
   labels: Readonly<Record<string, string>> = {},
-): SelectingService {
+): TrimmedKubeService {
   const metadata = { ...metadataOf(key), labels: prefixed(labels) }
   return {
     metadata,
@@ -120,30 +120,30 @@ export function recordText(record: KubernetesService): string {
   return [record.Service, record.ClusterIPs?.join() || '-', ...ports, ...flags, ...(record.Hosts ?? [])].join(' ')
 }
 
-/** Feeds objects to a ClusterModel as the informers do, and keeps what a controller would have written. */
+/** Feeds objects to a DesiredCatalogModel as the informers do, and keeps what a controller would have written. */
 export class TestCluster {
-  readonly registered = new Map<string, readonly Registration[]>()
+  readonly registered = new Map<string, readonly CatalogRegistration[]>()
   readonly published = new Map<string, readonly KubernetesService[]>()
   readonly pods = new Map<string, MeshPod>()
-  readonly services = new Map<string, SelectingService>()
+  readonly services = new Map<string, TrimmedKubeService>()
   readonly slices = new Map<string, EndpointSlice>()
-  readonly model: ClusterModel
+  readonly model: DesiredCatalogModel
   readonly #settings: InjectionSettings
   readonly #servers: ServerState
 
   constructor(settings: Partial<InjectionSettings> = {}, servers: Partial<ServerState> = {}) {
     this.#settings = InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], ...settings })
     this.#servers = { rights: undefined, flatNamesOf: () => [], recordsOf: () => [], ...servers }
-    this.model = new ClusterModel(this.#settings, DEFAULT_RELEASE)
+    this.model = new DesiredCatalogModel(this.#settings, DEFAULT_REGISTRATION_SETTINGS)
   }
 
-  put(...objects: readonly (MeshPod | SelectingService | EndpointSlice)[]): this {
+  put(...objects: readonly (MeshPod | TrimmedKubeService | EndpointSlice)[]): this {
     const { model } = this
     for (const object of objects) {
       if ('status' in object) replace(this.pods, namespacedNameOf(object), trimPod(object), model.onPod)
       else if ('endpoints' in object)
         replace(this.slices, namespacedNameOf(object), trimEndpointSlice(object), model.onSlice)
-      else replace(this.services, namespacedNameOf(object), trimService(object as SelectingService), model.onService)
+      else replace(this.services, namespacedNameOf(object), trimService(object as TrimmedKubeService), model.onService)
     }
     return this
   }
@@ -163,7 +163,12 @@ export class TestCluster {
     for (const uid of pods) {
       const plan = model.planOf(uid)
       const { isShared, isServedOutside } = model
-      const context = { settings: this.#settings, idOf: new InstanceIds('consul').idOf, isShared, isServedOutside }
+      const context = {
+        settings: this.#settings,
+        idOf: new InstanceIdAllocator('consul').idOf,
+        isShared,
+        isServedOutside,
+      }
       if (plan === undefined) this.registered.delete(uid)
       else this.registered.set(uid, buildPodRegistrations(plan, context))
     }
@@ -175,7 +180,7 @@ export class TestCluster {
   }
 
   /** The sidecar registrations of a pod, the primary first. */
-  sidecars(key: string): readonly (Registration & { readonly proxy: SidecarProxy })[] {
+  sidecars(key: string): readonly (CatalogRegistration & { readonly proxy: SidecarProxy })[] {
     this.sync()
     return (this.registered.get(metadataOf(key).uid) ?? [])
       .filter(({ Service }) => Service['Kind'])
@@ -202,7 +207,7 @@ export class TestCluster {
   problem(key: string): string {
     this.sync()
     const problem = this.model.planOf(metadataOf(key).uid)?.warning ?? this.model.outcomeOf(key).problem
-    return problem === undefined ? '' : messageOf(problem)
+    return problem === undefined ? '' : errorMessageOf(problem)
   }
 }
 

@@ -3,38 +3,41 @@
  */
 import { foldCase } from '#base'
 import type { ApiGateway, IngressGateway, IngressListener, TcpRoute, TerminatingGateway } from '#codec'
-import { tlsVersionProblems } from '../defaults.ts'
-import { controlCharacterProblem, portProblem } from '../field-checks.ts'
-import { healthCheckProblems, upstreamLimitProblems } from './proxies.ts'
+import { findTlsVersionsProblems } from '../defaults.ts'
+import { findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
+import { findPassiveHealthCheckProblems, findUpstreamLimitsProblems } from './proxies.ts'
 import {
-  cipherSuitesProblem,
-  type EntryCheck,
-  fieldProblem,
-  itemsWithPaths,
-  type Problems,
-  requiredProblem,
-  serverNameProblem,
+  type EntryValidationContext,
+  findCipherSuitesProblem,
+  findRequiredProblem,
+  findSniProblem,
+  itemsWithFieldPaths,
+  type ValidationProblems,
   validateRequestAndResponseHeaders,
+  yieldFirstFieldProblem,
 } from './values.ts'
 
 const MAX_DOMAIN_CHARACTERS = 260
 
 /** Validates a virtual host domain, which may have a port and a leading or trailing wildcard. */
-export function domainProblem(domain: string): string | undefined {
+export function findVirtualHostDomainProblem(domain: string): string | undefined {
   const isValid = /^\*?[\w.:[\]-]*$|^[\w.-]+\*$/.test(domain) && domain.length <= MAX_DOMAIN_CHARACTERS
-  return isValid ? requiredProblem(domain) : `is not a valid host: ${JSON.stringify(domain)}`
+  return isValid ? findRequiredProblem(domain) : `is not a valid host: ${JSON.stringify(domain)}`
 }
 
-function* tlsProblems(name: string, min: string, max: string, suites: readonly string[] | null): Problems {
-  for (const problem of tlsVersionProblems(min, max)) yield `${name}: ${problem}`
-  yield* fieldProblem(`${name}.CipherSuites`, cipherSuitesProblem(suites))
+function* tlsProblems(name: string, min: string, max: string, suites: readonly string[] | null): ValidationProblems {
+  for (const problem of findTlsVersionsProblems(min, max)) yield `${name}: ${problem}`
+  yield* yieldFirstFieldProblem(`${name}.CipherSuites`, findCipherSuitesProblem(suites))
 }
 
 /**
  * Checks a gateway's services for invalid and duplicate names. Names are compared case-insensitively, as in the
  * catalog.
  */
-function* linkProblems(services: readonly (readonly [string, { Name: string }])[], check: EntryCheck): Problems {
+function* linkProblems(
+  services: readonly (readonly [string, { Name: string }])[],
+  check: EntryValidationContext,
+): ValidationProblems {
   const seen = new Map<string, string>()
   for (const [at, { Name }] of services) {
     if (Name !== '*') yield* check.service(`${at}.Name`, Name)
@@ -44,14 +47,17 @@ function* linkProblems(services: readonly (readonly [string, { Name: string }])[
   }
 }
 
-export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, check: EntryCheck): Problems {
+export function* findIngressGatewayProblems(
+  { TLS, Defaults, Listeners }: IngressGateway,
+  check: EntryValidationContext,
+): ValidationProblems {
   yield* tlsProblems('TLS', TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
   if (Defaults) yield* limitProblems('Defaults', Defaults)
-  for (const [name, listener] of itemsWithPaths('Listeners', Listeners)) {
-    yield* fieldProblem(`${name}.Port`, portProblem(listener.Port))
+  for (const [name, listener] of itemsWithFieldPaths('Listeners', Listeners)) {
+    yield* yieldFirstFieldProblem(`${name}.Port`, findPortNumberProblem(listener.Port))
     const own = listener.TLS
     if (own) yield* tlsProblems(`${name}.TLS`, own.TLSMinVersion, own.TLSMaxVersion, own.CipherSuites)
-    const services = itemsWithPaths(`${name}.Services`, listener.Services)
+    const services = itemsWithFieldPaths(`${name}.Services`, listener.Services)
     yield* linkProblems(services, check)
     yield* hostProblems(name, listener)
     for (const [at, service] of services) {
@@ -61,16 +67,16 @@ export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, c
   }
 }
 
-function* limitProblems(name: string, limits: NonNullable<IngressGateway['Defaults']>): Problems {
-  yield* upstreamLimitProblems(name, limits)
-  yield* healthCheckProblems(`${name}.PassiveHealthCheck`, limits.PassiveHealthCheck)
+function* limitProblems(name: string, limits: NonNullable<IngressGateway['Defaults']>): ValidationProblems {
+  yield* findUpstreamLimitsProblems(name, limits)
+  yield* findPassiveHealthCheckProblems(`${name}.PassiveHealthCheck`, limits.PassiveHealthCheck)
 }
 
-function* hostProblems(name: string, { Port, Services }: IngressListener): Problems {
+function* hostProblems(name: string, { Port, Services }: IngressListener): ValidationProblems {
   const owners = new Map<string, string>()
-  for (const [service, { Name, Hosts }] of itemsWithPaths(`${name}.Services`, Services)) {
-    for (const [at, host] of itemsWithPaths(`${service}.Hosts`, Hosts)) {
-      yield* fieldProblem(at, domainProblem(host))
+  for (const [service, { Name, Hosts }] of itemsWithFieldPaths(`${name}.Services`, Services)) {
+    for (const [at, host] of itemsWithFieldPaths(`${service}.Hosts`, Hosts)) {
+      yield* yieldFirstFieldProblem(at, findVirtualHostDomainProblem(host))
       if (Name === '*') yield `${at} cannot be set for the wildcard service "*": all services would have the same host`
       // A gateway serves each host both with and without the listener's port, so the port is ignored when comparing
       // hosts.
@@ -82,29 +88,32 @@ function* hostProblems(name: string, { Port, Services }: IngressListener): Probl
   }
 }
 
-export function* terminatingGatewayProblems({ Services }: TerminatingGateway, check: EntryCheck): Problems {
-  const services = itemsWithPaths('Services', Services)
+export function* findTerminatingGatewayProblems(
+  { Services }: TerminatingGateway,
+  check: EntryValidationContext,
+): ValidationProblems {
+  const services = itemsWithFieldPaths('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
     // Allow a leading wildcard, as in a certificate name. Envoy only sends this SNI and never uses it in a filter chain
     // match.
-    yield* fieldProblem(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
+    yield* yieldFirstFieldProblem(`${at}.SNI`, findSniProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
-      yield* fieldProblem(`${at}.${file}`, controlCharacterProblem(service[file]))
+      yield* yieldFirstFieldProblem(`${at}.${file}`, findNoControlCharactersProblem(service[file]))
     }
   }
 }
 
-export function* apiGatewayProblems({ Listeners }: ApiGateway): Problems {
-  for (const [at, { Hostname, TLS }] of itemsWithPaths('Listeners', Listeners)) {
-    if (Hostname !== '') yield* fieldProblem(`${at}.Hostname`, domainProblem(Hostname))
+export function* findApiGatewayProblems({ Listeners }: ApiGateway): ValidationProblems {
+  for (const [at, { Hostname, TLS }] of itemsWithFieldPaths('Listeners', Listeners)) {
+    if (Hostname !== '') yield* yieldFirstFieldProblem(`${at}.Hostname`, findVirtualHostDomainProblem(Hostname))
     yield* tlsProblems(`${at}.TLS`, TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)
   }
 }
 
-export function* tcpRouteProblems({ Services }: TcpRoute, check: EntryCheck): Problems {
-  for (const [at, { Name }] of itemsWithPaths('Services', Services)) {
-    yield* fieldProblem(`${at}.Name`, requiredProblem(Name))
+export function* findTcpRouteProblems({ Services }: TcpRoute, check: EntryValidationContext): ValidationProblems {
+  for (const [at, { Name }] of itemsWithFieldPaths('Services', Services)) {
+    yield* yieldFirstFieldProblem(`${at}.Name`, findRequiredProblem(Name))
     yield* check.service(`${at}.Name`, Name)
   }
 }

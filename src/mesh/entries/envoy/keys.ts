@@ -4,15 +4,19 @@
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'
-import { controlCharacterProblem, headerNameProblem, modifiedHeaderProblem } from '../field-checks.ts'
 import {
-  addressProblem,
-  durationProblem,
-  fieldProblem,
-  itemsWithPaths,
-  type Problems,
-  requiredProblem,
-  uint32Problem,
+  findMatchedHeaderNameProblem,
+  findModifiedHeaderNameProblem,
+  findNoControlCharactersProblem,
+} from '../field-checks.ts'
+import {
+  findDurationProblem,
+  findIpOrHostNameProblem,
+  findRequiredProblem,
+  findUint32Problem,
+  itemsWithFieldPaths,
+  type ValidationProblems,
+  yieldFirstFieldProblem,
 } from './values.ts'
 
 type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
@@ -37,7 +41,7 @@ function isServableKey({ asymmetricKeyType: type, asymmetricKeyDetails: details 
   return type === 'ec' && CURVES.has(details?.namedCurve ?? '')
 }
 
-export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCertificate): Problems {
+export function* findInlineCertificateProblems({ Certificate, PrivateKey }: InlineCertificate): ValidationProblems {
   const [leaf] = parsePemCertificates(Certificate)
   if (!leaf) return yield 'Certificate is not a PEM-encoded X.509 certificate chain'
   try {
@@ -54,27 +58,32 @@ export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCe
  * Checks the file paths of a file-system-certificate entry. Empty paths are valid, as in Consul: gateways skip such a
  * certificate.
  */
-export function* fileCertificateProblems(entry: FileSystemCertificate): Problems {
+export function* findFileCertificateProblems(entry: FileSystemCertificate): ValidationProblems {
   for (const name of ['Certificate', 'PrivateKey'] as const) {
-    yield* fieldProblem(name, controlCharacterProblem(entry[name]))
+    yield* yieldFirstFieldProblem(name, findNoControlCharactersProblem(entry[name]))
   }
 }
 
-export function* jwtProviderProblems(entry: JwtProvider): Problems {
+export function* findJwtProviderProblems(entry: JwtProvider): ValidationProblems {
   const { Local, Remote } = entry.JSONWebKeySet ?? {}
   if (Local?.Filename === '')
-    yield* fieldProblem('JSONWebKeySet.Local.JWKS', requiredProblem(Local.JWKS), keySetProblem(Local.JWKS))
-  if (Local) yield* fieldProblem('JSONWebKeySet.Local.Filename', controlCharacterProblem(Local.Filename))
+    yield* yieldFirstFieldProblem(
+      'JSONWebKeySet.Local.JWKS',
+      findRequiredProblem(Local.JWKS),
+      keySetProblem(Local.JWKS),
+    )
+  if (Local)
+    yield* yieldFirstFieldProblem('JSONWebKeySet.Local.Filename', findNoControlCharactersProblem(Local.Filename))
   if (Remote) yield* remoteProblems('JSONWebKeySet.Remote', Remote)
-  for (const [at, { Header }] of itemsWithPaths('Locations', entry.Locations)) {
+  for (const [at, { Header }] of itemsWithFieldPaths('Locations', entry.Locations)) {
     if (!Header) continue
-    yield* fieldProblem(`${at}.Header.Name`, headerNameProblem(Header.Name))
-    yield* fieldProblem(`${at}.Header.ValuePrefix`, controlCharacterProblem(Header.ValuePrefix))
+    yield* yieldFirstFieldProblem(`${at}.Header.Name`, findMatchedHeaderNameProblem(Header.Name))
+    yield* yieldFirstFieldProblem(`${at}.Header.ValuePrefix`, findNoControlCharactersProblem(Header.ValuePrefix))
   }
   const forwarded = entry.Forwarding?.HeaderName
-  if (forwarded) yield* fieldProblem('Forwarding.HeaderName', modifiedHeaderProblem(forwarded))
-  yield* fieldProblem('ClockSkewSeconds', uint32Problem(entry.ClockSkewSeconds))
-  yield* fieldProblem('CacheConfig.Size', uint32Problem(entry.CacheConfig?.Size ?? 0))
+  if (forwarded) yield* yieldFirstFieldProblem('Forwarding.HeaderName', findModifiedHeaderNameProblem(forwarded))
+  yield* yieldFirstFieldProblem('ClockSkewSeconds', findUint32Problem(entry.ClockSkewSeconds))
+  yield* yieldFirstFieldProblem('CacheConfig.Size', findUint32Problem(entry.CacheConfig?.Size ?? 0))
 }
 
 /** Envoy skips unusable keys, and rejects a key set that has no usable key. */
@@ -129,30 +138,33 @@ const HTTP_URI = /^https?:\/\/(?:[\w.~%:!$&'()*+,;=-]+@)?(?:[\w.-]+|\[[\da-f:.]+
 function uriProblem(uri: string): string | undefined {
   const url = HTTP_URI.test(uri) ? URL.parse(uri) : null
   // The message omits the URI because it may contain credentials.
-  if (url === null || addressProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
+  if (url === null || findIpOrHostNameProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
     return 'is not a valid http or https URL'
   }
   return undefined
 }
 
-function* remoteProblems(name: string, remote: RemoteKeys): Problems {
+function* remoteProblems(name: string, remote: RemoteKeys): ValidationProblems {
   const { URI, RequestTimeoutMs, CacheDuration, RetryPolicy, JWKSCluster } = remote
-  yield* fieldProblem(`${name}.URI`, uriProblem(URI))
-  yield* fieldProblem(`${name}.RequestTimeoutMs`, uint32Problem(RequestTimeoutMs))
-  if (CacheDuration > 0) yield* fieldProblem(`${name}.CacheDuration`, durationProblem(CacheDuration))
-  yield* fieldProblem(`${name}.RetryPolicy.NumRetries`, uint32Problem(RetryPolicy?.NumRetries ?? 0))
+  yield* yieldFirstFieldProblem(`${name}.URI`, uriProblem(URI))
+  yield* yieldFirstFieldProblem(`${name}.RequestTimeoutMs`, findUint32Problem(RequestTimeoutMs))
+  if (CacheDuration > 0) yield* yieldFirstFieldProblem(`${name}.CacheDuration`, findDurationProblem(CacheDuration))
+  yield* yieldFirstFieldProblem(`${name}.RetryPolicy.NumRetries`, findUint32Problem(RetryPolicy?.NumRetries ?? 0))
   const { BaseInterval = 0, MaxInterval = 0 } = RetryPolicy?.RetryPolicyBackOff ?? {}
   if (BaseInterval > 0) {
     const at = `${name}.RetryPolicy.RetryPolicyBackOff`
     const isShorter = MaxInterval > 0 && MaxInterval < BaseInterval
-    yield* fieldProblem(`${at}.BaseInterval`, durationProblem(BaseInterval))
-    yield* fieldProblem(
+    yield* yieldFirstFieldProblem(`${at}.BaseInterval`, findDurationProblem(BaseInterval))
+    yield* yieldFirstFieldProblem(
       `${at}.MaxInterval`,
-      durationProblem(MaxInterval),
+      findDurationProblem(MaxInterval),
       isShorter ? 'is less than BaseInterval' : undefined,
     )
   }
-  yield* fieldProblem(`${name}.JWKSCluster.ConnectTimeout`, durationProblem(JWKSCluster?.ConnectTimeout ?? 0))
+  yield* yieldFirstFieldProblem(
+    `${name}.JWKSCluster.ConnectTimeout`,
+    findDurationProblem(JWKSCluster?.ConnectTimeout ?? 0),
+  )
   const { InlineString, InlineBytes } = JWKSCluster?.TLSCertificates?.TrustedCA ?? {}
   const pem = InlineString || Buffer.from(InlineBytes ?? []).toString('utf8')
   if (pem !== '' && parsePemCertificates(pem).length === 0) {

@@ -4,8 +4,8 @@
  * invalid regex in another intention of the same entry.
  */
 import type { ConfigEntry } from '#codec'
-import { envoyProblems } from './problems.ts'
-import { type ProxyRegistration, registrationProblems } from './proxies.ts'
+import { findConfigEntryForEnvoyProblems } from './problems.ts'
+import { findRegistrationForEnvoyProblems, type ProxyRegistration } from './proxies.ts'
 
 /** The parts of a problem message that an unrelated edit can change: list indexes and listener ports. */
 const POSITIONS = /\[\d+\]|\bport \d+/g
@@ -30,7 +30,9 @@ export const findIntroducedEnvoyProblem = (
   before: ConfigEntry | undefined,
   datacenter: string,
 ): string | undefined =>
-  firstNewProblem(envoyProblems(entry, datacenter), () => (before ? envoyProblems(before, datacenter) : []))
+  firstNewProblem(findConfigEntryForEnvoyProblems(entry, datacenter), () =>
+    before ? findConfigEntryForEnvoyProblems(before, datacenter) : [],
+  )
 
 /** Returns why Envoy would reject a proxy registration, ignoring problems that the previous version also had. */
 export const findIntroducedRegistrationProblem = (
@@ -38,6 +40,6 @@ export const findIntroducedRegistrationProblem = (
   before: ProxyRegistration | undefined,
   datacenter: string,
 ): string | undefined =>
-  firstNewProblem(registrationProblems(service, datacenter), () =>
-    before ? registrationProblems(before, datacenter) : [],
+  firstNewProblem(findRegistrationForEnvoyProblems(service, datacenter), () =>
+    before ? findRegistrationForEnvoyProblems(before, datacenter) : [],
   )

@@ -6,21 +6,22 @@ import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ConnectProxyConfig, createCertificateAuthority, Intention } from '#codec'
 import {
-  checkWrite,
-  EntrySet,
-  entryFromValue,
+  ConfigEntrySet,
+  decodeEntryValue,
   findIntroducedRegistrationProblem,
+  findRegexProblem,
   normalizeAndHashEntry,
-  regexProblem,
   removeIntention,
   upsertIntention,
+  validateConfigEntryWrite,
 } from '../../index.ts'
 
 const HTTP = { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }
 /** Entries stored without validation, as after a snapshot restore or replication from the primary datacenter. */
 const stored = (...bodies: object[]) =>
-  new EntrySet([HTTP, ...bodies].map((body) => normalizeAndHashEntry(entryFromValue(body))))
-const write = (body: object, entries = stored()) => checkWrite(entries, entryFromValue({ Name: 'web', ...body }), 'dc1')
+  new ConfigEntrySet([HTTP, ...bodies].map((body) => normalizeAndHashEntry(decodeEntryValue(body))))
+const write = (body: object, entries = stored()) =>
+  validateConfigEntryWrite(entries, decodeEntryValue({ Name: 'web', ...body }), 'dc1')
 
 const source = (Name: string, http: object) => ({ Name, Permissions: [{ Action: 'allow', HTTP: http }] })
 const intention = (http: object) => ({ Kind: 'service-intentions', Name: 'web', Sources: [source('a', http)] })
@@ -35,7 +36,7 @@ const ingress = (Port: number, ...Services: object[]) => ({
 const rule = (value: object) => ({ Kind: 'http-route', Rules: [value] })
 const keys = (JSONWebKeySet: object) => ({ Kind: 'jwt-provider', JSONWebKeySet })
 
-test('checkWrite() names the field that Envoy would reject, and the reason', () => {
+test('validateConfigEntryWrite() names the field that Envoy would reject, and the reason', () => {
   const pair = () =>
     createCertificateAuthority({ days: 1, domain: 'consul' }, { clock: systemClock, random: systemRandom })
   const cases: [object, RegExp][] = [
@@ -82,7 +83,7 @@ test('checkWrite() names the field that Envoy would reject, and the reason', () 
   for (const [body, message] of cases) assert.throws(() => write(body), { code: 'ENTRY_INVALID', message })
 })
 
-test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and disabled timeouts", () => {
+test("validateConfigEntryWrite() accepts Envoy's variables, pseudo-headers in matches, and disabled timeouts", () => {
   for (const value of [
     '100%%',
     '%%ENVIRONMENT(A)%%',
@@ -99,7 +100,7 @@ test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and dis
   write(ingress(80, { Name: 'a', Hosts: ['*.example.com', 'a.example:8443', 'a.*'] }))
 })
 
-test('regexProblem() rejects patterns that re2js accepts but Envoy does not', () => {
+test('findRegexProblem() rejects patterns that re2js accepts but Envoy does not', () => {
   for (const pattern of [
     '\\p{Emoji}',
     '[\\P{^Cn}]',
@@ -109,10 +110,10 @@ test('regexProblem() rejects patterns that re2js accepts but Envoy does not', ()
     '((a{1000}){0}){2}',
     '\\pL{500}',
   ]) {
-    assert.match(regexProblem(pattern) ?? '', /not a valid RE2/, pattern)
+    assert.match(findRegexProblem(pattern) ?? '', /not a valid RE2/, pattern)
   }
   for (const pattern of ['\\\\p{Emoji}', '\\Q\\x{100}\\E', '[\\pL]{1,255}', 'é+', 'a{0}', 'ab|'.repeat(2000)]) {
-    assert.equal(regexProblem(pattern), undefined, pattern)
+    assert.equal(findRegexProblem(pattern), undefined, pattern)
   }
 })
 
@@ -120,10 +121,10 @@ test('a stored invalid permission does not block other intentions, and another i
   const bad = intention({ PathRegex: '*.php' })
   const entries = stored({ ...bad, Sources: [...bad.Sources, { Name: 'old', Action: 'allow' }] })
   const deny = { source: 'b', destination: 'web', intention: Intention.of({ Action: 'deny' }) }
-  checkWrite(entries, upsertIntention(entries, deny), 'dc1')
+  validateConfigEntryWrite(entries, upsertIntention(entries, deny), 'dc1')
   const without = removeIntention(entries, { name: 'old', datacenter: '' }, 'web')
   assert.ok(without)
-  checkWrite(entries, without, 'dc1')
+  validateConfigEntryWrite(entries, without, 'dc1')
   const twice = { ...bad, Sources: [...bad.Sources, source('b', { PathRegex: '*.php' })] }
   assert.throws(() => write(twice, entries), /Sources\[1\]/)
 })

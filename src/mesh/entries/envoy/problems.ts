@@ -6,46 +6,57 @@
  * loaded, restored from a snapshot or replicated are not.
  */
 import type { ConfigEntry } from '#codec'
-import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingGatewayProblems } from './gateways.ts'
-import { fileCertificateProblems, inlineCertificateProblems, jwtProviderProblems } from './keys.ts'
-import { meshProblems, proxyDefaultsProblems, serviceDefaultsProblems } from './proxies.ts'
-import { httpRouteProblems, intentionProblems, resolverProblems, routerProblems, splitterProblems } from './routing.ts'
-import { EntryCheck } from './values.ts'
+import {
+  findApiGatewayProblems,
+  findIngressGatewayProblems,
+  findTcpRouteProblems,
+  findTerminatingGatewayProblems,
+} from './gateways.ts'
+import { findFileCertificateProblems, findInlineCertificateProblems, findJwtProviderProblems } from './keys.ts'
+import { findMeshEntryProblems, findProxyDefaultsProblems, findServiceDefaultsProblems } from './proxies.ts'
+import {
+  findHttpRouteProblems,
+  findServiceIntentionsProblems,
+  findServiceResolverProblems,
+  findServiceRouterProblems,
+  findServiceSplitterProblems,
+} from './routing.ts'
+import { EntryValidationContext } from './values.ts'
 
 /** Lists the values in a normalized entry that Envoy would reject. Each message gives the field and the reason. */
-export function envoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
-  const check = new EntryCheck(datacenter)
+export function findConfigEntryForEnvoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
+  const check = new EntryValidationContext(datacenter)
   switch (entry.Kind) {
     case 'proxy-defaults':
-      return proxyDefaultsProblems(entry)
+      return findProxyDefaultsProblems(entry)
     case 'service-defaults':
-      return serviceDefaultsProblems(entry, check)
+      return findServiceDefaultsProblems(entry, check)
     case 'mesh':
-      return meshProblems(entry)
+      return findMeshEntryProblems(entry)
     case 'service-intentions':
-      return intentionProblems(entry, check)
+      return findServiceIntentionsProblems(entry, check)
     case 'service-router':
-      return routerProblems(entry, check)
+      return findServiceRouterProblems(entry, check)
     case 'service-splitter':
-      return splitterProblems(entry, check)
+      return findServiceSplitterProblems(entry, check)
     case 'service-resolver':
-      return resolverProblems(entry, check)
+      return findServiceResolverProblems(entry, check)
     case 'ingress-gateway':
-      return ingressProblems(entry, check)
+      return findIngressGatewayProblems(entry, check)
     case 'terminating-gateway':
-      return terminatingGatewayProblems(entry, check)
+      return findTerminatingGatewayProblems(entry, check)
     case 'api-gateway':
-      return apiGatewayProblems(entry)
+      return findApiGatewayProblems(entry)
     case 'http-route':
-      return httpRouteProblems(entry, check)
+      return findHttpRouteProblems(entry, check)
     case 'tcp-route':
-      return tcpRouteProblems(entry, check)
+      return findTcpRouteProblems(entry, check)
     case 'inline-certificate':
-      return inlineCertificateProblems(entry)
+      return findInlineCertificateProblems(entry)
     case 'file-system-certificate':
-      return fileCertificateProblems(entry)
+      return findFileCertificateProblems(entry)
     case 'jwt-provider':
-      return jwtProviderProblems(entry)
+      return findJwtProviderProblems(entry)
     case 'bound-api-gateway':
     case 'exported-services':
     case 'sameness-group':

@@ -6,29 +6,29 @@
  * proxy.
  */
 import { canonicalHost, parseNanoseconds } from '#base'
-import type { AccessLogs, Mesh, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
-import { destinationSni } from '../../names.ts'
+import type { AccessLogs, MeshConfigEntry, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
+import { externalDestinationSni } from '../../names.ts'
 import { withNormalizedKeys } from '../../opaque-config.ts'
-import { controlCharacterProblem, portProblem, rangeProblem } from '../field-checks.ts'
-import { formatStringProblem } from '../format-string.ts'
+import { findIntegerRangeProblem, findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
+import { findEnvoyFormatStringProblem } from '../format-string.ts'
 import {
-  addressProblem,
-  cipherSuitesProblem,
-  durationProblem,
-  EntryCheck,
-  fieldProblem,
-  itemsWithPaths,
-  MAX_DURATION_MS,
+  EntryValidationContext,
+  findCipherSuitesProblem,
+  findDurationProblem,
+  findIpOrHostNameProblem,
+  findSniProblem,
+  itemsWithFieldPaths,
+  MAX_ENVOY_DURATION_MS,
   MAX_UINT32,
   PLACEHOLDER_TRUST_DOMAIN,
-  type Problems,
-  serverNameProblem,
+  type ValidationProblems,
+  yieldFirstFieldProblem,
 } from './values.ts'
 
 const MAX_PORT = 65_535
 /** `sun_path` is 108 bytes, including the terminating NUL. */
 const MAX_SOCKET_PATH_BYTES = 107
-const NO_MINIMUM = -MAX_DURATION_MS
+const NO_MINIMUM = -MAX_ENVOY_DURATION_MS
 
 type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
 
@@ -38,13 +38,13 @@ type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
  */
 const PROXY_BOUNDS: Bounds = {
   bindport: [0, MAX_PORT],
-  connecttimeoutms: [0, MAX_DURATION_MS],
-  localconnecttimeoutms: [0, MAX_DURATION_MS],
-  localrequesttimeoutms: [NO_MINIMUM, MAX_DURATION_MS],
-  localidletimeoutms: [NO_MINIMUM, MAX_DURATION_MS],
+  connecttimeoutms: [0, MAX_ENVOY_DURATION_MS],
+  localconnecttimeoutms: [0, MAX_ENVOY_DURATION_MS],
+  localrequesttimeoutms: [NO_MINIMUM, MAX_ENVOY_DURATION_MS],
+  localidletimeoutms: [NO_MINIMUM, MAX_ENVOY_DURATION_MS],
   maxinboundconnections: [-MAX_UINT32, MAX_UINT32],
 }
-const UPSTREAM_BOUNDS: Bounds = { connecttimeoutms: [0, MAX_DURATION_MS] }
+const UPSTREAM_BOUNDS: Bounds = { connecttimeoutms: [0, MAX_ENVOY_DURATION_MS] }
 const LIMIT_BOUNDS: Bounds = {
   maxconnections: [-MAX_UINT32, MAX_UINT32],
   maxpendingrequests: [-MAX_UINT32, MAX_UINT32],
@@ -66,50 +66,50 @@ function members(name: string, config: unknown): (readonly [string, string, unkn
   ])
 }
 
-function* numberProblems(name: string, config: unknown, bounds: Bounds): Problems {
+function* numberProblems(name: string, config: unknown, bounds: Bounds): ValidationProblems {
   for (const [key, at, value] of members(name, config)) {
     const bound = Object.hasOwn(bounds, key) ? bounds[key] : undefined
     const number = ['string', 'number', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN
     // Proxies ignore non-numeric values.
     if (bound === undefined || Number.isNaN(number)) continue
-    yield* fieldProblem(
+    yield* yieldFirstFieldProblem(
       at,
-      rangeProblem(number, ...bound),
+      findIntegerRangeProblem(number, ...bound),
       Number.isInteger(number) ? undefined : 'must be a whole number',
     )
   }
 }
 
 /** Checks the limits on connections and requests to an upstream. */
-export const upstreamLimitProblems = (name: string, limits: unknown): Problems =>
+export const findUpstreamLimitsProblems = (name: string, limits: unknown): ValidationProblems =>
   numberProblems(name, limits, LIMIT_BOUNDS)
 
 /** Checks an upstream's timeout, limits and passive health check, in CamelCase or snake_case. */
-function* upstreamConfigProblems(name: string, config: unknown): Problems {
+function* upstreamConfigProblems(name: string, config: unknown): ValidationProblems {
   yield* numberProblems(name, config, UPSTREAM_BOUNDS)
   for (const [key, at, value] of members(name, config)) {
-    if (key === 'limits') yield* upstreamLimitProblems(at, value)
-    if (key === 'passivehealthcheck') yield* healthCheckProblems(at, value)
+    if (key === 'limits') yield* findUpstreamLimitsProblems(at, value)
+    if (key === 'passivehealthcheck') yield* findPassiveHealthCheckProblems(at, value)
   }
 }
 
 /** Checks a passive health check. */
-export function* healthCheckProblems(name: string, check: unknown): Problems {
+export function* findPassiveHealthCheckProblems(name: string, check: unknown): ValidationProblems {
   yield* numberProblems(name, check, HEALTH_BOUNDS)
   for (const [key, at, value] of members(name, check)) {
     if (key !== 'interval' && key !== 'baseejectiontime') continue
     const ns = typeof value === 'string' ? parseNanoseconds(value) : value
     if ((typeof ns === 'number' || typeof ns === 'bigint') && ns > 0) {
-      yield* fieldProblem(at, durationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
+      yield* yieldFirstFieldProblem(at, findDurationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
     }
   }
 }
 
-function* proxyConfigProblems(name: string, config: Readonly<Record<string, unknown>> | null): Problems {
+function* proxyConfigProblems(name: string, config: Readonly<Record<string, unknown>> | null): ValidationProblems {
   yield* numberProblems(name, config, PROXY_BOUNDS)
   const address = config?.['bind_address']
   if (typeof address === 'string' && address !== '')
-    yield* fieldProblem(`${name}.bind_address`, addressProblem(address))
+    yield* yieldFirstFieldProblem(`${name}.bind_address`, findIpOrHostNameProblem(address))
   for (const [, at, bind] of members(
     `${name}.envoy_gateway_bind_addresses`,
     config?.['envoy_gateway_bind_addresses'],
@@ -120,23 +120,29 @@ function* proxyConfigProblems(name: string, config: Readonly<Record<string, unkn
 
 type Listening = Pick<ServiceDefaults, 'Expose' | 'TransparentProxy'>
 
-function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listening): Problems {
-  const outbound = portProblem(TransparentProxy.OutboundListenerPort, { optional: true })
-  yield* fieldProblem(`${prefix}TransparentProxy.OutboundListenerPort`, outbound)
+function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listening): ValidationProblems {
+  const outbound = findPortNumberProblem(TransparentProxy.OutboundListenerPort, { optional: true })
+  yield* yieldFirstFieldProblem(`${prefix}TransparentProxy.OutboundListenerPort`, outbound)
   const ports = new Set<number>()
-  for (const [at, { ListenerPort, LocalPathPort, Path }] of itemsWithPaths(`${prefix}Expose.Paths`, Expose.Paths)) {
+  for (const [at, { ListenerPort, LocalPathPort, Path }] of itemsWithFieldPaths(
+    `${prefix}Expose.Paths`,
+    Expose.Paths,
+  )) {
     const repeated = ports.has(ListenerPort) ? `${ListenerPort} is used by another path` : undefined
-    yield* fieldProblem(`${at}.ListenerPort`, portProblem(ListenerPort), repeated)
-    yield* fieldProblem(`${at}.LocalPathPort`, portProblem(LocalPathPort, { optional: true }))
-    yield* fieldProblem(`${at}.Path`, controlCharacterProblem(Path))
+    yield* yieldFirstFieldProblem(`${at}.ListenerPort`, findPortNumberProblem(ListenerPort), repeated)
+    yield* yieldFirstFieldProblem(`${at}.LocalPathPort`, findPortNumberProblem(LocalPathPort, { optional: true }))
+    yield* yieldFirstFieldProblem(`${at}.Path`, findNoControlCharactersProblem(Path))
     ports.add(ListenerPort)
   }
 }
 
-function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): Problems {
+function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): ValidationProblems {
   if (!Enabled) return
-  yield* fieldProblem(`${name}.TextFormat`, formatStringProblem(TextFormat))
-  yield* fieldProblem(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(formatStringProblem).find(Boolean))
+  yield* yieldFirstFieldProblem(`${name}.TextFormat`, findEnvoyFormatStringProblem(TextFormat))
+  yield* yieldFirstFieldProblem(
+    `${name}.JSONFormat`,
+    jsonStrings(JSONFormat).map(findEnvoyFormatStringProblem).find(Boolean),
+  )
 }
 
 function jsonStrings(text: string): string[] {
@@ -149,41 +155,47 @@ function jsonStrings(text: string): string[] {
   }
 }
 
-export function* proxyDefaultsProblems(entry: ProxyDefaults): Problems {
+export function* findProxyDefaultsProblems(entry: ProxyDefaults): ValidationProblems {
   yield* proxyConfigProblems('Config', entry.Config)
   yield* listenerProblems('', entry)
   yield* accessLogProblems('AccessLogs', entry.AccessLogs)
 }
 
-export function* serviceDefaultsProblems(entry: ServiceDefaults, check: EntryCheck): Problems {
+export function* findServiceDefaultsProblems(
+  entry: ServiceDefaults,
+  check: EntryValidationContext,
+): ValidationProblems {
   yield* numberProblems('', entry, PROXY_BOUNDS)
   yield* listenerProblems('', entry)
-  yield* fieldProblem('ExternalSNI', serverNameProblem(entry.ExternalSNI))
+  yield* yieldFirstFieldProblem('ExternalSNI', findSniProblem(entry.ExternalSNI))
   yield* upstreamConfigProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)
-  for (const [at, override] of itemsWithPaths('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
+  for (const [at, override] of itemsWithFieldPaths('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
     yield* upstreamConfigProblems(at, override)
   }
-  for (const [at, { PathRegex }] of itemsWithPaths(
+  for (const [at, { PathRegex }] of itemsWithFieldPaths(
     'RateLimits.InstanceLevel.Routes',
     entry.RateLimits?.InstanceLevel.Routes,
   )) {
     yield* check.regex(`${at}.PathRegex`, PathRegex)
   }
   const seen = new Map<string, string>()
-  for (const [at, address] of itemsWithPaths('Destination.Addresses', entry.Destination?.Addresses)) {
-    const sni = destinationSni(PLACEHOLDER_TRUST_DOMAIN, entry.Name, check.datacenter, address)
+  for (const [at, address] of itemsWithFieldPaths('Destination.Addresses', entry.Destination?.Addresses)) {
+    const sni = externalDestinationSni(PLACEHOLDER_TRUST_DOMAIN, entry.Name, check.datacenter, address)
     const keys = [canonicalHost(address), sni.toLowerCase()]
     const other = keys.map((key) => seen.get(key)).find(Boolean)
     const collision =
       other && `${JSON.stringify(address)} has the same address or TLS server name as ${JSON.stringify(other)}`
-    yield* fieldProblem(at, addressProblem(address), serverNameProblem(sni), collision)
+    yield* yieldFirstFieldProblem(at, findIpOrHostNameProblem(address), findSniProblem(sni), collision)
     for (const key of keys) seen.set(key, address)
   }
 }
 
-export function* meshProblems({ TLS }: Mesh): Problems {
+export function* findMeshEntryProblems({ TLS }: MeshConfigEntry): ValidationProblems {
   for (const direction of ['Incoming', 'Outgoing'] as const) {
-    yield* fieldProblem(`TLS.${direction}.CipherSuites`, cipherSuitesProblem(TLS?.[direction]?.CipherSuites ?? null))
+    yield* yieldFirstFieldProblem(
+      `TLS.${direction}.CipherSuites`,
+      findCipherSuitesProblem(TLS?.[direction]?.CipherSuites ?? null),
+    )
   }
 }
 
@@ -193,27 +205,30 @@ export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
 /**
  * Finds values that Envoy would reject in a sidecar or gateway registration. Other kinds of service are not checked.
  */
-export function* registrationProblems(service: ProxyRegistration, datacenter: string): Problems {
+export function* findRegistrationForEnvoyProblems(service: ProxyRegistration, datacenter: string): ValidationProblems {
   if (service.Kind === '') return
-  yield* fieldProblem('Port', portProblem(service.Port, { optional: true }))
+  yield* yieldFirstFieldProblem('Port', findPortNumberProblem(service.Port, { optional: true }))
   const proxy = service.Proxy
-  const check = new EntryCheck(datacenter)
+  const check = new EntryValidationContext(datacenter)
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
   yield* accessLogProblems('Proxy.AccessLogs', proxy.AccessLogs)
   if (service.Kind !== 'connect-proxy') return
   yield* check.service('Proxy.DestinationServiceName', proxy.DestinationServiceName)
   if (proxy.LocalServiceAddress !== '') {
-    yield* fieldProblem('Proxy.LocalServiceAddress', addressProblem(proxy.LocalServiceAddress))
+    yield* yieldFirstFieldProblem('Proxy.LocalServiceAddress', findIpOrHostNameProblem(proxy.LocalServiceAddress))
   }
-  yield* fieldProblem('Proxy.LocalServicePort', portProblem(proxy.LocalServicePort, { optional: true }))
-  yield* fieldProblem('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
+  yield* yieldFirstFieldProblem(
+    'Proxy.LocalServicePort',
+    findPortNumberProblem(proxy.LocalServicePort, { optional: true }),
+  )
+  yield* yieldFirstFieldProblem('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
   yield* listenerProblems('Proxy.', proxy)
   const publicPort = Number(proxy.Config?.['bind_port']) || service.Port
-  for (const [at, { ListenerPort }] of itemsWithPaths('Proxy.Expose.Paths', proxy.Expose.Paths)) {
+  for (const [at, { ListenerPort }] of itemsWithFieldPaths('Proxy.Expose.Paths', proxy.Expose.Paths)) {
     if (ListenerPort === publicPort) yield `${at}.ListenerPort ${ListenerPort} is the port of the proxy itself`
   }
   const binds = new Set<string>()
-  for (const [at, upstream] of itemsWithPaths('Proxy.Upstreams', proxy.Upstreams)) {
+  for (const [at, upstream] of itemsWithFieldPaths('Proxy.Upstreams', proxy.Upstreams)) {
     yield* upstreamProblems(at, upstream, check)
     const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = upstream
     if (LocalBindSocketPath === '' && LocalBindPort === 0) continue
@@ -223,15 +238,19 @@ export function* registrationProblems(service: ProxyRegistration, datacenter: st
   }
 }
 
-function* upstreamProblems(name: string, upstream: Upstream, check: EntryCheck): Problems {
+function* upstreamProblems(name: string, upstream: Upstream, check: EntryValidationContext): ValidationProblems {
   const { DestinationName, DestinationPort, Datacenter, LocalBindAddress, LocalBindSocketMode } = upstream
   if (DestinationName !== '*') {
     const subset = DestinationPort === '' ? '' : `${DestinationPort}.port`
     yield* check.service(`${name}.DestinationName`, DestinationName, { subset, datacenter: Datacenter })
   }
-  if (LocalBindAddress !== '') yield* fieldProblem(`${name}.LocalBindAddress`, addressProblem(LocalBindAddress))
-  yield* fieldProblem(`${name}.LocalBindPort`, portProblem(upstream.LocalBindPort, { optional: true }))
-  yield* fieldProblem(`${name}.LocalBindSocketPath`, socketPathProblem(upstream.LocalBindSocketPath))
+  if (LocalBindAddress !== '')
+    yield* yieldFirstFieldProblem(`${name}.LocalBindAddress`, findIpOrHostNameProblem(LocalBindAddress))
+  yield* yieldFirstFieldProblem(
+    `${name}.LocalBindPort`,
+    findPortNumberProblem(upstream.LocalBindPort, { optional: true }),
+  )
+  yield* yieldFirstFieldProblem(`${name}.LocalBindSocketPath`, socketPathProblem(upstream.LocalBindSocketPath))
   if (upstream.LocalBindSocketPath !== '' && !/^0*[0-7]{0,3}$/.test(LocalBindSocketMode)) {
     yield `${name}.LocalBindSocketMode must be an octal mode from 0 to 0777, not ${JSON.stringify(LocalBindSocketMode)}`
   }
@@ -240,5 +259,5 @@ function* upstreamProblems(name: string, upstream: Upstream, check: EntryCheck):
 
 function socketPathProblem(path: string): string | undefined {
   if (Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES) return `must be ${MAX_SOCKET_PATH_BYTES} bytes or fewer`
-  return controlCharacterProblem(path)
+  return findNoControlCharactersProblem(path)
 }

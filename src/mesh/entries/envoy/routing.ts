@@ -13,19 +13,24 @@ import type {
   ServiceRouter,
   ServiceSplitter,
 } from '#codec'
-import { controlCharacterProblem, headerNameProblem, methodProblem, rangeProblem } from '../field-checks.ts'
-import { domainProblem } from './gateways.ts'
 import {
-  addedHeaderCountProblems,
-  durationProblem,
-  type EntryCheck,
-  fieldProblem,
-  itemsWithPaths,
-  type Problems,
-  requiredProblem,
-  uint32Problem,
+  findHttpMethodProblem,
+  findIntegerRangeProblem,
+  findMatchedHeaderNameProblem,
+  findNoControlCharactersProblem,
+} from '../field-checks.ts'
+import { findVirtualHostDomainProblem } from './gateways.ts'
+import {
+  type EntryValidationContext,
+  findAddedHeaderCountProblems,
+  findDurationProblem,
+  findRequiredProblem,
+  findUint32Problem,
+  itemsWithFieldPaths,
+  type ValidationProblems,
   validateHeaderModifiers,
   validateRequestAndResponseHeaders,
+  yieldFirstFieldProblem,
 } from './values.ts'
 
 const MAX_QUERY_NAME_BYTES = 1024
@@ -37,76 +42,99 @@ const RING_SIZE = { min: 1024, max: 8_388_608 }
  */
 const MAX_CHOICE_COUNT = 10_000
 
-export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck): Problems {
+export function* findServiceIntentionsProblems(
+  entry: ServiceIntentions,
+  check: EntryValidationContext,
+): ValidationProblems {
   yield* claimProblems('JWT', entry.JWT)
-  for (const [source, { Permissions }] of itemsWithPaths('Sources', entry.Sources)) {
-    for (const [at, { HTTP, JWT }] of itemsWithPaths(`${source}.Permissions`, Permissions)) {
+  for (const [source, { Permissions }] of itemsWithFieldPaths('Sources', entry.Sources)) {
+    for (const [at, { HTTP, JWT }] of itemsWithFieldPaths(`${source}.Permissions`, Permissions)) {
       if (HTTP) yield* requestMatchProblems(`${at}.HTTP`, HTTP, check)
       yield* claimProblems(`${at}.JWT`, JWT)
     }
   }
 }
 
-function* claimProblems(name: string, requirement: JwtRequirement | null): Problems {
-  for (const [provider, { VerifyClaims }] of itemsWithPaths(`${name}.Providers`, requirement?.Providers)) {
-    for (const [claim, { Path }] of itemsWithPaths(`${provider}.VerifyClaims`, VerifyClaims)) {
-      for (const [at, key] of itemsWithPaths(`${claim}.Path`, Path)) yield* fieldProblem(at, requiredProblem(key))
+function* claimProblems(name: string, requirement: JwtRequirement | null): ValidationProblems {
+  for (const [provider, { VerifyClaims }] of itemsWithFieldPaths(`${name}.Providers`, requirement?.Providers)) {
+    for (const [claim, { Path }] of itemsWithFieldPaths(`${provider}.VerifyClaims`, VerifyClaims)) {
+      for (const [at, key] of itemsWithFieldPaths(`${claim}.Path`, Path))
+        yield* yieldFirstFieldProblem(at, findRequiredProblem(key))
     }
   }
 }
 
-function* requestMatchProblems(name: string, match: HttpPermission | RouteHttpMatch, check: EntryCheck): Problems {
+function* requestMatchProblems(
+  name: string,
+  match: HttpPermission | RouteHttpMatch,
+  check: EntryValidationContext,
+): ValidationProblems {
   const ignoresCase = 'CaseInsensitive' in match && match.CaseInsensitive && match.PathRegex !== ''
   yield* check.regex(`${name}.PathRegex`, `${ignoresCase ? '(?i)' : ''}${match.PathRegex}`)
-  for (const [at, { Name, Regex }] of itemsWithPaths<{ Name: string; Regex: string }>(`${name}.Header`, match.Header)) {
-    yield* fieldProblem(`${at}.Name`, headerNameProblem(Name))
+  for (const [at, { Name, Regex }] of itemsWithFieldPaths<{ Name: string; Regex: string }>(
+    `${name}.Header`,
+    match.Header,
+  )) {
+    yield* yieldFirstFieldProblem(`${at}.Name`, findMatchedHeaderNameProblem(Name))
     yield* check.regex(`${at}.Regex`, Regex)
   }
-  for (const [at, method] of itemsWithPaths(`${name}.Methods`, match.Methods))
-    yield* fieldProblem(at, methodProblem(method))
-  yield* check.regex(`${name}.Methods`, (match.Methods ?? []).filter((each) => !methodProblem(each)).join('|'))
+  for (const [at, method] of itemsWithFieldPaths(`${name}.Methods`, match.Methods))
+    yield* yieldFirstFieldProblem(at, findHttpMethodProblem(method))
+  yield* check.regex(`${name}.Methods`, (match.Methods ?? []).filter((each) => !findHttpMethodProblem(each)).join('|'))
 }
 
 function queryNameProblem(name: string): string | undefined {
   return Buffer.byteLength(name) > MAX_QUERY_NAME_BYTES
     ? `must be ${MAX_QUERY_NAME_BYTES} bytes or fewer`
-    : requiredProblem(name)
+    : findRequiredProblem(name)
 }
 
-function* retryProblems(name: string, retry: Pick<RouteDestination, 'NumRetries' | 'RetryOnStatusCodes'>): Problems {
-  yield* fieldProblem(`${name}.NumRetries`, uint32Problem(retry.NumRetries))
-  for (const [at, code] of itemsWithPaths(`${name}.RetryOnStatusCodes`, retry.RetryOnStatusCodes)) {
-    yield* fieldProblem(at, uint32Problem(code))
+function* retryProblems(
+  name: string,
+  retry: Pick<RouteDestination, 'NumRetries' | 'RetryOnStatusCodes'>,
+): ValidationProblems {
+  yield* yieldFirstFieldProblem(`${name}.NumRetries`, findUint32Problem(retry.NumRetries))
+  for (const [at, code] of itemsWithFieldPaths(`${name}.RetryOnStatusCodes`, retry.RetryOnStatusCodes)) {
+    yield* yieldFirstFieldProblem(at, findUint32Problem(code))
   }
 }
 
-export function* routerProblems(entry: ServiceRouter, check: EntryCheck): Problems {
-  for (const [route, { Match, Destination }] of itemsWithPaths('Routes', entry.Routes)) {
+export function* findServiceRouterProblems(entry: ServiceRouter, check: EntryValidationContext): ValidationProblems {
+  for (const [route, { Match, Destination }] of itemsWithFieldPaths('Routes', entry.Routes)) {
     if (Match?.HTTP) yield* requestMatchProblems(`${route}.Match.HTTP`, Match.HTTP, check)
-    for (const [at, { Name, Regex }] of itemsWithPaths(`${route}.Match.HTTP.QueryParam`, Match?.HTTP?.QueryParam)) {
-      yield* fieldProblem(`${at}.Name`, queryNameProblem(Name))
+    for (const [at, { Name, Regex }] of itemsWithFieldPaths(
+      `${route}.Match.HTTP.QueryParam`,
+      Match?.HTTP?.QueryParam,
+    )) {
+      yield* yieldFirstFieldProblem(`${at}.Name`, queryNameProblem(Name))
       yield* check.regex(`${at}.Regex`, Regex)
     }
     if (Destination === null) continue
     const at = `${route}.Destination`
     yield* check.service(`${at}.Service`, Destination.Service || entry.Name, { subset: Destination.ServiceSubset })
-    yield* fieldProblem(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
+    yield* yieldFirstFieldProblem(`${at}.PrefixRewrite`, findNoControlCharactersProblem(Destination.PrefixRewrite))
     yield* retryProblems(at, Destination)
     yield* validateRequestAndResponseHeaders(at, Destination)
   }
 }
 
-export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Problems {
-  for (const [at, split] of itemsWithPaths('Splits', entry.Splits)) {
+export function* findServiceSplitterProblems(
+  entry: ServiceSplitter,
+  check: EntryValidationContext,
+): ValidationProblems {
+  for (const [at, split] of itemsWithFieldPaths('Splits', entry.Splits)) {
     yield* check.service(`${at}.Service`, split.Service || entry.Name, { subset: split.ServiceSubset })
     yield* validateRequestAndResponseHeaders(at, split)
   }
 }
 
-export function* resolverProblems(entry: ServiceResolver, check: EntryCheck): Problems {
+export function* findServiceResolverProblems(
+  entry: ServiceResolver,
+  check: EntryValidationContext,
+): ValidationProblems {
   const target = (at: string, to: { Service: string; ServiceSubset: string; Datacenter: string }) =>
     check.service(at, to.Service || entry.Name, { subset: to.ServiceSubset, datacenter: to.Datacenter })
-  yield* fieldProblem('ConnectTimeout', durationProblem(entry.ConnectTimeout))
+  yield* yieldFirstFieldProblem('ConnectTimeout', findDurationProblem(entry.ConnectTimeout))
   for (const subset of Object.keys(entry.Subsets ?? {})) {
     yield* check.service(`Subsets[${JSON.stringify(subset)}]`, entry.Name, { subset })
   }
@@ -114,74 +142,96 @@ export function* resolverProblems(entry: ServiceResolver, check: EntryCheck): Pr
   for (const [key, failover] of Object.entries(entry.Failover ?? {})) {
     const name = `Failover[${JSON.stringify(key)}]`
     for (const Datacenter of failover.Datacenters ?? ['']) yield* target(name, { ...failover, Datacenter })
-    for (const [at, to] of itemsWithPaths(`${name}.Targets`, failover.Targets)) yield* target(at, to)
+    for (const [at, to] of itemsWithFieldPaths(`${name}.Targets`, failover.Targets)) yield* target(at, to)
   }
   if (entry.LoadBalancer) yield* balancerProblems(entry.LoadBalancer)
 }
 
-function* balancerProblems({ RingHashConfig: ring, LeastRequestConfig: least, HashPolicies }: LoadBalancer): Problems {
+function* balancerProblems({
+  RingHashConfig: ring,
+  LeastRequestConfig: least,
+  HashPolicies,
+}: LoadBalancer): ValidationProblems {
   const [min, max] = [ring?.MinimumRingSize || RING_SIZE.min, ring?.MaximumRingSize || RING_SIZE.max]
-  yield* fieldProblem('LoadBalancer.RingHashConfig.MinimumRingSize', rangeProblem(min, 1, RING_SIZE.max))
-  yield* fieldProblem('LoadBalancer.RingHashConfig.MaximumRingSize', rangeProblem(max, min, RING_SIZE.max))
+  yield* yieldFirstFieldProblem(
+    'LoadBalancer.RingHashConfig.MinimumRingSize',
+    findIntegerRangeProblem(min, 1, RING_SIZE.max),
+  )
+  yield* yieldFirstFieldProblem(
+    'LoadBalancer.RingHashConfig.MaximumRingSize',
+    findIntegerRangeProblem(max, min, RING_SIZE.max),
+  )
   if (least?.ChoiceCount) {
-    yield* fieldProblem(
+    yield* yieldFirstFieldProblem(
       'LoadBalancer.LeastRequestConfig.ChoiceCount',
-      rangeProblem(least.ChoiceCount, 2, MAX_CHOICE_COUNT),
+      findIntegerRangeProblem(least.ChoiceCount, 2, MAX_CHOICE_COUNT),
     )
   }
-  for (const [at, { Field, FieldValue, CookieConfig }] of itemsWithPaths('LoadBalancer.HashPolicies', HashPolicies)) {
-    yield* fieldProblem(
+  for (const [at, { Field, FieldValue, CookieConfig }] of itemsWithFieldPaths(
+    'LoadBalancer.HashPolicies',
+    HashPolicies,
+  )) {
+    yield* yieldFirstFieldProblem(
       `${at}.FieldValue`,
-      (Field === 'header' ? headerNameProblem : controlCharacterProblem)(FieldValue),
+      (Field === 'header' ? findMatchedHeaderNameProblem : findNoControlCharactersProblem)(FieldValue),
     )
     if (!CookieConfig) continue
-    yield* fieldProblem(`${at}.CookieConfig.Path`, controlCharacterProblem(CookieConfig.Path))
-    if (CookieConfig.TTL > 0) yield* fieldProblem(`${at}.CookieConfig.TTL`, durationProblem(CookieConfig.TTL))
+    yield* yieldFirstFieldProblem(`${at}.CookieConfig.Path`, findNoControlCharactersProblem(CookieConfig.Path))
+    if (CookieConfig.TTL > 0)
+      yield* yieldFirstFieldProblem(`${at}.CookieConfig.TTL`, findDurationProblem(CookieConfig.TTL))
   }
 }
 
 type Rule = NonNullable<HttpRoute['Rules']>[number]
 type Filtered = Pick<Rule, 'Filters' | 'ResponseFilters'>
 
-export function* httpRouteProblems(entry: HttpRoute, check: EntryCheck): Problems {
-  for (const [at, host] of itemsWithPaths('Hostnames', entry.Hostnames)) yield* fieldProblem(at, domainProblem(host))
-  for (const [name, rule] of itemsWithPaths('Rules', entry.Rules)) {
-    for (const [at, match] of itemsWithPaths(`${name}.Matches`, rule.Matches))
+export function* findHttpRouteProblems(entry: HttpRoute, check: EntryValidationContext): ValidationProblems {
+  for (const [at, host] of itemsWithFieldPaths('Hostnames', entry.Hostnames))
+    yield* yieldFirstFieldProblem(at, findVirtualHostDomainProblem(host))
+  for (const [name, rule] of itemsWithFieldPaths('Rules', entry.Rules)) {
+    for (const [at, match] of itemsWithFieldPaths(`${name}.Matches`, rule.Matches))
       yield* ruleMatchProblems(at, match, check)
     yield* filterProblems(name, rule)
-    for (const [at, service] of itemsWithPaths(`${name}.Services`, rule.Services)) {
-      yield* fieldProblem(`${at}.Name`, requiredProblem(service.Name))
+    for (const [at, service] of itemsWithFieldPaths(`${name}.Services`, rule.Services)) {
+      yield* yieldFirstFieldProblem(`${at}.Name`, findRequiredProblem(service.Name))
       yield* check.service(`${at}.Name`, service.Name)
-      yield* fieldProblem(`${at}.Weight`, uint32Problem(service.Weight))
+      yield* yieldFirstFieldProblem(`${at}.Weight`, findUint32Problem(service.Weight))
       yield* filterProblems(at, service)
     }
     for (const side of ['Filters', 'ResponseFilters'] as const) {
       const all = [rule, ...(rule.Services ?? [])].flatMap((each: Filtered) => each[side].Headers ?? [])
-      yield* addedHeaderCountProblems(`${name}.${side}.Headers`, all)
+      yield* findAddedHeaderCountProblems(`${name}.${side}.Headers`, all)
     }
   }
 }
 
-function* ruleMatchProblems(name: string, match: NonNullable<Rule['Matches']>[number], check: EntryCheck): Problems {
+function* ruleMatchProblems(
+  name: string,
+  match: NonNullable<Rule['Matches']>[number],
+  check: EntryValidationContext,
+): ValidationProblems {
   if (match.Path.Match === 'regex') yield* check.regex(`${name}.Path.Value`, match.Path.Value)
-  if (match.Method !== '') yield* fieldProblem(`${name}.Method`, methodProblem(match.Method))
+  if (match.Method !== '') yield* yieldFirstFieldProblem(`${name}.Method`, findHttpMethodProblem(match.Method))
   for (const [list, nameProblem] of [
-    ['Headers', headerNameProblem],
+    ['Headers', findMatchedHeaderNameProblem],
     ['Query', queryNameProblem],
   ] as const) {
-    for (const [at, { Match, Name, Value }] of itemsWithPaths(`${name}.${list}`, match[list])) {
-      yield* fieldProblem(`${at}.Name`, nameProblem(Name))
+    for (const [at, { Match, Name, Value }] of itemsWithFieldPaths(`${name}.${list}`, match[list])) {
+      yield* yieldFirstFieldProblem(`${at}.Name`, nameProblem(Name))
       if (Match === 'regex') yield* check.regex(`${at}.Value`, Value)
     }
   }
 }
 
-function* filterProblems(name: string, { Filters, ResponseFilters }: Filtered): Problems {
+function* filterProblems(name: string, { Filters, ResponseFilters }: Filtered): ValidationProblems {
   const modifiers = [
-    ...itemsWithPaths(`${name}.Filters.Headers`, Filters.Headers),
-    ...itemsWithPaths(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
+    ...itemsWithFieldPaths(`${name}.Filters.Headers`, Filters.Headers),
+    ...itemsWithFieldPaths(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
   ]
   for (const [at, changes] of modifiers) yield* validateHeaderModifiers(at, changes)
-  yield* fieldProblem(`${name}.Filters.URLRewrite.Path`, controlCharacterProblem(Filters.URLRewrite?.Path ?? ''))
+  yield* yieldFirstFieldProblem(
+    `${name}.Filters.URLRewrite.Path`,
+    findNoControlCharactersProblem(Filters.URLRewrite?.Path ?? ''),
+  )
   if (Filters.RetryFilter) yield* retryProblems(`${name}.Filters.RetryFilter`, Filters.RetryFilter)
 }

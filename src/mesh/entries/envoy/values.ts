@@ -2,25 +2,25 @@
  * Value checks shared by several config entry kinds and by proxy registrations. Each yields `<field> <reason>`.
  */
 import { formatDuration, ipToBytes, type Nanoseconds } from '#base'
-import { FilterBudget, type HeaderModifiers } from '#codec'
+import { FilterEvaluationBudget, type HeaderModifiers } from '#codec'
 import { CIPHER_SUITES } from '#net'
 import { serviceSni } from '../../names.ts'
 import {
-  controlCharacterProblem,
-  headerValueProblem,
-  hostNameProblem,
-  modifiedHeaderProblem,
-  rangeProblem,
-  regexProblem,
+  findEnvoyHeaderValueProblem,
+  findHostNameProblem,
+  findIntegerRangeProblem,
+  findModifiedHeaderNameProblem,
+  findNoControlCharactersProblem,
+  findRegexProblem,
 } from '../field-checks.ts'
-import { formatStringProblem, secretLeakProblem } from '../format-string.ts'
+import { findEnvoyFormatStringProblem, findHeaderSecretLeak } from '../format-string.ts'
 
 /** Validation messages, each starting with the field name. */
-export type Problems = Generator<string>
+export type ValidationProblems = Generator<string>
 
 export const MAX_UINT32 = 2 ** 32 - 1
 /** Envoy rejects durations of about 292 years and more. */
-export const MAX_DURATION_MS = 9e12
+export const MAX_ENVOY_DURATION_MS = 9e12
 const NS_PER_MS = 1e6
 /** Envoy's limit on the number of headers that one route, virtual host or weighted cluster adds. */
 const MAX_ADDED_HEADERS = 1000
@@ -32,9 +32,9 @@ const MAX_SHOWN_CHARACTERS = 100
 export const PLACEHOLDER_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
 
 /** State for the validation of one entry. */
-export class EntryCheck {
+export class EntryValidationContext {
   readonly datacenter: string
-  readonly #work = new FilterBudget(MAX_PATTERN_STEPS)
+  readonly #work = new FilterEvaluationBudget(MAX_PATTERN_STEPS)
   readonly #patterns = new Map<string, string | undefined>()
 
   constructor(datacenter: string) {
@@ -42,80 +42,88 @@ export class EntryCheck {
   }
 
   /** Checks a regex. An empty pattern means that the field is not set. */
-  *regex(name: string, pattern: string): Problems {
+  *regex(name: string, pattern: string): ValidationProblems {
     if (pattern === '') return
-    if (!this.#patterns.has(pattern)) this.#patterns.set(pattern, regexProblem(pattern, this.#work))
-    yield* fieldProblem(
+    if (!this.#patterns.has(pattern)) this.#patterns.set(pattern, findRegexProblem(pattern, this.#work))
+    yield* yieldFirstFieldProblem(
       `${name} ${JSON.stringify(pattern.slice(0, MAX_SHOWN_CHARACTERS))}`,
       this.#patterns.get(pattern),
     )
   }
 
   /** Checks a reference to a service. */
-  *service(name: string, service: string, { subset = '', datacenter = '' } = {}): Problems {
-    yield* fieldProblem(name, serviceNameProblem(service, datacenter || this.datacenter, subset))
+  *service(name: string, service: string, { subset = '', datacenter = '' } = {}): ValidationProblems {
+    yield* yieldFirstFieldProblem(name, findServiceNameForSniProblem(service, datacenter || this.datacenter, subset))
   }
 }
 
 /** Yields the field's first problem, if there is one. */
-export function* fieldProblem(name: string, ...problems: readonly (string | undefined)[]): Problems {
+export function* yieldFirstFieldProblem(
+  name: string,
+  ...problems: readonly (string | undefined)[]
+): ValidationProblems {
   const problem = problems.find((each) => each !== undefined)
   if (problem !== undefined) yield `${name} ${problem}`
 }
 
 /** Pairs each non-null item of a list with its field name. */
-export function itemsWithPaths<T>(
+export function itemsWithFieldPaths<T>(
   name: string,
   list: readonly (T | null)[] | null | undefined,
 ): (readonly [string, T])[] {
   return (list ?? []).flatMap((item, index) => (item === null ? [] : [[`${name}[${index}]`, item] as const]))
 }
 
-export const requiredProblem = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
-export const uint32Problem = (value: number): string | undefined => rangeProblem(value, 0, MAX_UINT32)
+export const findRequiredProblem = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
+export const findUint32Problem = (value: number): string | undefined => findIntegerRangeProblem(value, 0, MAX_UINT32)
 
 /** Checks a duration; 0 means not set. Envoy uses whole milliseconds. */
-export function durationProblem(duration: Nanoseconds): string | undefined {
+export function findDurationProblem(duration: Nanoseconds): string | undefined {
   const ms = Number(duration) / NS_PER_MS
-  if (ms === 0 || (ms >= 1 && ms <= MAX_DURATION_MS)) return undefined
-  return `must be from 1ms to ${MAX_DURATION_MS / 3_600_000}h, not ${formatDuration(duration)}`
+  if (ms === 0 || (ms >= 1 && ms <= MAX_ENVOY_DURATION_MS)) return undefined
+  return `must be from 1ms to ${MAX_ENVOY_DURATION_MS / 3_600_000}h, not ${formatDuration(duration)}`
 }
 
 /** Checks a TLS server name (SNI) that Envoy sends or uses in a filter chain match. */
-export function serverNameProblem(name: string): string | undefined {
+export function findSniProblem(name: string): string | undefined {
   if (name.includes('*')) return 'must not contain "*"'
   const bytes = Buffer.byteLength(name)
   if (bytes > MAX_SNI_BYTES) return `results in a TLS server name of ${bytes} bytes; the limit is ${MAX_SNI_BYTES}`
-  return controlCharacterProblem(name)
+  return findNoControlCharactersProblem(name)
 }
 
 /** Checks that a service name is usable in the mesh, where it becomes part of an SNI. */
-export const serviceNameProblem = (service: string, datacenter: string, subset = ''): string | undefined =>
-  serverNameProblem(serviceSni(PLACEHOLDER_TRUST_DOMAIN, { service, subset, datacenter }))
+export const findServiceNameForSniProblem = (service: string, datacenter: string, subset = ''): string | undefined =>
+  findSniProblem(serviceSni(PLACEHOLDER_TRUST_DOMAIN, { service, subset, datacenter }))
 
 /** Checks an IP address or a host name. */
-export function addressProblem(address: string): string | undefined {
+export function findIpOrHostNameProblem(address: string): string | undefined {
   if (ipToBytes(address) !== undefined) return address.includes('%') ? 'must not have an IPv6 zone' : undefined
-  return hostNameProblem(address) && `is neither an IP address nor a host name: ${JSON.stringify(address)}`
+  return findHostNameProblem(address) && `is neither an IP address nor a host name: ${JSON.stringify(address)}`
 }
 
 /** Checks the headers that are added, set and removed. */
-export function* validateHeaderModifiers(name: string, changes: HeaderModifiers | null): Problems {
+export function* validateHeaderModifiers(name: string, changes: HeaderModifiers | null): ValidationProblems {
   if (changes === null) return
   for (const action of ['Add', 'Set'] as const) {
     for (const [header, value] of Object.entries(changes[action] ?? {})) {
-      yield* fieldProblem(`${name}.${action} key`, modifiedHeaderProblem(header))
+      yield* yieldFirstFieldProblem(`${name}.${action} key`, findModifiedHeaderNameProblem(header))
       const at = `${name}.${action}[${JSON.stringify(header)}]`
-      yield* fieldProblem(at, headerValueProblem(value), secretLeakProblem(value), formatStringProblem(value))
+      yield* yieldFirstFieldProblem(
+        at,
+        findEnvoyHeaderValueProblem(value),
+        findHeaderSecretLeak(value),
+        findEnvoyFormatStringProblem(value),
+      )
     }
   }
-  for (const [at, header] of itemsWithPaths(`${name}.Remove`, changes.Remove))
-    yield* fieldProblem(at, modifiedHeaderProblem(header))
-  yield* addedHeaderCountProblems(name, [changes])
+  for (const [at, header] of itemsWithFieldPaths(`${name}.Remove`, changes.Remove))
+    yield* yieldFirstFieldProblem(at, findModifiedHeaderNameProblem(header))
+  yield* findAddedHeaderCountProblems(name, [changes])
 }
 
 /** Checks the total number of headers that the modifiers add. */
-export function* addedHeaderCountProblems(name: string, all: readonly HeaderModifiers[]): Problems {
+export function* findAddedHeaderCountProblems(name: string, all: readonly HeaderModifiers[]): ValidationProblems {
   const count = all.flatMap((each) => [...Object.keys(each.Add ?? {}), ...Object.keys(each.Set ?? {})]).length
   if (count > MAX_ADDED_HEADERS) yield `${name} must have at most ${MAX_ADDED_HEADERS} headers in Add and Set combined`
 }
@@ -124,7 +132,7 @@ export function* addedHeaderCountProblems(name: string, all: readonly HeaderModi
 export function* validateRequestAndResponseHeaders(
   name: string,
   changes: { readonly RequestHeaders: HeaderModifiers | null; readonly ResponseHeaders: HeaderModifiers | null },
-): Problems {
+): ValidationProblems {
   yield* validateHeaderModifiers(`${name}.RequestHeaders`, changes.RequestHeaders)
   yield* validateHeaderModifiers(`${name}.ResponseHeaders`, changes.ResponseHeaders)
 }
@@ -136,7 +144,7 @@ const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
  * Checks a list of cipher suites. With Consul's names, Envoy must support at least one suite, and the rest are ignored.
  * With OpenSSL names, the list is passed on unchanged, so Envoy must support every suite.
  */
-export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
+export function findCipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
   const names = suites ?? []
   if (names.some((name) => supported.has(CIPHER_SUITES[name] ?? ''))) return undefined

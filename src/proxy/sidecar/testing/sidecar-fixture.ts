@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { after } from 'node:test'
-import { type Clock, codeOf, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
-import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
+import { type Clock, errorCodeOf, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
+import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import { SidecarConfig } from '#mesh'
 import { HANDSHAKE_LIMITS, type HandshakeLimits } from '../inbound.ts'
 import { Sidecar } from '../sidecar.ts'
@@ -81,7 +81,7 @@ async function applyAtFreePort(proxy: Sidecar, configAt: (port: number) => Sidec
       await proxy.apply(configAt(port))
       return port
     } catch (error) {
-      if (codeOf(error) !== 'LISTEN_IN_USE' || attempt === MAX_LISTEN_ATTEMPTS) throw error
+      if (errorCodeOf(error) !== 'LISTEN_IN_USE' || attempt === MAX_LISTEN_ATTEMPTS) throw error
       proxy.close()
     }
   }
@@ -110,7 +110,7 @@ export interface Wanted {
   readonly upstream?: { readonly port: number; readonly to: number; readonly identity: string }
   readonly rules?: readonly Rule[]
   readonly protocol?: string
-  readonly issuer?: PemPair
+  readonly issuer?: PemCertAndKey
 }
 
 export function sidecarConfigOf({
@@ -161,7 +161,7 @@ export function sidecarConfigOf({
 
 interface Change {
   readonly identity?: string
-  readonly issuer?: PemPair
+  readonly issuer?: PemCertAndKey
   readonly rules?: Wanted['rules']
   readonly protocol?: string
   /** Replaces the echo server. */

@@ -5,7 +5,7 @@ import { systemClock, systemRandom } from '#base'
 import type { EtcdWatchReply } from '#codec'
 import { EtcdClient } from '../client.ts'
 import { Keyspace } from '../keyspace.ts'
-import { txn, watch } from '../methods.ts'
+import { txnRpc, watchRpc } from '../methods.ts'
 import { etcdPutOp } from '../operations.ts'
 import { encodeBatch } from '../write-batch.ts'
 
@@ -16,12 +16,16 @@ export function bareClient(endpoints: readonly string[]): EtcdClient {
 }
 
 export async function barePut(client: EtcdClient, key: string, value: Buffer): Promise<void> {
-  await client.call(txn, { compare: [], success: [etcdPutOp(key, value)], failure: [] }, { timeoutMs: CALL_TIMEOUT_MS })
+  await client.call(
+    txnRpc,
+    { compare: [], success: [etcdPutOp(key, value)], failure: [] },
+    { timeoutMs: CALL_TIMEOUT_MS },
+  )
 }
 
 /** Calls `onChange` whenever the key changes. @returns a function that cancels the watch */
 export function bareWatch(client: EtcdClient, key: string, onChange: () => void): () => void {
-  const { stream } = client.stream(watch)
+  const { stream } = client.stream(watchRpc)
   stream.on('error', () => {})
   stream.on('data', ({ events }: EtcdWatchReply) => {
     if (events !== null) onChange()
@@ -60,7 +64,7 @@ export class BareWriter {
       this.#waiting = []
       const transactions = batch.map(({ key, value }) => ({ writes: [{ key, value }] }))
       const token = { key: this.#token, expect: this.#modRevision, value: Buffer.from('bench') }
-      const reply = await this.#client.call(txn, encodeBatch(transactions, this.#keys, token), {
+      const reply = await this.#client.call(txnRpc, encodeBatch(transactions, this.#keys, token), {
         timeoutMs: CALL_TIMEOUT_MS,
       })
       if (!reply.succeeded) throw new Error("the benchmark's fencing token has changed")

@@ -7,11 +7,11 @@ import type { Listener, RouteConfiguration } from '../../resources/kinds.ts'
 import { DeltaStream } from '../delta-stream.ts'
 import { ResourceEncoder } from '../encoder.ts'
 import { FAIL_CLOSED_POLICY } from '../fallback-policy.ts'
-import { readRequest, responseBytes } from '../wire.ts'
+import { decodeDeltaRequest, encodeDeltaResponse } from '../wire.ts'
 
 export { httpConnectionManager } from '../../resources/http-manager.ts'
 export type { FilterChain, Route, RouteConfiguration } from '../../resources/kinds.ts'
-export { addressOf } from '../../resources/values.ts'
+export { buildEnvoyAddress } from '../../resources/values.ts'
 
 const OUTBOUND = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
 
@@ -40,14 +40,14 @@ export class FedStream {
     void this.#listen(messages).catch(() => undefined)
     for (;;) {
       this.#changed = Promise.withResolvers()
-      yield* this.stream.next().map(responseBytes)
+      yield* this.stream.next().map(encodeDeltaResponse)
       await this.#changed.promise
     }
   }
 
   async #listen(messages: GrpcCall['messages']): Promise<void> {
     for await (const message of messages) {
-      const { kind, ...request } = readRequest(message)
+      const { kind, ...request } = decodeDeltaRequest(message)
       if (kind) this.stream.request({ kind, ...request })
       this.#changed.resolve()
     }

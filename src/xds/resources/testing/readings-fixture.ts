@@ -3,7 +3,7 @@
  * metadata. Consul's rules cover only that case, so the result can be compared with recordings.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Permission } from '../request-conditions.ts'
+import type { RbacPermission } from '../request-conditions.ts'
 import { INTENTION_LUA_FILTER_NAME } from '../request-reader.ts'
 
 export const withoutReadings = (resource: unknown): unknown =>
@@ -13,9 +13,9 @@ export const withoutReadings = (resource: unknown): unknown =>
   })
 
 /** A boolean if the result does not depend on the request. */
-type Reduced = Permission | boolean
+type Reduced = RbacPermission | boolean
 
-function reduced(permission: Permission): Reduced {
+function reduced(permission: RbacPermission): Reduced {
   const { sourced_metadata: sourced, not_rule: negated, and_rules: all, or_rules: some } = permission
   if (sourced?.metadata_matcher?.filter === INTENTION_LUA_FILTER_NAME) return false
   if (negated) {

@@ -3,7 +3,7 @@
  */
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import type { LatencyPoint } from '#codec'
-import { latencyPoints } from '../latency.ts'
+import { quantilesToLatencyPoints } from '../latency.ts'
 
 export const TRUST_DOMAIN = '11111111-2222-3333-4444-555555555555.consul'
 
@@ -19,7 +19,7 @@ export type Value = number | { readonly count: number; readonly times: readonly 
 
 /** Returns the latency points that the server derives from a summary. */
 export const pointsOf = (count: number, times: readonly number[]): LatencyPoint[] =>
-  latencyPoints(
+  quantilesToLatencyPoints(
     count,
     times.flatMap((ms, index) => [QUANTILES[index] ?? 1, ms]),
   )

@@ -1,0 +1,74 @@
+/**
+ * The traffic counters of one edge (a source and destination service) over a period, and their binary encoding.
+ */
+import type { TrafficEdgeCounters } from '#codec'
+import type { VarintReader, VarintWriter } from './packing.ts'
+import { LatencySketch } from './sketch.ts'
+
+/** The source and destination services that identify an edge in the traffic graph. */
+export type EdgeServicePair = Pick<
+  TrafficEdgeCounters,
+  'Source' | 'SourceDatacenter' | 'Destination' | 'DestinationDatacenter'
+>
+
+/** The counter fields that the calling service's proxy reports. */
+export const CALLER_COUNTER_FIELDS = [
+  'OpenConnections',
+  'Requests',
+  'Errors',
+  'Connections',
+  'FailedConnections',
+  'BytesSent',
+  'BytesReceived',
+  'DeniedAtCaller',
+] as const
+/** The counter fields that the destination service's proxy reports. */
+export const CALLEE_COUNTER_FIELDS = ['DeniedAtCallee', 'DeniedRequests'] as const
+/** The names of all counter fields of an `TrafficEdgeCounters`, in the order in which they are packed. */
+export const COUNTER_FIELDS = [...CALLER_COUNTER_FIELDS, ...CALLEE_COUNTER_FIELDS] as const
+
+/** The numeric counter fields of an `TrafficEdgeCounters`, as a mutable record. */
+export type CounterValues = { -readonly [Name in (typeof COUNTER_FIELDS)[number]]: TrafficEdgeCounters[Name] }
+
+/** The position of each count in `Tally.counts`. */
+export const COUNTER_INDEX_BY_FIELD = Object.fromEntries(
+  COUNTER_FIELDS.map((name, at) => [name, at]),
+) as Readonly<CounterValues>
+
+/** A reusable accumulator for traffic counters and a latency histogram. */
+export class TrafficAccumulator {
+  readonly counts = new Float64Array(COUNTER_FIELDS.length)
+  readonly latency = new LatencySketch()
+
+  clear(): void {
+    this.counts.fill(0)
+    this.latency.clear()
+  }
+
+  get isEmpty(): boolean {
+    return this.latency.count === 0 && this.counts.every((count) => count === 0)
+  }
+
+  /** Encodes the tally in three parts: a bit mask of the non-zero counters, their values, and the latency histogram. */
+  pack(packer: VarintWriter): void {
+    const { counts } = this
+    let mask = 0
+    for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) mask |= 1 << at
+    packer.uint(mask)
+    for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) packer.uint(counts[at] ?? 0)
+    this.latency.pack(packer)
+  }
+
+  /**
+   * Decodes a packed tally up to the byte offset `end`, and adds it to this tally. `OpenConnections` is a gauge, so it
+   * is replaced instead of added; tallies must therefore be unpacked in time order.
+   */
+  unpack(unpacker: VarintReader, end: number): void {
+    const { counts } = this
+    counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = 0
+    for (let mask = unpacker.uint(), at = 0; mask !== 0; mask >>= 1, at++) {
+      if (mask & 1) counts[at] = (counts[at] ?? 0) + unpacker.uint()
+    }
+    this.latency.unpack(unpacker, end)
+  }
+}

@@ -1,0 +1,27 @@
+/**
+ * Bootstrap settings that reduce the memory of a sidecar that may call many services, but calls only a few.
+ */
+import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
+import type { Message } from '../messages.ts'
+
+type Fields = Pick<Message<'envoy.config.bootstrap.v3.Bootstrap'>, 'deferred_stat_options' | 'cluster_manager'>
+
+/**
+ * Makes Envoy create a cluster's traffic statistics, and each worker's load balancer, on first use. Envoy already has
+ * the cluster's configuration by then, so the first call does not wait for the xDS server.
+ */
+export const DEFERRED_CLUSTER_CREATION: Fields = {
+  deferred_stat_options: { enable_deferred_creation_stats: true },
+  cluster_manager: { enable_deferred_cluster_creation: true },
+}
+
+/** Whether a proxy's `Config` belongs to the sidecar of a pod that uses namespace-qualified service names. */
+export const usesQualifiedServiceNames = (config: Readonly<Record<string, unknown>>): boolean =>
+  Array.isArray(config[ADDITIONAL_PROXIES_CONFIG_KEY])
+
+/**
+ * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. For
+ * other proxies, existing alerts may rely on the stats of unused clusters.
+ */
+export const deferredClusterCreationOptions = (config: Readonly<Record<string, unknown>>): Fields =>
+  usesQualifiedServiceNames(config) ? DEFERRED_CLUSTER_CREATION : {}
