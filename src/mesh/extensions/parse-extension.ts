@@ -46,12 +46,13 @@ export const appliesToProxyKind = (
 ): boolean => (Arguments?.['ProxyType'] || PROXY_TYPE_DEFAULT) === kind
 
 /** Whether an extension selects the outbound listeners, even if its other arguments are invalid. */
-export function targetsOutboundListeners({ Name, Arguments }: Parameters<typeof parseExtension>[0]): boolean {
+export function targetsOutboundListeners({ Arguments }: Parameters<typeof parseExtension>[0]): boolean {
   const problems: DecodeProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems }
-  // Lua's schema decodes both fields in every accepted spelling. The other extensions have no `Listener` argument.
+  // Lua's schema decodes both fields in every accepted spelling. `Listener` is invalid for the other extensions, but
+  // still shows which listeners the author meant.
   const { ListenerType, Listener } = LuaArguments.fromJson(Arguments ?? {}, '', options)
-  return (Name === 'builtin/lua' ? ListenerType || Listener : ListenerType) === 'outbound'
+  return (ListenerType || Listener) === 'outbound'
 }
 
 /** The names of the built-in extensions. */

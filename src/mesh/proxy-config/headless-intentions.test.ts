@@ -65,7 +65,7 @@ test('a required inbound extension that the headless Service lacks restricts eve
   const Arguments = { ListenerType: '', Listener: 'outbound' }
   assert.equal(admitted(headless, etcd({ Name: 'builtin/lua', Arguments })).length, 3)
   assert.equal(admitted(headless, etcd({ Arguments: { listener_type: 'outbound' } })).length, 3)
-  assert.deepEqual(admitted(headless, etcd({ Arguments: { Listener: 'outbound' } })), ['a_etcd'])
+  assert.equal(admitted(headless, etcd({ Arguments: { Listener: 'outbound' } })).length, 3)
 })
 
 test('the enforced intentions decide as the rule does, for any intentions', () => {
