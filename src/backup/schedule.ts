@@ -86,7 +86,7 @@ export class BackupSchedule {
   readonly #startedWallMs: number
   #running: Promise<unknown> = Promise.resolve()
 
-  /** @param destinations - replaces the destinations in `settings` */
+  /** Creates the schedule. If `destinations` is given, it overrides the destinations in `settings`. */
   constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly BackupDestination[]) {
     const { directory, s3 } = settings
     const configured = [
@@ -180,7 +180,7 @@ export class BackupSchedule {
     }
   }
 
-  /** Writes a backup if one is due. `yields` in the result means that the server is waiting for the leader's backup. */
+  /** Writes a backup if one is due. Returns `yields: true` if this server is waiting for the leader to write it. */
   async #attempt(progress: DestinationStatus, hasYielded: boolean): Promise<{ waitMs: number; yields: boolean }> {
     const { datacenter, dataId, snapshot, isLeader, clock, random, log } = this.#dependencies
     const { intervalMs, recipients, retain } = this.#settings

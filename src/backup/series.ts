@@ -3,7 +3,7 @@
  *
  * A name has the form `dc1-1a2b3c4d-20260131T081500Z.snap.age`. The middle part comes from the ID of the datacenter's
  * stored state. A server that has lost its data gets a new ID, and therefore starts a new series of backups. Retention
- * applies per series, so that server never deletes the older backups that are needed for recovery.
+ * applies per series, which prevents such a server from deleting the older backups that are needed for recovery.
  */
 import type { Readable } from 'node:stream'
 import { errorMessageOf } from '#base'
@@ -23,7 +23,7 @@ export interface BackupFile {
   readonly wallMs: number
 }
 
-/** The backups of one data set in one destination. */
+/** The backups in one destination that share a datacenter and a data ID (the ID of the stored state). */
 export class BackupSeries {
   readonly #destination: BackupDestination
   readonly #prefix: string

@@ -76,8 +76,8 @@ export function canonicalHost(host: string): string {
 }
 
 /**
- * Returns the key for per-client limits: an IPv4 address, or the /64 prefix of an IPv6 address, which one party usually
- * controls. Text that is not an IP address is returned unchanged.
+ * Returns the key for per-client limits: an IPv4 address, or the /64 prefix of an IPv6 address, because one client
+ * usually controls a whole /64. Text that is not an IP address is returned unchanged.
  */
 export function clientNetworkKey(address: string): string {
   if (!address.includes(':')) return address

@@ -2,8 +2,8 @@
  * Chunked memoization for transforming long lists in which few items change at a time. A chunk's output is reused
  * wherever the same items appear in sequence.
  *
- * Items are compared by identity. An output list remembers its chunks, so a further transformation skips unchanged
- * chunks without reading their items.
+ * Items are compared by identity. An output list remembers its chunks, so a second transformation of that list skips
+ * unchanged chunks without reading their items.
  */
 
 /**

@@ -63,7 +63,7 @@ export const systemClock: Clock = {
       leftMs > MAX_TIMER_MS
         ? setTimeout(() => (handle = arm(leftMs - MAX_TIMER_MS)), MAX_TIMER_MS).unref()
         : setTimeout(runTask, leftMs, task).unref()
-    // Node.js warns about a negative delay.
+    // Clamp the delay to 0, because Node.js warns about a negative delay.
     let handle = arm(Math.max(0, delayMs))
     return { cancel: () => clearTimeout(handle) }
   },

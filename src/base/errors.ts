@@ -2,9 +2,9 @@
  * Structured errors with a code, an HTTP status, a message and a hint.
  *
  * Each module declares its errors in one table. docs/errors.md lists every code with its message; `npm run check` keeps
- * the two in sync and rejects a code that two tables declare. A message names the failed action, the value in quotes
- * and, after a colon, the reason, with no final period. The hint is the next step for a person and is never part of the
- * text that clients match on.
+ * the two in sync and rejects a code that two tables declare. A message has the form
+ * `<failed action> "<value>": <reason>`, with no final period. The hint tells the user what to do next. It is never
+ * part of the text that clients match on.
  */
 
 /** The values that an error's message is built from. They are shown to clients, so they must not include secrets. */
@@ -12,7 +12,7 @@ export type ErrorMessageParams = Readonly<Record<string, string | number | boole
 
 /** One row of an error table. */
 export interface ErrorDefinition<F extends ErrorMessageParams = ErrorMessageParams> {
-  /** The HTTP status; 500 wherever Consul's clients expect it. */
+  /** The HTTP status. For compatibility, it is 500 for every error for which Consul's clients expect 500. */
   readonly status: number
   readonly message: (facts: F) => string
   readonly hint?: (facts: F) => string
@@ -44,8 +44,8 @@ export class HanseError extends Error {
 }
 
 /**
- * Declares a table of errors and returns their factory function. Its `is()` tests for codes, and the type checker
- * rejects a code that is not in the table.
+ * Declares a table of errors and returns their factory function. The factory's `is()` method tests an error's code. The
+ * type checker rejects a code that is not in the table.
  *
  * @example
  * export const netError = errorTable({
@@ -72,7 +72,8 @@ export type ErrorCode<Table extends { readonly codes: readonly string[] }> = Tab
 
 /** Returns the message of any thrown value. */
 export function errorMessageOf(thrown: unknown): string {
-  // Connecting to a name with several addresses fails with an AggregateError, whose own message is empty.
+  // Use the inner errors' messages if an AggregateError has no message. Node.js throws such an error when it cannot
+  // connect to a host name with several addresses.
   if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(errorMessageOf).join(', ')
   return thrown instanceof Error ? thrown.message : String(thrown)
 }

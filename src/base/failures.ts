@@ -44,7 +44,7 @@ function crash(thrown: unknown): never {
 }
 
 function isConnectionError(thrown: unknown): boolean {
-  // Connecting to a name with several addresses fails with one error for each.
+  // Check every inner error: a failed connection to a host name with several addresses has one error per address.
   if (thrown instanceof AggregateError && thrown.errors.length > 0) return thrown.errors.every(isConnectionError)
   const call = typeof thrown === 'object' && thrown !== null && 'syscall' in thrown ? thrown.syscall : undefined
   return CONNECTION_ERROR_CODES.test(errorCodeOf(thrown) ?? '') || SOCKET_SYSCALLS.has(call)

@@ -2,8 +2,8 @@
  * A bounded set of slots, shared fairly so that no holder (usually a client) can starve the others.
  *
  * Every new item gets a slot. When all slots are taken, the oldest item of a holder with the most slots is evicted.
- * Holders are bucketed by slot count in powers of two, so eviction needs no search and "the most" is accurate to a
- * factor of two.
+ * Holders are bucketed by slot count in powers of two, so eviction needs no search. In exchange, the chosen holder may
+ * have only about half as many slots as the largest holder.
  */
 
 /** The number of power-of-two buckets, enough for any slot count that fits into 32 bits. */

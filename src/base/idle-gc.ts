@@ -29,8 +29,8 @@ export interface HeapController {
 }
 
 /**
- * Returns this thread's heap, or undefined if Node.js was started without `--expose-gc`, which bin/hanse passes for
- * servers.
+ * Returns a controller for this thread's heap, or undefined if Node.js was started without `--expose-gc`. bin/hanse
+ * passes that flag for servers.
  */
 export function currentThreadHeap(): HeapController | undefined {
   const { gc } = globalThis
@@ -56,7 +56,10 @@ export function createMinorGcTrigger(limitBytes: number): (bytes: number) => voi
   }
 }
 
-/** Collects garbage whenever a small heap has grown and the thread has been idle, until the timer is cancelled. */
+/**
+ * Starts a timer that forces a garbage collection when the thread is idle and its heap has grown. Heaps larger than
+ * `IDLE_GC_MAX_HEAP_BYTES` are left to V8.
+ */
 export function collectGarbageWhenIdle(heap: HeapController, clock: Clock): Timer {
   let leastBytes = 0
   return clock.every(IDLE_GC_CHECK_INTERVAL_MS, () => {

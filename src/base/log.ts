@@ -84,7 +84,7 @@ export interface LogListener {
   write(line: string): void
 }
 
-/** Receives the lines of all loggers of a process, filters them by level, and passes them to the output and to listeners. */
+/** Receives all log lines of a process, filters them by level, and passes them to the output and to listeners. */
 export class LogSink {
   level: LogLevel
   readonly #json: boolean

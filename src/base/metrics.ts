@@ -55,7 +55,7 @@ export class SampleSeries implements Series {
     if (value > this.max) this.max = value
   }
 
-  /** Returns the values observed after the first `count` observations, omitting those that are no longer retained. */
+  /** Returns the values recorded since the series had `count` observations, limited to the last `RECENT_VALUES`. */
   after(count: number): readonly number[] {
     const from = Math.max(count, this.count - RECENT_VALUES)
     const at = (index: number) => this.#recent[index % RECENT_VALUES] ?? 0

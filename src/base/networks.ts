@@ -19,7 +19,7 @@ export function isCidr(text: string): boolean {
  * Returns a function that tests whether an address is in any of these networks.
  *
  * @param networks - CIDRs or single addresses
- * @returns undefined for an empty list, which allows all addresses
+ * @returns undefined if the list is empty, meaning that all addresses are allowed
  */
 export function createCidrMatcher(networks: readonly string[]): CidrMatcher | undefined {
   if (networks.length === 0) return undefined

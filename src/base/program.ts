@@ -2,8 +2,8 @@
  * Runs a child process to completion, without a shell and in its own process group, so that killing it also kills its
  * descendants.
  *
- * Its output goes to streams; TruncatingOutputBuffer retains a bounded prefix. Descendants that outlive a normal exit are neither
- * awaited nor killed, because they may be services that keep writing output.
+ * The child's output goes to streams, such as a TruncatingOutputBuffer, which retains only the first bytes. Descendants
+ * that outlive a normal exit are neither awaited nor killed, because they may be services that keep writing output.
  */
 import { spawn } from 'node:child_process'
 import { Socket } from 'node:net'
@@ -48,7 +48,7 @@ export interface ChildProcessOptions {
   readonly input?: string
   readonly stdout: Writable
   readonly stderr: Writable
-  /** Terminates the process. */
+  /** Aborting this signal terminates the child process. */
   readonly signal: AbortSignal
   /** Grace period between SIGTERM and SIGKILL, in milliseconds. With 0 the process is killed immediately. */
   readonly graceMs: number
@@ -77,7 +77,7 @@ export function runChildProcess(options: ChildProcessOptions): Promise<ChildProc
         stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
       })
     } catch (error) {
-      // An argument contains NUL, or the argument list is too long.
+      // spawn() throws synchronously if an argument contains NUL or the argument list is too long.
       resolve({ kind: 'failure', reason: error instanceof Error ? error.message : String(error) })
       return
     }
@@ -93,7 +93,8 @@ export function runChildProcess(options: ChildProcessOptions): Promise<ChildProc
     const isOver = child.pid === undefined ? undefined : killProcessGroupOnExit(child.pid)
     const killNow = () => {
       kill('SIGKILL')
-      // A descendant that left the process group may hold the output pipes open forever.
+      // Close the output pipes after a timeout, because a descendant that left the process group may hold them open
+      // forever.
       timer = setTimeout(() => {
         for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
       }, OUTPUT_DRAIN_MS)

@@ -41,11 +41,13 @@ const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 /** The primary's view of the federation's members (datacenters), based on the trust reports that they send. */
 export interface DatacenterTrustStatus {
   /**
-   * Returns how widely proxies trust a root. `all`: in every member datacenter. `reporting`: in every member that sends
-   * reports, but some members never send any. `some`: not yet in every member that sends reports.
+   * Returns how widely proxies trust a root:
+   * - `all`: every member datacenter trusts the root.
+   * - `reporting`: every member that sends trust reports trusts the root, but other members never report.
+   * - `some`: at least one member that sends trust reports does not trust the root yet.
    */
   trustOf(rootId: string): 'all' | 'reporting' | 'some'
-  /** Whether a member uses a root: `yes`, `no`, or `unknown` because a member never reports. */
+  /** Whether any member datacenter uses a root. The result can be `unknown` if a member sends no trust reports. */
   useOf(rootId: string): 'yes' | 'no' | 'unknown'
   /** Returns the key IDs of the CAs that a member's servers and proxies use. */
   keyIdsInUse(datacenter: string): readonly string[]
@@ -69,7 +71,7 @@ export interface CAStepContext {
 
 /**
  * This datacenter's CA certificate and key: the root in the primary, an intermediate in a secondary. It signs leaf
- * certificates, unless the primary has a separate intermediate for that purpose (`Staging.issuer`).
+ * certificates, unless the primary has a separate intermediate for that purpose (`StagedCAState.issuer`).
  */
 export interface SigningAuthority {
   readonly signer: CertificateSigner
@@ -96,7 +98,7 @@ export interface StoredCA {
   readonly nextSerial: number
   /** The time at which each root stops being trusted, in Unix milliseconds, by root ID. */
   readonly pruneAtMs: Readonly<Record<string, number>>
-  /** The serialized `StagedCAState` state (see staging.ts). It contains private keys. */
+  /** The serialized `StagedCAState` (see staging.ts). It contains private keys. */
   readonly staging?: string
 }
 
@@ -153,7 +155,7 @@ export interface CommonCAState {
   readonly storedSerial: number
 }
 
-/** The result of an input: the new state, and the effects to run in order. */
+/** The result of one state machine step: the new state, and the effects to run in order. */
 export interface CAStepResult<S> {
   readonly state: S
   readonly effects: readonly CAEffect[]
@@ -182,8 +184,7 @@ export function newCommonCAState(
 }
 
 /**
- * Loads the CA state that this server or another server stored, and keeps this server's reserved block of serial
- * numbers.
+ * Loads the stored CA state, which any server may have written. This server keeps its reserved block of serial numbers.
  *
  * @throws CA_BAD_STATE if the certificate and key do not match
  */

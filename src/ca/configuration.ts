@@ -21,7 +21,7 @@ export const MIN_LEAF_TTL_MS = HOUR_MS
  * leaf must not outlive the intermediate that signed it.
  */
 const MIN_INTERMEDIATE_TO_LEAF_TTL_RATIO = 3
-/** X.509 dates end in the year 9999; 100 years is enough for any TTL. */
+/** Maximum TTL: 100 years. A limit is needed because X.509 cannot represent dates after the year 9999. */
 const MAX_TTL_MS = 100 * 8760 * HOUR_MS
 const EC_BITS = [224, 256, 384, 521]
 const RSA_BITS = [2048, 4096]

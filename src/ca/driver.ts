@@ -99,7 +99,7 @@ type EffectResult = IssuedCert | string | true
 /** Thrown inside a step when another server has modified the record first. */
 const WRITE_CONFLICT = new Error('another server modified the CA state first')
 
-/** This server's CA, as the rest of Hanse uses it. */
+/** Runs this server's CA state machine. Other modules call it to sign certificates and configure the CA. */
 export class CADriver {
   readonly #dependencies: CADriverDependencies
   readonly #place: CADatacenter
@@ -334,7 +334,7 @@ export class CADriver {
   }
 
   /**
-   * Stores the CA state again after restoring a snapshot that was taken before the CA was initialized. Such a restore
+   * Writes the in-memory CA state back if the store has none. Restoring a snapshot from before the CA was initialized
    * removes the CA from the store, but clients still trust the CA.
    */
   async #storeIfMissing(): Promise<void> {

@@ -65,12 +65,13 @@ function generationOf({ Subject }: MeshIssuer): number {
  * record lacks the latest issuers, as it can after a snapshot restore or a promotion.
  */
 export function nextIssuerName(trust: FederationTrust, datacenter: string, nowMs: number): string {
-  // X.509 names and datacenter names are both case-insensitive.
+  // Fold the case, because X.509 names and datacenter names are both case-insensitive.
   const name = foldCase(datacenter)
   const earlier = (trust.Members ?? []).flatMap((each) => (foldCase(each.Datacenter) === name && each.Issuers) || [])
   const generation = Math.max(Math.floor(nowMs / 1000), ...earlier.map((issuer) => generationOf(issuer) + 1))
   if (name.length <= MAX_NAME_LENGTH) return `${name}.${generation}`
-  // A datacenter's name has no dot, so a shortened name cannot equal the name of another datacenter.
+  // Shorten a long name to `<prefix>.<hash>`. The result cannot equal another datacenter's name, because datacenter
+  // names contain no dots.
   const hash = createHash('sha256').update(name).digest('hex').slice(0, HASH_LENGTH)
   return `${name.slice(0, MAX_NAME_LENGTH - HASH_LENGTH - 1)}.${hash}.${generation}`
 }
@@ -121,7 +122,8 @@ export function withIssuerAdded(trust: FederationTrust, added: NewIssuer): Feder
       Released: trust.IssuerBinding !== 'enforced' || before.length === 0,
     })
     if (before.length < MAX_ISSUERS_PER_DATACENTER) return { ...member, Issuers: [...before, issuer] }
-    // Retain recent issuers even if the datacenter reports them as unused, because enforceNewIssuerRateLimit() counts them.
+    // Retain recent issuers even if the datacenter reports them as unused, because enforceNewIssuerRateLimit() counts
+    // them.
     const older = before.filter((each) => !isRecent(each, rootId, nowMs))
     const unused = older.filter((each) => !keyIdsInUse.includes(issuerKeyId(each)))
     const dropped = unused.find(({ ReplacedAt }) => ReplacedAt !== ZERO_TIME) ?? unused[0] ?? older[0] ?? before[0]

@@ -159,7 +159,7 @@ const on: On = {
 /**
  * Applies one input to an agent's leaf certificates.
  *
- * @throws CA_TOO_MANY_LEAFS for `want`
+ * @throws CA_TOO_MANY_LEAFS if a `want` input would exceed `MAX_CACHED_LEAF_CERTS`
  */
 export function applyLeafManagerInput(
   state: LeafManagerState,

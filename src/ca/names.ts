@@ -19,7 +19,7 @@ export const MAX_SPIFFE_ID_LENGTH = 2048
 interface InDatacenter {
   readonly trustDomain: string
   readonly datacenter: string
-  /** `default` unless the ID names another partition. */
+  /** The admin partition in the SPIFFE ID, or `default` if the ID has none. */
   readonly partition: string
 }
 

@@ -37,8 +37,8 @@ export interface IntermediateCertRequester {
   /** The datacenter in the caller's server certificate. */
   readonly datacenter: string | undefined
   /**
-   * Whether the caller supports intermediates with a subject name. False for Consul and older Hanse releases, which get
-   * a named intermediate only if issuer binding is enforced, because proxies then reject unnamed intermediates.
+   * Whether the caller supports intermediates with a subject name. False for Consul and older Hanse releases. If issuer
+   * binding is enforced, such callers get a subject name anyway, because proxies then reject intermediates without one.
    */
   readonly acceptsName: boolean
 }
@@ -128,8 +128,9 @@ export function signIntermediate<S extends CommonCAState>(
   }
   const trust = isSecondary && own ? (context.members?.registered(own, datacenter) ?? own) : undefined
   const isMember = isSecondary && trust !== undefined && findActiveFederationMember(trust, datacenter) !== undefined
-  // Avoid named intermediates while any server runs an older release, unless issuer binding needs them. With
-  // `auto_encrypt`, older releases mistake any leaf of a named intermediate for a certificate from the servers' CA.
+  // Omit the intermediate's subject name while any server runs an older release, unless issuer binding needs the name.
+  // With `auto_encrypt`, older releases mistake a leaf whose issuer has a subject name for a certificate from the CA
+  // that signs the servers' TLS certificates.
   const mayName = acceptsName && (Boolean(trust?.IssuerBinding) || !context.members?.hasEarlierRelease())
   if (isMember && (mayName || trust.IssuerBinding === 'enforced')) {
     enforceNewIssuerRateLimit(trust, datacenter, authority.rootId, context.nowMs)

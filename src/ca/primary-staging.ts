@@ -1,6 +1,6 @@
 /**
- * Replaces the primary's root in stages: the new root is published as an inactive root, and becomes the active one when
- * the proxies of all members trust it. Pure.
+ * Replaces the primary's root in stages: the new root is published as an inactive root, and is activated once the
+ * proxies of all member datacenters trust it. Pure.
  *
  * The new root comes from `hanse federation rotate`, from a promotion, from the operator's files, or from a
  * configuration change while issuer binding is enforced. Staging does not need the old root's private key.
@@ -60,7 +60,7 @@ export interface RootRotationRequest {
 
 /**
  * Whether a newly promoted primary must stage its new root (publish first, activate later). True if the root comes from
- * files, the trust record has a promotion, or issuer binding is enabled.
+ * files, the trust record lists a promotion, or issuer binding is enabled.
  */
 export function shouldStageRootChanges({ trust, files }: CAStepContext): boolean {
   return Boolean(files || trust?.Promotion || trust?.IssuerBinding)
@@ -148,8 +148,8 @@ function isInUse(state: CommonCAState, signer: CertificateSigner): boolean {
 }
 
 /**
- * Returns why the CA in the operator's files cannot become the root, if there is a reason. The text completes a
- * sentence such as `the CA in "ca.pem" …`.
+ * Returns why the CA in the operator's files cannot become the root, or undefined if the CA is usable. The text
+ * completes a sentence such as `the CA in "ca.pem" …`.
  */
 export function findRootCAFilesProblem(
   state: Primary,
@@ -265,8 +265,8 @@ export function advanceRootRotation<S extends CommonCAState>(
   const known = state.staging.rotation
   if (!state.authority) return { state, effects: [] }
   if (known?.id === id && !isRootRotationPending(state)) {
-    // Consider only roots that predate this rotation. The root that it created may also be retired by now, but is still
-    // in use.
+    // Consider only roots that predate this rotation. The root that this rotation created may itself have been replaced
+    // by now, but is still in use.
     const old = retiredRoots(state).filter(({ RootCert }) => known.oldKeys.includes(certificatePublicKeyHash(RootCert)))
     const dropped = step === 'retire' && compromised ? old : []
     if (dropped.length === 0) return { state, effects: [] }
@@ -295,8 +295,8 @@ export function advanceRootRotation<S extends CommonCAState>(
 }
 
 /**
- * The progress of a root rotation. The new root is `staged` or `active`, or the rotation is `starting`, `needs files`
- * from the operator, or `needs room` in the list of roots.
+ * The progress of a root rotation. `staged` and `active` describe the new root. Before that root exists, the state is
+ * `starting`, `needs files` (waiting for the operator's files) or `needs room` (the list of roots is full).
  */
 export type RootRotationProgress =
   | { readonly kind: 'staged' | 'active'; readonly rootId: string }

@@ -92,7 +92,7 @@ export interface PrimaryCA extends CommonCAState {
 
 /** Inputs to the primary CA. */
 export type PrimaryCAInput =
-  /** This server becomes the leader, with the stored state or for a new federation. */
+  /** This server has become the leader. `stored` is the persisted CA state, or undefined for a new federation. */
   | { readonly kind: 'start'; readonly stored: StoredCA | undefined; readonly clusterId?: string }
   /** State that another server has stored. */
   | { readonly kind: 'adopt'; readonly stored: StoredCA }
@@ -293,7 +293,10 @@ function change(
   return rotate(state, signer, making, context)
 }
 
-/** Rotates to the root that a configuration needs, at once or when all proxies trust the root. */
+/**
+ * Rotates the root after a configuration change. The new root is either activated immediately or staged until all
+ * proxies trust it.
+ */
 function rotate(
   state: PrimaryCA,
   root: CertificateSigner | KeyObject,

@@ -91,7 +91,7 @@ export function withPublishedRoots<S extends CommonCAState & { readonly primaryR
 }
 
 function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], intermediate: string): CARoot {
-  // A former primary signs with the root itself until it gets an intermediate.
+  // Do not list a root as its own intermediate. A former primary signs with the root until it gets an intermediate.
   const IntermediateCerts = intermediate === row.RootCert ? cross : [...cross, intermediate]
   return CARoot.of({ ...row, Active: true, SigningKeyID: formatColonHex(keyId), IntermediateCerts })
 }

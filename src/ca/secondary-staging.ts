@@ -1,6 +1,5 @@
 /**
- * Decides when a secondary starts to sign with a new intermediate, once the trust record binds service certificates to
- * issuers. Pure.
+ * Decides when a secondary starts to sign with a new intermediate if issuer binding is enabled. Pure.
  *
  * With issuer binding, proxies reject leaves from an intermediate that they have not received yet. The secondary
  * therefore signs with its current intermediate until the trust record marks the new one as released (approved for
@@ -23,7 +22,7 @@ export function isAwaitingIssuerReplication({ listingGraceUntilMs }: Secondary, 
 
 /**
  * Whether the current intermediate must be replaced because the trust record marks it as outdated or does not list it.
- * An intermediate is unlisted if it predates named intermediates, or if the primary was restored from an older
+ * An intermediate is unlisted if it was issued without a subject name, or if the primary was restored from an older
  * snapshot.
  */
 export function issuerNeedsReplacement(state: Secondary, { trust, nowMs }: CAStepContext): boolean {
@@ -35,7 +34,8 @@ export function issuerNeedsReplacement(state: Secondary, { trust, nowMs }: CASte
 }
 
 /**
- * Decides whether to activate the staged intermediate, discard it, or continue to wait for the primary to release it.
+ * Decides whether to activate the staged intermediate, discard it, or continue to wait for the primary to approve it
+ * for signing.
  *
  * @param facts.isDue - whether the intermediate in use needs renewal for a reason other than being unlisted
  * @returns `outdated` or `unlisted` if the intermediate is to be discarded

@@ -274,7 +274,7 @@ function isInLateGrace({ lateArrival }: SecondaryCA, nowMs: number): boolean {
 /** Whether the intermediate was signed by this root and does not need renewal. */
 function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number): boolean {
   const { fromMs, renewAtMs } = lifetimeOf(state)
-  // An intermediate is not valid yet if it was signed before the clock was set back.
+  // Check the start time too: after the clock is set back, the intermediate may not be valid yet.
   const valid = fromMs <= nowMs && (nowMs < renewAtMs || isInLateGrace(state, nowMs))
   return state.authority?.rootId === rootId && !state.renewNow && valid
 }
@@ -387,7 +387,7 @@ function activate(
   const rootId = row.ID
   const oldRootId = currentLeafSigner(before)?.rootId
   const chain = [...unexpiredCrossSignedCerts(row, nowMs), signer.certPem]
-  // If this datacenter used to be the primary, this discards the root's private key and all staged certificates.
+  // If this datacenter used to be the primary, activation discards the root's private key and all staged certificates.
   const authority = { signer, chain, rootId, trustDomain: trustDomainForClusterId(before.clusterId) }
   const state = { ...before, authority, staging: {} }
   const rotated = oldRootId !== undefined && oldRootId !== rootId
@@ -401,7 +401,7 @@ function activate(
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
   const lateArrival = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
-  // The key type may have been changed again while the intermediate was staged.
+  // Check the key type again, because the configuration may have changed while the intermediate was staged.
   const renewNow = hasKeyTypeChanged(state)
   const next = withPublishedRoots({ ...state, ...IDLE_STATE, renewNow, lateArrival, retryAtMs, pruneAtMs }, context)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
@@ -444,7 +444,7 @@ function tick(state: SecondaryCA, context: CAStepContext): CAStepResult<Secondar
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
 export function nextSecondaryCATickMs(state: SecondaryCA): number | undefined {
   const { authority } = state
-  // The last certificate in the chain is the local intermediate, which has its own renewal time.
+  // Select the chain's cross-signed certificates. Skip the local intermediate, which has a separate renewal time.
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
   const times = [...Object.values(state.pruneAtMs), ...crossed.map(certificateNotAfterMs)]
   if (state.primaryRoots.length > 0) {

@@ -1,5 +1,5 @@
 /**
- * A CA's staging state: new certificates that may not sign until all proxies trust them, and the intermediate with
+ * A CA's staging state: new certificates that must not sign until all proxies trust them, and the intermediate with
  * which the primary signs leaves.
  *
  * This state is stored in the `trustSecrets` table, separately from the main CA records, because older Hanse releases
@@ -24,7 +24,7 @@ export interface StagedSigner {
 export interface RootRotation {
   readonly id: string
   readonly compromised: boolean
-  /** Whether the new root may sign, once it is trusted. */
+  /** Whether the new root is approved for signing. Even then, it signs only once proxies trust it. */
   readonly isReleased: boolean
   /** Whether the new root has become the active one. */
   readonly isDone: boolean
@@ -35,7 +35,7 @@ export interface RootRotation {
 export interface StagedCAState {
   /** The intermediate that signs leaves instead of the root, in a datacenter that has the root's key. */
   readonly issuer?: StagedSigner | undefined
-  /** The next intermediate. It starts signing once the primary marks it as released in the trust record. */
+  /** The next intermediate. It starts signing once the primary approves (releases) it in the trust record. */
   readonly nextIssuer?: StagedSigner | undefined
   /** The next root. It is already published, and becomes active once all proxies trust it. */
   readonly nextRoot?: (StagedSigner & { readonly stagedAtMs: number }) | undefined
@@ -121,7 +121,10 @@ export function readSigningCertificate(tx: ReadTx): SigningCertificate | undefin
   return { certPem, keyId: active.SigningKeyID, rootId: active.ID, isRoot: certPem === active.RootCert }
 }
 
-/** Returns the roots as clients see them: the active root's `SigningKeyID` names the CA that signs leaves here. */
+/**
+ * Returns the roots as clients see them: the active root's `SigningKeyID` identifies the CA that signs this
+ * datacenter's leaves.
+ */
 export function readCARootsForClients(tx: ReadTx): readonly CARoot[] {
   const roots = tx.caRoots()?.Roots ?? []
   const issuer = storedIssuer(tx, roots)

@@ -1,8 +1,8 @@
 /**
  * Queries and edits of the federation's trust record (codec/shapes/trust.ts). Pure.
  *
- * The record has at most one active member for each datacenter. A member that has left or was evicted stays in the
- * record, so that its issuers stay revoked even if the datacenter is invited again.
+ * The record has a list of member datacenters, with at most one active entry per datacenter. A member that has left or
+ * was evicted stays in the record, so that its issuers stay revoked even if the datacenter is invited again.
  */
 import { foldCase } from '#base'
 import { type FederationMember, type FederationTrust, IssuerPolicy } from '#codec'
@@ -10,7 +10,7 @@ import { type FederationMember, type FederationTrust, IssuerPolicy } from '#code
 const isActive = ({ Status }: FederationMember): boolean => Status === 'active'
 const isNamed = ({ Datacenter }: FederationMember, name: string): boolean => foldCase(Datacenter) === foldCase(name)
 
-/** Returns the members that have neither left nor been evicted, including the primary. */
+/** Returns the member datacenters that have neither left nor been evicted, including the primary. */
 export function activeFederationMembers(trust: FederationTrust | undefined): readonly FederationMember[] {
   return (trust?.Members ?? []).filter(isActive)
 }
@@ -47,7 +47,7 @@ export function compareTrustVersions(
   return a.Epoch - b.Epoch || a.Version - b.Version
 }
 
-/** Returns the issuers that proxies accept, or null if the record restricts nothing yet. */
+/** Returns the issuers that proxies accept, or null if the trust record does not restrict issuers yet. */
 export function issuerPolicyFromTrustRecord(trust: FederationTrust | undefined): IssuerPolicy | null {
   const former = (trust?.Members ?? []).filter((member) => !isActive(member))
   if (trust === undefined || (trust.IssuerBinding === '' && former.length === 0)) return null

@@ -30,7 +30,7 @@ export const MAX_DNS_CACHE_BYTES = 64 * 1024 * 1024
 const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
 const ENTRY_BYTES = 1024
-/** Longer queries are not cached. */
+/** Maximum size of a cacheable DNS query. */
 export const MAX_DNS_CACHE_KEY_BYTES = 320
 /** The number of differently shuffled encodings (variants) cached per query. */
 const VARIANTS = 8

@@ -26,7 +26,7 @@ export interface CacheHandle {
   readonly generation: number
 }
 
-/** The generation counter of each slot of the shared cache. The main thread writes them, and worker threads read them. */
+/** Generation counters, one per slot of the shared cache. The main thread writes them, and worker threads read them. */
 export class CacheGenerationCounters {
   readonly buffer: SharedArrayBuffer
   /** The wall-clock time at which the state was last known to be current. */

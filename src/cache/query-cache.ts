@@ -45,7 +45,9 @@ const MAX_REPLY_SHARE = 1 / 8
 /** Waiters woken per event-loop tick, so that waking thousands does not starve other work. */
 const WAKE_CHUNK = 128
 
-/** The timeout of a blocking query, and the client whose slots it counts against. */
+/**
+ * The timeout of a blocking query, and the client that sent it. Blocking query slots are shared fairly among clients.
+ */
 export interface BlockingWaitOptions {
   readonly timeoutMs: number
   readonly client: string
@@ -413,7 +415,10 @@ export async function waitForChange<R>(
 const itemsOf = (reply: object): number =>
   Object.values(reply).reduce((sum: number, field) => sum + (Array.isArray(field) ? field.length : 0), 0)
 
-/** The cast is safe because a key starts with the operation name, which determines the reply type. */
+/**
+ * Casts a cached result to its reply type. This is safe because a cache key starts with the operation name, which
+ * determines the reply type.
+ */
 function castResult<R extends QueryMeta>(result: QueryResult<QueryMeta>): QueryResult<R> {
   return result as QueryResult<R>
 }

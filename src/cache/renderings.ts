@@ -42,7 +42,7 @@ export class RenderedFormatCache {
     }
     this.#onGrowth(byBytes)
     if (made instanceof Promise) {
-      // A rendering failure is reported to the requests that await the promise.
+      // Do not rethrow a rendering failure here: the requests that await the promise already receive it.
       made.then(
         (bytes) => this.#settle(format, made, bytes),
         () => this.#settle(format, made, undefined),

@@ -8,7 +8,7 @@
 
 /** Maximum cached requests. The oldest is evicted first. */
 export const MAX_CACHED_REQUESTS = 8192
-/** Longer requests are not cached. */
+/** Maximum size of a cacheable request. */
 const MAX_CACHEABLE_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
 /** Memory limit for the cached requests and their read plans, without response bodies. */

@@ -140,7 +140,7 @@ export class SharedCache {
 
   /**
    * Frees an entry's slot and body, unless a worker has pinned the body. Call only after the slot's generation has been
-   * incremented: see `Pins`.
+   * incremented: see `CachedBodyRefCounts`.
    */
   #release(entry: SharedEntry): void {
     if (this.#isPinned(entry.cacheHandle)) {

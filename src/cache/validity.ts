@@ -2,9 +2,9 @@
  * Validity of a cached query result, for the caches that hold responses derived from it. Token validity
  * (`PerTokenResultValidity`) also tracks the permissions of the token that the result was filtered for.
  *
- * The response caches count only their own bytes against their memory limits. A `CacheValidity` therefore does not retain
- * the reply. After the result is evicted, it does not retain the watch either, because the watch references everything
- * that was read (possibly every node).
+ * A `CacheValidity` holds no reference to the reply, because the response caches would retain that memory without
+ * counting it against their limits. For the same reason, it drops its watch when the result is evicted: the watch
+ * references everything that the query read (possibly every node).
  */
 import type { Watch } from '#state'
 

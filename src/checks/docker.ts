@@ -52,7 +52,7 @@ class Docker {
   /** The URL path prefix that selects the API version. It is used for all requests after the initial version query. */
   #path = ''
 
-  /** @throws DockerProblem if the address is invalid */
+  /** Creates a Docker API client. @throws DockerProblem if DOCKER_HOST is invalid */
   constructor(env: ProbeDependencies['env'], signal: AbortSignal) {
     this.#target = dockerTarget(env.DOCKER_HOST || DEFAULT_SOCKET)
     this.#signal = signal

@@ -117,7 +117,7 @@ function queryHealth(session: ClientHttp2Session, service: string): Promise<stri
     const chunks: Buffer[] = []
     let length = 0
     let facts: IncomingHttpHeaders = {}
-    // A trailers-only response has its status in the initial headers.
+    // Read both headers and trailers, because a trailers-only response has its status in the initial headers.
     for (const event of ['response', 'trailers'] as const) {
       stream.on(event, (headers: IncomingHttpHeaders) => {
         facts = { ...facts, ...headers }

@@ -10,7 +10,7 @@ import { probeOsService, probeScript, scriptCheckCommandLine } from './programs.
 import { probeTcp } from './tcp.ts'
 import { probeUdp } from './udp.ts'
 
-/** The types that the agent probes periodically, by their names in the catalog. */
+/** The probe for each check type that the agent runs periodically, keyed by the type's name in the catalog. */
 export const PROBES_BY_CHECK_KIND = {
   http: probeHttp,
   tcp: probeTcp,

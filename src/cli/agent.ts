@@ -73,7 +73,7 @@ async function serve(
     { config, reloadConfig: () => fileWatch?.read(load) ?? load() },
     { logSink, clock: systemClock, random: systemRandom, signal, openAuditLog },
   )
-  // An interrupt while waiting for the datacenter's other servers is not a failure.
+  // Do not report a failure if startup is interrupted, for example while it waits for the datacenter's other servers.
   const agent = await started.catch((error: unknown) => {
     endReloads()
     if (isCausedByAbort(error, signal)) return undefined

@@ -42,7 +42,7 @@ export class Flags {
     return text !== undefined && text !== 'false' && text !== '0'
   }
 
-  /** @throws FLAG_VALUE if the value is not an integer */
+  /** Returns an integer flag's value. @throws FLAG_VALUE if the value is not an integer */
   number(name: string): number | undefined {
     const text = this.string(name)
     if (text === undefined) return undefined

@@ -132,7 +132,7 @@ const summaryFields = (plan: Plan, version: string): readonly (readonly [name: s
   ['Capture', plan.targets.join(', ')],
 ]
 
-/** @throws FILE_EXISTS, FILE_UNWRITABLE */
+/** Creates the capture directory, which must not exist yet. @throws FILE_EXISTS, FILE_UNWRITABLE */
 function makeDirectory(path: string): void {
   try {
     mkdirSync(path, { mode: OWNER_ONLY.directory })

@@ -23,7 +23,7 @@ export class LogFile {
   #sinceMs: number
   readonly #lines = new LossyLineWriter((text) => writeAllSync(this.#file, text))
 
-  /** @throws the file system error if the file cannot be opened */
+  /** Opens the log file. @throws the file system error if the file cannot be opened */
   constructor(path: string, rotation: LogRotation, clock: Clock) {
     this.#path = path
     this.#rotation = rotation

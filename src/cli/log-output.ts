@@ -10,7 +10,7 @@ import { errorCodeOf, errorMessageOf } from '#base'
 /** Writes the entire text to a file descriptor. @throws the file system error */
 export function writeAllSync(file: number, text: string): void {
   const bytes = Buffer.from(text)
-  // A nearly full disk may accept only part of the bytes.
+  // Write in a loop, because a nearly full disk may accept only part of the bytes.
   for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at)
 }
 

@@ -75,7 +75,7 @@ function detailed(rows: readonly Row[]): string {
   return formatColumns([['Node', 'Address', 'Status', 'Tags'], ...cells])
 }
 
-/** @throws FLAG_VALUE if the value is not a valid regular expression */
+/** Compiles the -status filter. @throws FLAG_VALUE if the value is not a valid regular expression */
 function statusPattern(flags: Flags): RegExp {
   const text = flags.string('status') ?? ''
   try {

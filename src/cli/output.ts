@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 
-/** Thrown if the reader closed the output or the disk is full. `runProcess()` distinguishes the two cases. */
+/** Thrown if the reader closed the output or the disk is full. `runCliAndExit()` distinguishes the two cases. */
 export class OutputClosedError extends Error {
   constructor() {
     super('the output is closed')

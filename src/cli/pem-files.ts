@@ -14,7 +14,7 @@ export interface PemPaths {
 const KEY_MODE = 0o600
 const CERTIFICATE_MODE = 0o644
 
-/** @throws FILE_EXISTS, FILE_UNWRITABLE */
+/** Writes a file that must not exist yet. @throws FILE_EXISTS, FILE_UNWRITABLE */
 function writeNew(path: string, text: string, mode: number): void {
   try {
     writeFileSync(path, text, { mode, flag: 'wx' })

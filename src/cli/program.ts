@@ -79,7 +79,7 @@ async function help(words: readonly string[], print: (line: string) => void): Pr
 }
 
 /**
- * Handles a command line that names no command. For a group such as `acl token`, lists its commands. @throws
+ * Handles a command line that matches no command. For a group such as `acl token`, lists its commands. @throws
  * COMMAND_UNKNOWN
  */
 function withoutCommand(words: readonly string[], print: (line: string) => void): number {
@@ -151,7 +151,7 @@ export async function runCliAndExit({ isHungUp }: { readonly isHungUp: boolean }
   clearInterval(running)
   // Flush the output before exiting explicitly. Keep-alive sockets and signal handlers would prevent a normal exit.
   await new Promise((resolve) => stdout.write('', resolve))
-  // An error from the last write is emitted one tick later.
+  // Wait one tick, because an error from the last write is not emitted until then.
   await new Promise((resolve) => setImmediate(resolve))
   const isLost = lost !== '' && !isService(words)
   if (isLost) linesTo(stderr)(cliError('FILE_UNWRITABLE', { path: 'standard output', reason: lost }).message)

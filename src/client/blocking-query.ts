@@ -1,9 +1,9 @@
 /**
  * Client side of a blocking query: yields the current response, then each changed response.
  *
- * The server holds each request until its index or hash differs from the one in the request, or the wait times out. An
- * index lower than before means that the server's state was reset. That response is still current, so the next request
- * blocks on its index as usual.
+ * The server holds each request until the result's index or hash differs from the one in the request, or the wait times
+ * out. An index lower than before means that the server's state was reset. That response is still current, so the next
+ * request blocks on its index as usual.
  */
 import { type Clock, sleep } from '#base'
 import { clientError } from './errors.ts'
@@ -54,7 +54,7 @@ export async function* watchBlockingQuery(
     const startedMs = clock.nowMs()
     const response = await ask(path, known === '' ? { ...query } : { ...query, [by]: known, wait })
     const version = versionOf(response, by)
-    // Without an index or hash from the response, the next request would not block.
+    // Fail if the response has no index or hash, because the next request would not block.
     if (version === '') throw clientError('API_NO_INDEX', { path })
     if (version !== known) yield { response, version }
     else await sleep(clock, startedMs + MIN_POLL_INTERVAL_MS - clock.nowMs(), signal)

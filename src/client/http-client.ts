@@ -167,7 +167,7 @@ export class HttpClient {
   /**
    * Makes one request and returns the response, whatever its status.
    *
-   * @param path - starts with "/v1/"; the caller percent-encodes its segments (`segment()`)
+   * @param path - starts with "/v1/"; the caller percent-encodes its segments (`encodePathSegment()`)
    * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason if it is aborted
    */
   request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
@@ -266,7 +266,7 @@ export class HttpClient {
    */
   decodeIfFound<T>(resource: ApiResource<T>, response: ClientResponse): T | undefined {
     if (response.status !== 404) return this.decode(resource, response)
-    // The 404 for a missing object has an empty body, and the 404 for an unknown path has a message.
+    // Throw if the 404 has a body, which indicates an unknown API path. The 404 for a missing object has no body.
     if (response.body.length > 0) this.#successful(response, 'GET', resource.path)
     return undefined
   }
@@ -362,7 +362,7 @@ export class HttpClient {
   #parse(method: string, path: string, response: ClientResponse): unknown {
     const text = response.body.toString('utf8')
     try {
-      // JSON.parse() is much faster, but rounds integers wider than 53 bits.
+      // Use the much faster JSON.parse() unless the text may contain integers wider than 53 bits, which it would round.
       return WIDE_INTEGER.test(text) ? parseGoJson(text, Number.POSITIVE_INFINITY) : JSON.parse(text)
     } catch (error) {
       throw clientError('API_NOT_JSON', { method, url: this.#urlOf(path) }, error)
@@ -376,7 +376,7 @@ export class HttpClient {
 
 /** Sends the body, with backpressure for a stream, and ends the request. */
 function send(request: http.ClientRequest, body: unknown): void {
-  // An error in either the body stream or the request stream is emitted on the request.
+  // The callback ignores errors, because an error in either stream is also emitted on the request.
   if (body instanceof Readable) pipeline(body, request, () => {})
   else request.end(encodeBody(body))
 }

@@ -1,5 +1,5 @@
 /**
- * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
+ * client/: the HTTP API client and its blocking-query watches, used by every component except the server.
  */
 
 export { type BlockingQuery, type SendQuery, watchApiResource, watchBlockingQuery } from './blocking-query.ts'

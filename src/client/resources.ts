@@ -1,8 +1,8 @@
 /**
  * Typed API resources that several clients use. Each is a path with the schema of its response.
  *
- * `HttpClient.get()` fetches a resource and `watchApiResource()` watches it. A resource with only one user is declared next
- * to that user.
+ * `HttpClient.get()` fetches a resource and `watchApiResource()` watches it. A resource that only one module needs is
+ * declared in that module.
  */
 import {
   ACLAuthMethod,

@@ -49,9 +49,9 @@ export interface WorkerPoolOptions {
   /** Whether a leader is known. */
   readonly contact: () => Pick<LeaderContact, 'knownLeader'>
   /**
-   * Returns the current staleness of the data. Return 0 only if no other process changes the data, because workers
-   * treat 0 as never stale. Workers add the elapsed time to any other value, so the staleness keeps growing even while
-   * the main thread is too busy to publish an update.
+   * Returns the current staleness of the data. The callback may return 0 only if no other process changes the data,
+   * because workers treat 0 as never stale. Workers add the elapsed time to any other value, so the staleness keeps
+   * growing even while the main thread is too busy to publish an update.
    */
   readonly staleMs: () => number
 }
@@ -134,8 +134,8 @@ export class WorkerPool {
   }
 
   /**
-   * Invalidates all responses that the workers have cached. Called when the permissions of requests without a token
-   * change.
+   * Invalidates all responses that the workers have cached. Called after a change to the permissions of tokenless
+   * requests.
    */
   invalidateAll(): void {
     this.#cache?.invalidateAll()
@@ -219,7 +219,8 @@ export class WorkerPool {
   }
 
   /**
-   * Stops all workers. The main thread then accepts all connections, with one file descriptor each instead of three.
+   * Stops all workers. The main thread then accepts all connections, which take one file descriptor each, whereas a
+   * connection forwarded by a worker takes three.
    */
   #giveUp(problem: string, error: string): void {
     const { log, clock } = this.#options

@@ -51,7 +51,7 @@ async function run(
   }
   // A TCP server emits 'close' after its last connection has closed.
   const closed = [...open].map((port) => new Promise((resolve) => port.once('close', resolve)))
-  // Startup leaves 3 MiB of garbage, which a thread with such a small heap would never collect.
+  // Force a garbage collection. Startup leaves 3 MiB of garbage, and the heap is too small to trigger one.
   currentThreadHeap()?.collect()
   const share = (part: number) => {
     http.limit(WORKER_HTTP_CACHE_TOTAL_BYTES * part)

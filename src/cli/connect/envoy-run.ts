@@ -147,7 +147,7 @@ function adminAddress(flags: Flags): HostPort | string {
     throw cliError('FLAG_VALUE', { flag, value, wanted: `unix:// and ${SOCKET_PATH_RULE}` })
   }
   const { host, port } = parseAddressFlag(flags, flag, DEFAULT_ADMIN_ADDRESS)
-  // Envoy does not resolve host names in listener addresses.
+  // Replace `localhost` with its IP address, because Envoy does not resolve host names in listener addresses.
   return { host: host === 'localhost' ? DEFAULT_ADMIN_ADDRESS.host : host, port }
 }
 

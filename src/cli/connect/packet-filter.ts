@@ -59,7 +59,7 @@ class PacketFilter {
     this.#wanted = wanted
   }
 
-  /** @returns whether nft or iptables installed the rules for all the given IP families */
+  /** Installs the rules with nft or iptables. @returns whether that succeeded for all the given IP families */
   async install(families: readonly IpFamilyAction[]): Promise<boolean> {
     for (const [program, install] of [
       ['nft', () => this.#nft(families)],

@@ -45,6 +45,7 @@ interface RegisteredPorts {
 }
 
 /**
+ * Collects the ports that the redirection rules need from a proxy's registration.
  * @param checks - listener ports of the application's exposed health checks
  * @throws PROXY_NOT_TRANSPARENT if the proxy has no outbound listener to accept redirected traffic
  */

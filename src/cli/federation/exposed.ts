@@ -1,6 +1,6 @@
 /**
- * `hanse federation exposed`: lists the tokens and auth methods that may be compromised but that
- * `federation rotate -compromised` did not revoke. The operator chooses whether to delete or keep them.
+ * `hanse federation exposed`: lists the possibly compromised tokens and auth methods that remain valid after
+ * `federation rotate -compromised`. The operator chooses whether to delete or keep them.
  */
 import { escapeControlCharacters } from '#base'
 import type { ApiResource } from '#client'

@@ -1,6 +1,6 @@
 /**
- * `hanse federation join`: redeems an invitation in a running datacenter, or writes the configuration directory of a new
- * datacenter, whose server redeems the invitation when it starts.
+ * `hanse federation join`: redeems an invitation in a running datacenter, or writes the configuration directory of a
+ * new datacenter, whose server redeems the invitation when it starts.
  */
 import { resolve } from 'node:path'
 import { systemClock } from '#base'

@@ -1,6 +1,6 @@
 /**
- * Shows which of the federation's security features ("protections") are in effect, and which datacenters block the
- * rest. Used by `hanse federation status` and `hanse federation members`.
+ * Shows which of the federation's security features ("protections") are in effect, and which datacenters prevent the
+ * remaining features from taking effect. Used by `hanse federation status` and `hanse federation members`.
  */
 import type { SecurityFeatureStatus } from '#codec'
 

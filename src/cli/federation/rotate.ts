@@ -70,7 +70,8 @@ async function rotate(context: CommandContext, connect: Connect): Promise<number
   const [Target = ''] = context.args
   const Compromised = flags.bool('compromised')
   const file = new ManagementTokenFile(flags.string('new-token-file') ?? DEFAULT_TOKEN_FILE)
-  // Only these rotations write a new management token. All others ignore a token file left by an earlier rotation.
+  // Only a `-compromised` rotation of `replication` or `all` writes a new management token. Other rotations ignore a
+  // token file left by an earlier rotation.
   const usesFile = Compromised && ['replication', 'all'].includes(Target)
   const resumed = usesFile && !flags.bool('dry-run') ? await resume(context, connect, file) : undefined
   if (resumed !== undefined) return resumed

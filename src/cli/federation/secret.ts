@@ -67,7 +67,10 @@ ${WARNING}`,
   },
 }
 
-/** @throws FLAG_VALUE if the file does not contain a SecretID; FILE_UNREADABLE */
+/**
+ * Reads the replication token from the file given on the command line, if any.
+ * @throws FLAG_VALUE if the file does not contain a SecretID; FILE_UNREADABLE
+ */
 async function replicationTokenOf(context: CommandContext): Promise<string | undefined> {
   const flag = 'replication-token-file'
   const file = context.flags.string(flag)

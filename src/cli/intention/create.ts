@@ -18,7 +18,7 @@ import {
   SOURCE_DATACENTER_FLAG,
 } from './names.ts'
 
-/** @throws ARGUMENTS if both -allow and -deny are set */
+/** Returns the intention action that the flags select. @throws ARGUMENTS if both -allow and -deny are set */
 function actionOf(flags: Flags): string {
   if (flags.bool('allow') && flags.bool('deny')) {
     throw cliError('ARGUMENTS', { message: 'Only one of -allow or -deny may be specified' })
@@ -26,7 +26,10 @@ function actionOf(flags: Flags): string {
   return flags.bool('deny') ? 'deny' : 'allow'
 }
 
-/** @throws ARGUMENTS, FLAG_VALUE; REQUEST_FAILED if a file does not contain an intention */
+/**
+ * Returns the intentions to create, from the arguments or from files.
+ * @throws ARGUMENTS, FLAG_VALUE; REQUEST_FAILED if a file does not contain an intention
+ */
 async function intentionsOf(context: CommandContext): Promise<readonly Intention[]> {
   const { flags, args } = context
   const shared = {

@@ -96,8 +96,8 @@ export async function findIntention(
     throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason: 'the response is not an intention', hint: '' })
   const asked = query['source-datacenter']
   if (asked === undefined || found.SourceDatacenter === asked) return found
-  // Consul and earlier Hanse releases ignore the source datacenter parameter, and return the intention that applies to
-  // all source datacenters.
+  // Fail, because the agent ignored the source datacenter parameter. Consul and earlier Hanse releases ignore it and
+  // return the intention that applies to all source datacenters.
   const reason = 'the agent does not support intentions with a source datacenter'
   throw cliError('REQUEST_FAILED', { doing: errorPrefix, reason, hint: 'upgrade the agent' })
 }

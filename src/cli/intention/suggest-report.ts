@@ -21,8 +21,8 @@ export interface TimeRange {
 }
 
 /**
- * Returns the time ranges that the traffic summaries cover, merged and sorted. A range starts only once every
- * responding datacenter was collecting traffic data.
+ * Returns the time ranges that the traffic summaries cover, merged and sorted. A range includes only the time during
+ * which all responding datacenters were collecting traffic data.
  */
 export function observedTrafficTimeRanges(summaries: readonly TrafficSummary[]): readonly TimeRange[] {
   const periods = summaries.map(({ StartMs, EndMs, Datacenters }) => {

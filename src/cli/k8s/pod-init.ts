@@ -2,8 +2,8 @@
  * `hanse k8s pod-init`: the init container of an injected pod. Writes the Envoy bootstrap files and sets up traffic
  * redirection.
  *
- * Kubernetes may rerun the init container with the same volume: in the same network namespace if the container was
- * killed, or in a new namespace after a node restart.
+ * Kubernetes may rerun the init container with the same volume. The rerun has the same network namespace if the
+ * container was killed, and a new network namespace after a node restart.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { isIP, isIPv6 } from 'node:net'
@@ -230,7 +230,8 @@ async function fetchBootstrap(
   )
   const socket = flags.bool('gateway') ? parseAdminSocketFlag(flags) : undefined
   const { service, ...prometheus } = parsePrometheusFlags(flags)
-  // Use the pod IP as a fallback for scraping the application's metrics, in case it does not listen on loopback.
+  // Use the pod IP as a fallback for scraping the application's metrics, in case the application does not listen on
+  // loopback.
   const hasFallback = service?.at.host === '127.0.0.1' && isIP(proxy.Address) !== 0
   const client = new HttpClient(http)
   try {
@@ -238,8 +239,8 @@ async function fetchBootstrap(
     return await generateEnvoyBootstrapJson(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
       admin: socket ?? { host: '127.0.0.1', port: FIRST_ADMIN_PORT + index },
-      // Listen in the IP family of the proxy's registered address. That address is the pod's primary IP, which the
-      // kubelet probes.
+      // Bind the readiness listener to the same IP family as the proxy's registered address. That address is the pod's
+      // primary IP, which the kubelet probes.
       ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: FIRST_READY_PORT + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: { ...prometheus, service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service },
@@ -252,7 +253,8 @@ async function fetchBootstrap(
 }
 
 /**
- * Replaces the file instead of overwriting it, because the file from an earlier run is read-only even for its owner.
+ * Writes a file. Replaces an existing file instead of writing to it in place, because the file from an earlier run is
+ * read-only even for its owner.
  */
 function write(path: string, text: string): void {
   writeFileSet([{ path, text, mode: FILE_MODE }], { replace: true })

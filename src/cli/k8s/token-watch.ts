@@ -10,7 +10,8 @@ const INOTIFY_LIMIT_FILE = '/proc/sys/fs/inotify/max_user_instances'
 /**
  * The lowest `fs.inotify.max_user_instances` at which Envoy watches the token file. All sidecars on a node run as the
  * same user and need two inotify instances each, so this limit allows 512 Envoys. With Linux's default of 128, the 65th
- * Envoy would abort at startup. The Lua fallback is then safer, although it makes Envoy crash at exit.
+ * Envoy would abort at startup. Below this threshold, reading the token from a Lua filter is safer, although that
+ * filter makes Envoy crash at exit.
  */
 const MIN_INOTIFY_INSTANCES = 1_024
 

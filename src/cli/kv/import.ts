@@ -14,7 +14,7 @@ import { kvPath, normalizeKvKey } from './entries.ts'
 const Exported = struct('entry', { key: string, flags: uint64, value: bytes })
 const Entries = list(Exported)
 
-/** @throws REQUEST_FAILED if the text is not in the format of `kv export` */
+/** Parses exported KV entries. @throws REQUEST_FAILED if the text is not in the format of `kv export` */
 function parse(text: string): readonly ReturnType<typeof Exported.of>[] {
   try {
     return Entries.fromJson(parseGoJson(text, Number.POSITIVE_INFINITY), '', { unknownKeys: 'skip' }) ?? []

@@ -13,7 +13,7 @@ const ERROR_PREFIX = 'Error! Failed writing data'
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 const MAX_UINT64 = 2n ** 64n
 
-/** @throws ARGUMENTS if -base64 is set and the value is not valid base64 */
+/** Reads the value to store. @throws ARGUMENTS if -base64 is set and the value is not valid base64 */
 async function readValue(context: CommandContext): Promise<Buffer> {
   const [key = '', word] = context.args
   if (word === undefined) return Buffer.alloc(0)
@@ -32,7 +32,10 @@ interface Condition {
   readonly refused: string
 }
 
-/** @throws ARGUMENTS if flags conflict or a required flag is missing */
+/**
+ * Builds the write condition from -cas, -acquire or -release.
+ * @throws ARGUMENTS if flags conflict or a required flag is missing
+ */
 function conditionOf(flags: Flags, key: string): Condition {
   const given = ['cas', 'acquire', 'release'].filter((name) => flags.bool(name))
   if (given.length > 1) {

@@ -27,7 +27,7 @@ export class LockChildProcess {
   readonly #grouped: boolean
   readonly ended: Promise<LockChildExit>
 
-  /** Never throws. If the child cannot be spawned, `ended` resolves with the error. */
+  /** Spawns the child process. Never throws: if spawning fails, `ended` resolves with the error. */
   constructor({ words, shell, passStdin }: LockChildOptions, io: CommandIo) {
     const [program = '', ...args] = shell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words
     // With -pass-stdin, the child stays in the parent's process group, because a terminal sends input only to the

@@ -42,7 +42,7 @@ export class LockKvClient {
     }
   }
 
-  /** @returns whether the query's condition (cas, acquire or release) was met */
+  /** Writes a key. @returns whether the query's condition (cas, acquire or release) was met */
   async put(key: string, query: QueryParams, body: string | Buffer = ''): Promise<boolean> {
     return conditionalWriteSucceeded(await this.#client.expect('PUT', kvPath(key), { query, body }))
   }

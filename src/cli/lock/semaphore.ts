@@ -29,12 +29,13 @@ interface SemaphoreState {
   readonly slots: Slots
 }
 
-/** @throws Error if the value is malformed */
+/** Parses the limit and the holders in the `.lock` entry. @throws Error if the value is malformed */
 function parseSlots(entry: DirEntry): Slots {
   const json: unknown = JSON.parse(entry.Value?.toString('utf8') ?? 'null')
   const { Limit, Holders } = { Limit: undefined, Holders: undefined, ...Object(json) }
   if (typeof Limit !== 'number') throw new Error('the semaphore entry has no limit')
-  // Consul's clients write `Holders` as a map from session ID to true. Older documentation shows `Holders` as a list.
+  // Accept both forms of `Holders`: Consul's clients write a map from session ID to true, and older documentation shows
+  // a list.
   const named: unknown[] = Array.isArray(Holders) ? Holders : Object.keys(Object(Holders))
   return { Limit, Holders: named.filter((each) => typeof each === 'string') }
 }

@@ -74,7 +74,7 @@ export const usageInstances: Command = {
       const rows = Object.entries(reply.Usage ?? {}).sort(([one], [other]) => (one < other ? -1 : 1))
       const parts = [
         ...(wantsAll || wantsBillable ? [billableText(rows, isGlobal)] : []),
-        // Consul ends the first line of this table with an empty column.
+        // The empty headings match Consul's output, whose header row ends with an empty column.
         ...(wantsAll ? [`Nodes\n${byDatacenter(rows, ['Datacenter', 'Count', '', ''], [nodesOf])}`] : []),
         ...(wantsAll || wantsConnect ? [connectText(rows, isGlobal)] : []),
       ]

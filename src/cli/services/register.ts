@@ -19,7 +19,7 @@ function taggedAddresses(flags: Flags): Definition {
   return Object.fromEntries(entries)
 }
 
-/** @throws FLAG_VALUE; ARGUMENTS if -name is missing */
+/** Builds a service definition from the flags. @throws FLAG_VALUE; ARGUMENTS if -name is missing */
 function fromFlags(flags: Flags): Definition {
   const name = flags.string('name') ?? ''
   if (name === '') {

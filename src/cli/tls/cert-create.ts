@@ -27,7 +27,10 @@ const SERVER_WARNING = `==> WARNING: Server Certificates grants authority to bec
     and all ACL tokens. Do not distribute them to production hosts
     that are not server nodes. Store them as securely as CA keys.`
 
-/** @throws ARGUMENTS unless exactly one kind is selected */
+/**
+ * Returns the certificate kind that -server, -client or -cli selects.
+ * @throws ARGUMENTS unless exactly one kind is selected
+ */
 function kindOf(flags: Flags): CertificateKind {
   const asked = KINDS.filter((kind) => flags.bool(kind))
   const [kind] = asked
@@ -94,7 +97,7 @@ function freePaths(prefix: string): PemPaths {
   throw cliError('FILE_EXISTS', { path: `${prefix}-${MAX_NUMBER - 1}.pem` })
 }
 
-/** @throws CA_UNREADABLE */
+/** Reads the CA's certificate or key file. @throws CA_UNREADABLE */
 function readCa(path: string): string {
   try {
     return readTextFile(path)

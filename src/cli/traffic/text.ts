@@ -124,7 +124,8 @@ export function formatTrafficSummary(summary: TrafficSummary, view: 'services' |
   const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
   rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
   const period = formatTimeRange(StartMs, EndMs)
-  // The services table can be empty although there are edges, if the selected services make calls but receive none.
+  // An empty services table does not always mean that there is no traffic: the selected services may make calls but
+  // receive none.
   const empty =
     (summary.Edges ?? []).length === 0
       ? `No calls from ${period}.`

@@ -31,7 +31,7 @@ export function formatCallDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): str
   const first = Hops.find(({ State }) => State === Verdict)
   const remedy = Verdict === 'works' || !first ? [] : [first.Hint, first.Command && `$ ${first.Command}`]
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
-  // The fix for the first broken hop is already in the heading.
+  // Omit the fix for the first broken hop, because the heading already shows it.
   const rest = Hops.flatMap((hop) => (hop === first && Verdict !== 'works' ? hopLines(hop).slice(0, 1) : hopLines(hop)))
   return escapeControlCharacters([...head, '', ...rest].join('\n'))
 }
@@ -66,8 +66,8 @@ permission to check it.`,
       method: flags.string('method'),
       path: flags.string('path'),
       header: flags.list('header'),
-      // In this command, -datacenter names the destination's datacenter. The request itself goes to the agent's
-      // datacenter, where the calling service runs.
+      // Send the request to the agent's datacenter, where the calling service runs. In this command, -datacenter
+      // specifies only where the destination service is.
       dc: '',
     }
     return withAgentApi(context, async (agent) => {

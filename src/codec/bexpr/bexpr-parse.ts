@@ -1,9 +1,9 @@
 /**
  * Parses a filter expression into a syntax tree, with the same error messages as Consul's API.
  *
- * A syntax error lists, sorted, every token that would have been valid at the furthest position the parser reached:
- * `1:13 (12): no match found, expected: "!=", "==", … or [ \t\r\n]`. Each parse attempt therefore records the token it
- * expected and the position.
+ * A syntax error contains a sorted list of the tokens that would have been valid at the furthest position the parser
+ * reached: `1:13 (12): no match found, expected: "!=", "==", … or [ \t\r\n]`. Each parse attempt therefore records the
+ * token it expected and the position.
  *
  * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
  */

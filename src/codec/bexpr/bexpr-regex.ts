@@ -2,8 +2,8 @@
  * RE2 regular expressions, matched by re2js in linear time and within a work budget.
  *
  * Linear time is not cheap enough for a client-supplied pattern: one character can cost as many steps as the pattern
- * has states. re2js has no budget, so this file charges a `FilterEvaluationBudget` for each DFA state that re2js builds. A
- * character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
+ * has states. re2js has no budget, so this file charges a `FilterEvaluationBudget` for each DFA state that re2js
+ * builds. A character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
  */
 
 import { type ParsedRegex, parseRegex, RegexCompileError, type RegexLimits } from '../regex/re2-parse.ts'

@@ -119,7 +119,7 @@ export class MsgpackWriter {
     this.#buffer.write(value, at)
   }
 
-  /** Fast path: most strings are short ASCII, and a native call costs more than writing them in JavaScript. */
+  /** Fast path for short ASCII strings, the common case. Writing them in JavaScript is cheaper than a native call. */
   #shortAscii(value: string): boolean {
     const { length } = value
     const at = this.#reserve(length + 1)

@@ -55,7 +55,7 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
   // Widening to `unknown` is safe, because each value is looked up by field name and so always matches its field's
   // codec.
   const entries = Object.entries<ProtobufField<unknown>>(fields)
-  // Field numbers are small, and an array is faster than a Map.
+  // Index the fields by number in an array, which is faster than a Map. Field numbers are small enough for that.
   const byNumber: { readonly name: string; readonly field: ProtobufField<unknown> }[] = []
   for (const [name, field] of entries) byNumber[field.number] = { name, field }
   const zeros: Readonly<Record<string, unknown>> = Object.fromEntries(entries.map(([name, { zero }]) => [name, zero]))

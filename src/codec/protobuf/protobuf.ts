@@ -1,8 +1,9 @@
 /**
  * Protobuf field reader and writer, built on the wire format layer of `@bufbuild/protobuf`.
  *
- * The reader adds the checks that untrusted input needs: a limit on the number of messages, wire type validation, rejection of
- * integer overflow and of the deprecated groups, and errors with PROTOBUF_ codes. Message schemas are in protobuf-message.ts.
+ * The reader adds the checks that untrusted input needs: a limit on the number of messages, wire type validation,
+ * rejection of integer overflow and of the deprecated groups, and errors with PROTOBUF_ codes. Message schemas are in
+ * protobuf-message.ts.
  *
  * Source: protobuf.dev, "Encoding".
  */

@@ -1,6 +1,6 @@
 /**
- * Parses an RE2 pattern with re2js and measures it before it is compiled. re2js itself accepts programs of a million
- * instructions, which would block the process for seconds.
+ * Parses an RE2 pattern with re2js and measures it before it is compiled. The size check is needed because re2js
+ * accepts programs of a million instructions, which would block the process for seconds.
  */
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
@@ -83,8 +83,8 @@ const STEPS_PER_FOLDED_CHARACTER = 4
 const MAX_FOLDED = 0x1e943
 
 /**
- * An upper estimate of the parser's work. Three things cost far more than their length: Unicode classes, counted
- * repetitions, and case-insensitive ranges, which the parser folds one code point at a time.
+ * An upper estimate of the parser's work. Three constructs cost far more than their length suggests: Unicode classes,
+ * counted repetitions, and case-insensitive ranges, which the parser folds one code point at a time.
  */
 function parseSteps(pattern: string): number {
   let steps = STEPS_PER_PATTERN + pattern.length * (STEPS_PER_CHARACTER + pattern.length / SEARCHED_CHARACTERS_PER_STEP)

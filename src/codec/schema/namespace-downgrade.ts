@@ -55,7 +55,8 @@ export function downgradeNamespaceIntentions<T>(
     const wider = { source: widened(ends.source), destination: widened(ends.destination) }
     if (!denials.has(keyOf(wider))) denials.set(keyOf(wider), { item, ends: wider })
     // An intention with a destination such as `prod_*` takes precedence over every intention with the destination `*`.
-    // If its replacement denies all sources, those other intentions must therefore be omitted.
+    // If the `prod_*` intention is downgraded to a deny for all sources, omit the intentions for the destination `*`,
+    // which could otherwise override that deny.
     deniesEverything ||= wider.source === '*' && isNamespaceWildcard(ends.destination)
   }
   const replacements = new Map([...denials.values()].map(({ item, ends }) => [item, denied(item, ends)]))

@@ -109,7 +109,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Stru
   const json = lazy(() => jsonForm(fields))
 
   const typed = (record: Record<string, unknown>): T => record as T
-  // Not `{ ...template() }`: all types share this call site, and V8's spread is fast only when monomorphic.
+  // Avoid `{ ...template() }`: all types share this call site, and V8's spread is fast only when monomorphic.
   const newRecord = (): Record<string, unknown> => Object.assign({}, template())
   const untyped = (value: T): Readonly<Record<string, unknown>> => value as Readonly<Record<string, unknown>>
 

@@ -93,8 +93,8 @@ export const ACLTokenResponse = struct('ACLTokenResponse', {
   Redacted: bool,
   SourceDatacenter: string,
   /**
-   * Hanse extension: the IndexedCARoots fields that identified the responding datacenter at the time of the read. Null
-   * if the server does not send them.
+   * Hanse extension: the responding datacenter's identity (trust domain, data IDs and CA root IDs) at the time of the
+   * read. Null if the server does not send them.
    */
   SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryCARoots))),
   ...expansion,
@@ -221,7 +221,7 @@ export const NAMESPACED_LOGIN_META_KEY = 'hanse-namespaced'
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>
-/** Deletes the request's own token, if it was created by a login. */
+/** Deletes the token that authenticates the request, if that token was created by a login. */
 export const ACLLogoutRequest = struct('ACLLogoutRequest', write)
 export type ACLLogoutRequest = ReturnType<typeof ACLLogoutRequest.of>
 

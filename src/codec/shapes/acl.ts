@@ -1,8 +1,8 @@
 /**
  * Schemas of ACL objects: tokens, policies, roles, auth methods, binding rules, and the links between them.
  *
- * Token and role links carry an ID on the wire, and both ID and name in responses. Service and node identities refer to
- * synthetic policies that exist only during evaluation.
+ * A link to a policy or role carries an ID on the wire, and both ID and name in responses. Service and node identities
+ * refer to synthetic policies that exist only during evaluation.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
@@ -212,7 +212,7 @@ export const ACLBindingRule = struct('ACLBindingRule', {
 })
 export type ACLBindingRule = ReturnType<typeof ACLBindingRule.of>
 
-/** ACL replication status of a secondary datacenter. `ReplicationType` is tokens or policies. */
+/** ACL replication status of a secondary datacenter. `ReplicationType` is `tokens` or `policies`. */
 export const ACLReplicationStatus = struct('ACLReplicationStatus', {
   Enabled: bool,
   Running: bool,

@@ -2,7 +2,8 @@
  * Schemas of service and check definitions, as used in /v1/agent request bodies and in configuration files.
  *
  * The catalog's versions are in catalog.ts. Durations are strings in JSON ("10s") and nanoseconds in memory. Decoding
- * also accepts the documented snake_case names (`normalizeDefinitionKeys()`), which files use and request bodies may use.
+ * also accepts the documented snake_case names (`normalizeDefinitionKeys()`), which files use and request bodies may
+ * use.
  */
 import { parseDuration } from '#base'
 import { goJsonError } from '../json/go-json.ts'
@@ -35,7 +36,7 @@ const checkFields = {
   Args: list(string),
   HTTP: string,
   H2PING: string,
-  /** Null if unset. An unset value is treated as true. */
+  /** Whether an HTTP/2 PING check uses TLS. Null (unset) is treated as true. */
   H2PINGUseTLS: pointer(bool),
   Header: map(list(string)),
   Method: string,

@@ -119,7 +119,7 @@ export const isUnconditionalAllow = ({ Action }: { readonly Action: string }, jw
 
 /**
  * A placeholder source, because Consul requires at least one source per entry. It is used when the downgrade removes
- * all sources, which happens if each of them allows a namespace wildcard.
+ * all sources, which happens if every source is a namespace wildcard with the action `allow`.
  */
 const NO_SOURCE = { Name: 'unsupported-namespace-wildcard', Action: 'deny', Type: 'consul' }
 
