@@ -29,7 +29,7 @@ export interface AuthMethodDependencies {
 export interface AuthMethod {
   readonly name: string
   readonly schema: IdentitySchema
-  /** @throws HanseError LOGIN_REFUSED, LOGIN_UNAVAILABLE */
+  /** Verifies a bearer token and returns its bearer's identity. @throws HanseError LOGIN_REFUSED, LOGIN_UNAVAILABLE */
   login(bearerToken: string, signal?: AbortSignal): Promise<LoginIdentity>
 }
 

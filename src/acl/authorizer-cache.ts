@@ -23,10 +23,9 @@ export class AuthorizerCache {
   }
 
   /**
-   * Returns the authorizer for the policies that apply in this datacenter, in any order.
-   *
-   * A policy whose rules cannot be parsed (because another version wrote it) is an error. Skipping the policy could
-   * grant too much, because it may contain deny rules.
+   * Returns the authorizer for a set of policies. Pass only the policies that apply in this datacenter; their order
+   * does not matter. Throws if a policy's rules cannot be parsed, which can happen if another version wrote them.
+   * Skipping such a policy could grant too much access, because the policy may contain deny rules.
    *
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */

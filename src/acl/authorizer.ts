@@ -63,8 +63,8 @@ export class Authorizer {
   readonly #aclByDefault: boolean
 
   /**
-   * @param manages - whether `acl` permissions are also granted by default; true when ACLs are disabled, and for a
-   *   server's internal requests
+   * @param manages - whether to grant `acl:read` and `acl:write` when no rule matches. True when ACLs are disabled, and
+   *   for a server's internal requests
    */
   constructor(
     scalars: ReadonlyMap<UnnamedAclResource, AccessLevel>,
@@ -86,7 +86,7 @@ export class Authorizer {
     return this.#scalar('acl', grantsWrite, this.#aclByDefault)
   }
 
-  /** A snapshot contains every secret, so it requires `acl:write`. */
+  /** Whether the token may access snapshots. Requires `acl:write`, because a snapshot contains every secret. */
   snapshot(): boolean {
     return this.aclWrite()
   }
@@ -226,8 +226,9 @@ export class Authorizer {
   }
 
   /**
-   * Whether all, some or none of the records with this name are readable. The result can be `some` because lookups
-   * ignore case, whereas a rule grants access only to names that match it case-sensitively.
+   * Whether the token may read all, some or none of the records with this name. The result can be `some` because
+   * lookups ignore case but grants do not: a lookup of `web` also finds `Web`, which a rule for `web` does not make
+   * readable.
    */
   readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadPermissionScope {
     if (this.#named(resource, name, grantsRead)) return 'all'

@@ -1,7 +1,8 @@
 /**
  * Unkeyed BLAKE2b-256 (RFC 7693), the hash that Consul stores in ACL objects to detect changes during replication.
  *
- * node:crypto has only BLAKE2b-512. Truncating that digest does not work, because the digest length is an input of the hash.
+ * node:crypto has only BLAKE2b-512. Truncating that digest does not work, because the digest length is an input of the
+ * hash.
  */
 import { blake2b } from '@noble/hashes/blake2.js'
 

@@ -17,7 +17,7 @@ export function authMethodConfigError(problem: string): HanseError {
 export class AuthMethodConfigReader {
   readonly #values = new Map<string, ConfigValue>()
 
-  /** @throws HanseError AUTH_METHOD_INVALID if a key is not in `known` */
+  /** Creates a reader for `config`. @throws HanseError AUTH_METHOD_INVALID if a key is not in `known` */
   constructor(config: Config | null, known: readonly string[]) {
     for (const [key, value] of Object.entries(config ?? {})) {
       const name = known.find((candidate) => candidate.toLowerCase() === key.toLowerCase())

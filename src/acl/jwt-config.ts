@@ -51,9 +51,9 @@ export interface JwtConfig {
 
 /** Tolerances for a token's time claims, in milliseconds. */
 export interface JwtTimeLeeways {
-  /** How long a token without `exp` is valid after its `nbf` or `iat`. */
+  /** The lifetime of a JWT that has no `exp` claim, counted from its `nbf` or `iat` claim. */
   readonly withoutExpirationMs: number
-  /** Extra tolerance for the `exp` claim, added to the clock skew tolerance if configured. */
+  /** Optional extra tolerance for the `exp` claim, on top of `skewMs`. */
   readonly expirationMs: number
   readonly notBeforeMs: number
   /** The tolerated clock skew of the issuer. */

@@ -2,8 +2,9 @@
  * Public keys for verifying JWTs: from the config, from a JWKS URL, or through OIDC discovery.
  *
  * Fetched keys are cached. A token that matches none of them triggers a refetch, so that key rotation is picked up
- * immediately. Because anyone can send such a token, keys are refetched at most once per `JWKS_MIN_REFETCH_INTERVAL_MS`. Concurrent
- * logins share one fetch. Failed fetches back off, and the cached keys stay valid for up to `JWKS_MAX_STALE_MS`.
+ * immediately. Because anyone can send such a token, keys are refetched at most once per
+ * `JWKS_MIN_REFETCH_INTERVAL_MS`. Concurrent logins share one fetch. Failed fetches back off, and the cached keys stay
+ * valid for up to `JWKS_MAX_STALE_MS`.
  *
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
@@ -122,8 +123,8 @@ export class JwtKeyCache {
   }
 
   /**
-   * Refetches the keys after the set `tried` failed to verify a token. Returns a newer key set, or undefined if it is
-   * too early to refetch.
+   * Refetches the keys when none of the keys in `tried` could verify a token. Returns a newer key set, or undefined if
+   * it is too early to refetch.
    *
    * @throws Error when keys cannot be fetched
    */

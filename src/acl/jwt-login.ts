@@ -1,8 +1,8 @@
 /**
  * Login through the `jwt` auth method: verifies a token from an identity provider with the provider's public keys.
  *
- * The signature is verified first, then the issuer, audience and validity period. Only then are claims mapped. jose
- * does the cryptography.
+ * The signature is verified first, then the issuer, audience and validity period. Only then are claims mapped. The
+ * `jose` library does the cryptography.
  *
  * Source: docs/protocol/federation.md §11; RFC 7519; the public reference of the jwt auth method.
  */
@@ -110,7 +110,7 @@ export function findJwtClaimsProblem(
   const { boundIssuer, boundAudiences, leeways } = config
   if (boundIssuer !== '' && claims['iss'] !== boundIssuer) return 'its issuer (iss) does not match Config.BoundIssuer'
   const audiences = listOf(claims['aud'] ?? null)
-  // RFC 7519 §4.1.3: a JWT that names an audience must be rejected by a recipient that is not in that audience.
+  // RFC 7519 §4.1.3: if a JWT has an `aud` claim, a recipient that the claim does not list must reject the JWT.
   if (boundAudiences.length === 0 && audiences.length > 0) {
     return 'it has an audience (aud), but the auth method has none: set Config.BoundAudiences'
   }

@@ -9,13 +9,13 @@ import { serviceIdentityPolicy } from './identities.ts'
 import { isValidIdentityName } from './names.ts'
 
 /**
- * The reserved policy name that makes a binding rule of type `policy` bind tokens to their pods. No such policy is
- * stored, so a server of an earlier release ignores the rule. A new bind type is not an option, because such a server
- * would fail every login that matches the rule.
+ * A reserved policy name. A binding rule of type `policy` with this bind name binds each login token to its pod. No
+ * policy with this name is stored, so servers of earlier releases ignore the rule. A dedicated bind type would not be
+ * backward compatible: those servers would fail every login that matches the rule.
  */
 export const POD_BINDING_POLICY_NAME = 'builtin/kubernetes-pod'
 
-/** The bind name of the rule that lets a ServiceAccount act as the service of the same name. */
+/** The bind name template that maps a ServiceAccount to the service of the same name. */
 export const SERVICE_ACCOUNT_BIND_NAME = `\${serviceaccount.name}`
 
 type Binding = Pick<ACLBindingRule, 'BindType' | 'BindName'>

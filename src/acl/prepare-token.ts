@@ -210,7 +210,10 @@ function expirationInvalid(text: string) {
   return aclError('TOKEN_EXPIRATION_INVALID', { text })
 }
 
-/** Whether an update leaves the secret as it is. A client may send back the redacted secret that it has read. */
+/**
+ * Whether an update leaves the secret unchanged. The redaction placeholder is not a change, because a client may read a
+ * redacted token and write it back.
+ */
 function keepsSecret(given: string, { SecretID, Verifier }: ACLToken): boolean {
   if (given === '' || given === SecretID || given === HIDDEN_SECRET) return true
   return Verifier !== null && tokenLookupHash(given) === Verifier.LookupHash

@@ -1,6 +1,6 @@
 /**
- * Detects privilege escalation through policy removal: a token can gain permissions when it loses a policy that
- * restricts what its other policies grant.
+ * Detects privilege escalation through policy removal: if one of a token's policies denies access that another grants,
+ * removing the denying policy gives the token more permissions.
  *
  * All resource names that match the same rules get the same decision, so it is enough to test two names per rule. The
  * first is the name in the rule itself. The second is that name with a suffix appended, chosen so that no rule matches

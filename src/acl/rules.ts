@@ -19,7 +19,7 @@ export const UNNAMED_ACL_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'pee
 export type UnnamedAclResource = (typeof UNNAMED_ACL_RESOURCES)[number]
 
 export const NAMED_ACL_RESOURCES = ['agent', 'event', 'identity', 'key', 'node', 'query', 'service', 'session'] as const
-/** A resource that rules grant by name or by prefix. */
+/** A resource whose rules match an exact name or a prefix, such as `key` or `service`. */
 export type NamedAclResource = (typeof NAMED_ACL_RESOURCES)[number]
 
 /** One rule on a name or a prefix. */
@@ -31,7 +31,10 @@ export interface NamedResourceRule {
   readonly policy: AccessLevel
   /** The level for a service's intentions. If missing, it is derived from `policy`. */
   readonly intentions?: AccessLevel
-  /** Set if `policy` was not written in lower case. Such a rule implies no access to the service's intentions. */
+  /**
+   * Set if `policy` was not written in lower case. Such a rule does not grant the usual implicit access to the
+   * service's intentions.
+   */
   readonly silentOnIntentions?: true
 }
 
@@ -41,7 +44,7 @@ export interface PolicyRules {
   readonly named: readonly NamedResourceRule[]
 }
 
-/** Maximum length of a policy's rules in characters. The store's largest entry is 512 KB. */
+/** Maximum length of a policy's rules in characters. Matches the store's size limit of 512 KB per entry. */
 export const MAX_RULES_CHARACTERS = 512 * 1024
 
 type RuleValue = ReturnType<typeof parseHcl>[string]

@@ -20,7 +20,7 @@ export interface TemplatedPolicyDefinition {
 
 interface Builtin extends TemplatedPolicyDefinition {
   readonly id: string
-  /** The term for the template's name variable in error messages. Undefined if the template takes no name. */
+  /** The label that error messages use for the template's `name` variable. Undefined if the template takes no name. */
   readonly named: string | undefined
 }
 

@@ -17,7 +17,7 @@ export type SignaturePurpose = 'assertion' | 'promotion'
 /** A stored token, with either a secret or a verifier. */
 export type VerifiableToken = Pick<ACLToken, 'SecretID' | 'Verifier'>
 
-/** The PKCS #8 encoding of an Ed25519 key, up to its 32-byte seed (RFC 8410 §7). */
+/** The fixed bytes that precede the 32-byte seed in the PKCS #8 encoding of an Ed25519 key (RFC 8410 §7). */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex')
 const MIN_UNGUESSABLE_CHARACTERS = 22
 
@@ -42,7 +42,9 @@ export function signWithToken(secret: string, purpose: SignaturePurpose, message
   return sign(null, signedBytes(purpose, message), privateKeyOf(secret)).toString('base64url')
 }
 
-/** Whether the holder of a stored token has signed a message. False for a malformed key or signature. */
+/**
+ * Whether a message was signed with the key derived from the token's secret. False for a malformed key or signature.
+ */
 export function verifyTokenSignature(
   token: VerifiableToken,
   purpose: SignaturePurpose,
