@@ -1,6 +1,6 @@
 /**
- * Implements `AgentBackend`, the HTTP API's view of the agent: local services and checks, gossip pools, agent information
- * and commands.
+ * Implements `AgentBackend`, the HTTP API's view of the agent: local services and checks, gossip pools, agent
+ * information and commands.
  */
 
 import type { AgentBackend, AgentMember, AgentSelf } from '#api'

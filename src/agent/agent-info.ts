@@ -140,7 +140,10 @@ function emptyMember(name: string): AgentMember {
   return { Name: name, Addr: '', Port: 0, Tags: {}, Status: 0, ...zero }
 }
 
-/** Returns the sections of `hanse info`. Tools read the leader and the state index from the "raft" section. */
+/**
+ * Returns the sections of `hanse info`. Includes a "raft" section, because tools written for Consul read the leader and
+ * the state index from it.
+ */
 function stats(facts: AgentSelfInputs): AgentSelf['Stats'] {
   const index = String(facts.state.index)
   return {

@@ -38,9 +38,9 @@ type Tokens = Partial<Record<AgentTokenKind, string>>
 /** The configured agent tokens and the persistence settings. */
 export interface AgentTokensOptions {
   readonly dataDir: string
-  /** `acl.enable_token_persistence`. */
+  /** Whether tokens set through the HTTP API are saved to disk (`acl.enable_token_persistence`). */
   readonly persist: boolean
-  /** `acl.tokens`. */
+  /** The tokens from the `acl.tokens` section of the configuration. */
   readonly configured: Readonly<Record<string, string>>
 }
 

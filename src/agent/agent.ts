@@ -43,7 +43,7 @@ export interface AgentDependencies {
   readonly openStore?: (() => Promise<StoreEngine>) | undefined
   /** Opens the audit log file. Called only if the audit log is enabled. `write` must not throw. */
   readonly openAuditLog?: (config: AuditLogConfig) => { write(line: string): void; close(): void }
-  /** Cancels a start that is waiting for other servers. */
+  /** Aborts startup while this server is waiting for other servers. */
   readonly signal?: AbortSignal
 }
 
@@ -54,8 +54,8 @@ export interface Agent {
   /** The routes that the HTTP API serves, such as `GET /v1/agent/self`. */
   readonly routes: readonly string[]
   /**
-   * Resolves when the server has stopped. The value is undefined if the stop was requested, and is otherwise the reason
-   * for the stop.
+   * Resolves when the server has stopped: with undefined after a requested stop, or with the reason if the server
+   * stopped by itself.
    */
   readonly stopped: Promise<string | undefined>
   /** Stops without leaving the gossip pools, so other members see this server as failed. */

@@ -1,7 +1,7 @@
 /**
  * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, the server's TLS
- * certificates (RPC, HTTPS, gRPC, WAN), and the leaf certificates of local services. Expiry is reported in the federation
- * status and as gauges, in seconds from now.
+ * certificates (RPC, HTTPS, gRPC, WAN), and the leaf certificates of local services. Expiry is reported in the
+ * federation status and as gauges, in seconds from now.
  *
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
@@ -64,7 +64,8 @@ export class CertificateMonitor {
 
   /**
    * Sets the callback that lists the leaf certificates of the agent's services. This is a separate step because the
-   * leaf cache is created after this monitor. @param leafs - returns the current certificates as PEM
+   * leaf cache is created after this monitor.
+   * @param leafs - returns the current certificates as PEM
    */
   connect(leafs: () => readonly string[]): void {
     this.#leafs = leafs

@@ -1,6 +1,6 @@
 /**
  * Graceful drain of the server RPC port. Clients are told to use another server, and in-flight RPCs complete before
- * their handlers stop. A restart therefore fails no RPC that another server could handle.
+ * their handlers stop. RPCs therefore do not fail during a restart, as long as another server can handle them.
  */
 import { type Clock, sleep } from '#base'
 import type { ServerPort } from '#net'

@@ -1,5 +1,6 @@
 /**
- * Decides whether the HTTP API uses its fast path, which depends on internals of node:http that any release of Node can change.
+ * Decides whether the HTTP API uses its fast path, which depends on internals of node:http that any release of Node can
+ * change.
  */
 import type { Logger } from '#base'
 

@@ -100,8 +100,8 @@ function wakeAll(waiting: Iterable<() => void>): void {
 }
 
 /**
- * Returns the deadline after which requests for a service's first leaf certificate fail with `error`. CA_NOT_READY gets
- * a grace period, because the CA may only be restarting. Other errors fail the requests immediately.
+ * Returns the time at which to report `error` to the requests that are waiting for a service's first leaf certificate.
+ * CA_NOT_READY gets a grace period, because the CA may only be restarting. Other errors fail the requests immediately.
  */
 function failureDeadlineMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
@@ -123,7 +123,7 @@ export class LeafCache {
   #onChange: () => void = () => {}
   #stopped = false
 
-  /** @param limit - maximum number of cached leaf certificates */
+  /** Creates an empty cache. @param limit - maximum number of cached leaf certificates */
   constructor(datacenter: string, dependencies: LeafCacheDependencies, limit = MAX_CACHED_LEAF_CERTS) {
     this.#datacenter = datacenter
     this.#slots = new FairEvictionSet(limit)
@@ -233,10 +233,9 @@ export class LeafCache {
   }
 
   /**
-   * Makes room in the cache: evicts the least recently used leaf of the client that has the most cached leaves.
-   *
-   * A leaf that is still in use is evicted only if the client that owns it has at least two more leaves than the
-   * requesting `client`.
+   * Makes room in the cache. Finds the client with the most cached leaves, and evicts that client's least recently used
+   * leaf. If that leaf is still in use, it is evicted only if its owner has at least two more leaves than `client`, the
+   * requester.
    *
    * @throws CA_TOO_MANY_LEAFS if the leaf cannot be evicted
    */

@@ -118,8 +118,8 @@ function socketOf(address: string, { user, groupId, mode }: UnixSocketsConfig): 
 }
 
 /**
- * Verifies that the configured owner of the Unix sockets exists on this host, if any sockets are used. @throws
- * UNKNOWN_USER
+ * Verifies that the configured owner of the Unix sockets exists on this host, if any sockets are used.
+ * @throws UNKNOWN_USER
  */
 export function assertUnixSocketOwnerExists({ listen, unixSockets: { user } }: RuntimeConfig): void {
   const hasSockets = [...listen.http, ...listen.https, ...listen.grpc, ...listen.grpcTls].some((address) =>

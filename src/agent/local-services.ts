@@ -110,7 +110,9 @@ function makeProxyConfigWatcher(
   )
 }
 
-/** Reports to the primary datacenter which CAs this server's proxies trust, as part of the server's trust report. */
+/**
+ * Adds the CAs that this server's proxies trust to the trust report, which the server sends to the primary datacenter.
+ */
 function reportProxyTrust(
   { config: { datacenter } }: ServerCoreOptions,
   { clock }: ServerCoreDependencies,

@@ -11,8 +11,8 @@ const FILE = 'recovery.token'
 const SECRET_FILE_MODE = 0o600
 
 /**
- * Generates and writes the recovery token. @returns the token, or '' if the token file cannot be written. A failed
- * write is not fatal.
+ * Generates and writes the recovery token.
+ * @returns the token, or '' if the token file cannot be written. A failed write is not fatal.
  */
 export function makeRecoveryToken(dataDir: string, random: Random, log: Logger): string {
   const path = join(dataDir, FILE)

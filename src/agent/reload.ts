@@ -10,7 +10,7 @@ import type { RuntimeConfig } from './config/runtime.ts'
 export interface ReloadPlan {
   /** Changed RuntimeConfig fields that take effect immediately. */
   readonly apply: readonly (keyof RuntimeConfig)[]
-  /** Changed fields that require a restart. A path such as `limits.kvMaxValueBytes` names a single nested field. */
+  /** Changed fields that require a restart. A path such as `limits.kvMaxValueBytes` refers to a single nested field. */
   readonly restart: readonly string[]
 }
 

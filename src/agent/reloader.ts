@@ -75,7 +75,8 @@ function hasNewTlsFiles(before: ConfigWithTlsIdentities, after: ConfigWithTlsIde
 }
 
 /**
- * Validates a configuration and prepares the changes that it requires. @returns a function that applies the changes
+ * Validates a configuration and prepares the changes that it requires.
+ * @returns a function that applies the changes
  * @throws the validation error
  */
 function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {

@@ -48,7 +48,7 @@ export class ServerCertificateManager {
    */
   currentTls(): GrpcTls | undefined {
     const { verifyIncoming, minVersion, cipherSuites } = this.#options.tls().grpc
-    // A reload may have changed the TLS version or cipher suites.
+    // Update the cached TLS settings if a reload has changed the TLS version or cipher suites.
     if (this.#leaf && (this.#leaf.minVersion !== minVersion || this.#leaf.cipherSuites !== cipherSuites)) {
       this.#leaf = { ...this.#leaf, minVersion, cipherSuites }
     }

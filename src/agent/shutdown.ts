@@ -38,7 +38,7 @@ export class ShutdownCoordinator {
     return this.#stopped.promise
   }
 
-  /** Stops the server if it must no longer serve, or if an essential component exits. */
+  /** Watches for fatal conditions: stops the server when `core.mustStop` is aborted or an essential component exits. */
   watch(core: ServerCore): void {
     const { log } = this.#dependencies
     this.#core = core
@@ -69,8 +69,8 @@ export class ShutdownCoordinator {
   }
 
   /**
-   * Stops without leaving the gossip pools, so other members see this server as failed. @param failure - the reason for
-   * an unrequested stop
+   * Stops without leaving the gossip pools, so other members see this server as failed.
+   * @param failure - the reason for an unrequested stop
    */
   stop(failure?: string): Promise<void> {
     this.#stopping ??= (async () => {

@@ -2,8 +2,8 @@
  * Sends metrics every ten seconds to a statsd server, or to a DogStatsD server, which supports tags (Datadog agent,
  * Telegraf).
  *
- * Counters are sent as deltas since the last flush, and timings as individual samples. If a series had more samples
- * than are retained, the sample rate is set accordingly.
+ * Counters are sent as deltas since the last flush, and timings as individual samples. If only some of a timing's
+ * samples were retained, the retained fraction is sent as the statsd sample rate.
  *
  * Source: statsd's public description of its metric types; DogStatsD's description of its datagram format.
  */

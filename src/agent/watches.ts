@@ -27,7 +27,7 @@ export interface LocalApiConnection {
 }
 
 /**
- * Returns how the agent calls its own HTTP API.
+ * Returns the address and TLS settings with which the agent connects to its own HTTP API.
  *
  * @param http - the bound addresses, as "host:port" or "unix:///path"; likewise `https`
  * @returns undefined if neither port is open

@@ -32,7 +32,10 @@ const CGROUP_LIMIT_FRACTION = 0.75
  * second reach `startPerS`.
  */
 const AUTOMATIC_THRESHOLDS = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
-/** If `performance.reader_threads` is set, workers start for any sustained load. */
+/**
+ * Thresholds that apply if `performance.reader_threads` is set. They are low, so that any sustained load starts
+ * workers.
+ */
 const CONFIGURED_THRESHOLDS = { busyShare: 0, startPerS: 100, stopPerS: 10 }
 
 /** The process's resource usage and limits. */
@@ -113,8 +116,8 @@ export async function startWorkerScaling(
 }
 
 /**
- * Limits the server's memory to 1.5 times what the server uses without workers, and to less than the cgroup's memory
- * limit.
+ * Limits the number of worker threads by their memory use. Total memory must stay within 1.5 times what the server uses
+ * without workers, and below the cgroup's memory limit.
  */
 class MemoryBudget {
   readonly #readers: ScalablePool

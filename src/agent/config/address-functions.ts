@@ -259,7 +259,9 @@ const within = (address: string, networks: readonly IpNetwork[]) =>
 /** Linux interface flag bits. */
 const IFF = { broadcast: 0x2, pointToPoint: 0x10, multicast: 0x1000 }
 
-/** Predicates for interface and address flags. The OS lists only interfaces that are up. */
+/**
+ * Predicates for interface and address flags. `up` is always true, because the OS lists only interfaces that are up.
+ */
 const FLAGS: Readonly<Record<string, (entry: NetworkAddress) => boolean>> = {
   up: () => true,
   down: () => false,
@@ -322,8 +324,10 @@ function parseInteger(text: string): number {
 }
 
 /**
- * Implements `math`: `address` adds an offset to the address, `network` offsets from the start or end of the network,
- * and `mask` changes the prefix length.
+ * Implements the `math` template function. The selector determines the operation:
+ * - `address` adds an offset to the address.
+ * - `network` selects the address at an offset from the start or end of the network.
+ * - `mask` changes the prefix length.
  */
 function applyMath(entry: NetworkAddress, selector: string, operation: string): NetworkAddress {
   const { network } = entry

@@ -79,7 +79,10 @@ export function validateStoreConfig(
   validateManagedEtcd(reader, problem)
 }
 
-/** Validates the TLS files for an external etcd. A managed etcd uses the server's RPC certificates. */
+/**
+ * Validates the TLS files for an external etcd. A managed etcd needs no such files, because it uses the server's RPC
+ * certificates.
+ */
 function validateFiles(reader: ConfigTreeReader, endpoints: readonly string[], problem: ReportInvalidSetting): void {
   const given = ['ca_file', 'cert_file', 'key_file', 'server_name'].filter(
     (key) => reader.text(`store.etcd.${key}`) !== '',

@@ -78,8 +78,8 @@ export function decodeConfigTree(
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // If a JSON key appears twice, report errors in the first occurrence only as warnings. In the parsed object, the
-    // second occurrence has overwritten the first.
+    // If a JSON key appears twice, the parser overwrites the first occurrence with the second. Errors in the
+    // overwritten occurrence are therefore reported only as warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)
@@ -177,7 +177,7 @@ function isObject(value: ParsedConfigValue): value is ParsedConfigObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Accepts an object or a one-element list, which is how HCL tools often encode a block. */
+/** Returns the value as an object. Unwraps a one-element list, because HCL tools often encode a block that way. */
 function oneObject(value: ParsedConfigValue): ParsedConfigObject | undefined {
   const only = Array.isArray(value) && value.length === 1 ? value[0] : value
   return only !== undefined && isObject(only) ? only : undefined

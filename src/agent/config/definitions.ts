@@ -69,8 +69,8 @@ export function configKeyToApiField(key: string): string | undefined {
 }
 
 /**
- * Keys that determine a check's type. They are used to detect checks that set only the legacy `script` key, which would
- * otherwise fail with a misleading error about a missing `ttl`.
+ * Keys that determine a check's type. A check that has the legacy `script` key and none of these keys gets a specific
+ * error, instead of a misleading error about a missing `ttl`.
  */
 const CHECK_KINDS: readonly string[] = [
   ...['http', 'tcp', 'udp', 'grpc', 'h2ping', 'args', 'script_args', 'os_service', 'ttl'],

@@ -53,7 +53,7 @@ export const configError = errorTable({
   },
 })
 
-/** Collects configuration errors, so that a single start reports all of them. */
+/** Collects configuration errors, so that startup can report all of them at once. */
 export class ConfigProblems {
   readonly #problems: HanseError[] = []
 
@@ -66,8 +66,8 @@ export class ConfigProblems {
   }
 
   /**
-   * Throws the collected errors, if there are any. @throws HanseError: a single error is thrown unchanged, and several
-   * errors are thrown as CONFIG_SEVERAL
+   * Throws the collected errors, if there are any.
+   * @throws HanseError: a single error is thrown unchanged, and several errors are thrown as CONFIG_SEVERAL
    */
   throwIfAny(): void {
     const [first] = this.#problems

@@ -152,9 +152,9 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
 /**
  * Separates agent flags from positional arguments, for commands that accept both.
  *
- * @param isOther - returns true if a word that follows an empty `-name=` is a real positional argument. If it returns
- *   false, the word may be a mistyped secret, as in `-encrypt= KEY`. The word is then passed on to the flag parser,
- *   which rejects it without printing it.
+ * @param isOther - called for the word after a flag with an empty value, such as KEY in `-encrypt= KEY`. Returns true
+ *   if the word is a real positional argument. Any other word may be a secret after a stray space, so it goes to the
+ *   flag parser, which rejects the word without printing it.
  */
 export function splitFlagsAndPositionals(
   words: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * The ACL configuration keys. Legacy keys that predate the `acl` section are honoured too, because they restrict
- * access.
+ * The ACL configuration keys. Legacy keys that predate the `acl` section are honoured too, because ignoring them would
+ * silently lift access restrictions.
  *
  * Source: the public configuration reference of Consul 1.21, and its pages on versions before 1.4.
  */

@@ -3,8 +3,8 @@
  * Consul and Hanse during a migration.
  *
  * No ignored key controls access, encryption or verification. A security-related key is either implemented, or declared
- * with `fixedValueKey()`. That declaration gives the value that Hanse always uses, and the reason why the server rejects other
- * values.
+ * with `fixedValueKey()`. That declaration gives the value that Hanse always uses, and the reason why the server
+ * rejects other values.
  *
  * Source: the public configuration reference of Consul 1.21 and its pages on older versions.
  */

@@ -1,5 +1,6 @@
 /**
- * The table of all configuration keys, with Consul's names and Hanse's behaviour. spec.ts defines the row format.
+ * The table of all configuration keys. Keys use Consul's names, and each row describes what the key does in Hanse.
+ * spec.ts defines the row format.
  *
  * Source: the public configuration reference of Consul 1.21.
  */

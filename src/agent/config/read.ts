@@ -10,7 +10,7 @@ export class ConfigTreeReader {
   readonly #root: ConfigTree
   readonly #keys: ConfigKeyTable
 
-  /** @param keys - the key table, which supplies the defaults */
+  /** Creates a reader for the tree `root`. @param keys - the key table, which supplies the defaults */
   constructor(root: ConfigTree, keys: ConfigKeyTable) {
     this.#root = root
     this.#keys = keys
@@ -52,21 +52,27 @@ export class ConfigTreeReader {
     return given.trim() === '' ? String(this.#default(path) ?? '') : given
   }
 
-  /** @param otherwise - the value to return if the key is unset, instead of the key table's default */
+  /**
+   * Returns the boolean at `path`.
+   * @param otherwise - the value to return if the key is unset, instead of the key table's default
+   */
   bool(path: string, otherwise = this.#default(path) === true): boolean {
     const value = this.get(path)
     return typeof value === 'boolean' ? value : otherwise
   }
 
-  /** @param otherwise - the value to return if the key is unset, instead of the key table's default */
+  /**
+   * Returns the number at `path`.
+   * @param otherwise - the value to return if the key is unset, instead of the key table's default
+   */
   number(path: string, otherwise = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'number' ? value : otherwise
   }
 
   /**
-   * Returns a duration in milliseconds. @param otherwiseMs - the value to return if the key is unset, instead of the
-   * key table's default
+   * Returns a duration in milliseconds.
+   * @param otherwiseMs - the value to return if the key is unset, instead of the key table's default
    */
   durationMs(path: string, otherwiseMs = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)

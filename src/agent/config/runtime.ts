@@ -137,7 +137,7 @@ export interface AclConfig {
   readonly tokens: Readonly<Record<string, string>>
 }
 
-/** Storage of the datacenter's state. Unset strings are ''. */
+/** Settings of the store that holds the datacenter's state. Unset string fields are ''. */
 export type StoreConfig =
   | {
       readonly kind: 'sqlite'

@@ -24,7 +24,8 @@ const FILE_KEYS: ConfigKeyTable = Object.fromEntries(
 const DEFINITIONS: ReadonlySet<string> = new Set(['service', 'services', 'check', 'checks'])
 
 /**
- * Whether the files contain only services and checks, and no agent settings. @throws the errors of `readServiceFiles()`
+ * Whether the files contain only services and checks, and no agent settings.
+ * @throws the errors of `readServiceFiles()`
  */
 export function hasOnlyServicesAndChecks(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
   const sources = readConfigSources(

@@ -34,7 +34,7 @@ export interface ConfigKeySpec {
   readonly about?: string
   /** Set if a reload applies changes to this key, without a restart. */
   readonly reload?: true
-  /** The nested keys of an object, of each object in a list, or of each named object. */
+  /** The nested keys, if the value is an object, a list of objects or a map of objects. */
   readonly keys?: ConfigKeyTable
   /** Set if the key's value is a secret, which is redacted wherever values are printed. */
   readonly secret?: true
@@ -85,8 +85,9 @@ const SHORT_KINDS: Readonly<Record<string, ConfigValueType>> = {
 }
 
 /**
- * Declares Consul keys that Hanse ignores, as `name:kind` pairs. The kinds are s(tring), b(ool), i(nt), f(loat),
- * d(uration), l(ist of strings), m(ap of strings), lm (lists by name), dm (durations by name) and any.
+ * Declares Consul keys that Hanse ignores, as `name:kind` pairs. The kinds are `s` (string), `b` (boolean), `i`
+ * (integer), `f` (float), `d` (duration), `l` (list of strings), `m` (map of strings), `lm` (map of lists), `dm` (map
+ * of durations) and `any`.
  */
 export function ignoredKeys(pairs: string): Record<string, ConfigKeySpec> {
   const table: Record<string, ConfigKeySpec> = {}

@@ -19,7 +19,7 @@ const DEBOUNCE_MS = 500
 
 /**
  * Matches the files in a directory that are watched for content changes. For other files, only the name is tracked.
- * Otherwise a growing log file would prevent the directory from ever being stable.
+ * If all contents were watched, a growing log file would keep the debounce from ever finishing.
  */
 const WATCHED_FILE_PATTERN = /\.(json|hcl|pem|crt)$/
 

@@ -13,7 +13,7 @@ import { WATCH_CONFIG_KEYS } from './keys-watches.ts'
 import { ConfigTreeReader } from './read.ts'
 import { type ConfigTree, describeConfigKeySource } from './tree.ts'
 
-/** Maximum number of configured watches. Each watch holds a connection to this agent. */
+/** Maximum number of configured watches. Limited because each watch holds a connection to this agent open. */
 export const MAX_WATCHES = 64
 
 /** A configured watch: its query, and the handler to invoke after each change. */

@@ -67,8 +67,8 @@ export function replicationTokenSecret(state: State, tokens: AgentTokens): strin
 const DOWN_POLICIES: readonly AclDownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache']
 
 /**
- * Leader task that writes the built-in policies and tokens, then reaps expired tokens. @returns a function that stops
- * the task
+ * Leader task that writes the built-in policies and tokens, then reaps expired tokens.
+ * @returns a function that stops the task
  */
 export async function startAclLeaderTask(
   { config }: ServerCoreOptions,

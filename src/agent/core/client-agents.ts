@@ -38,9 +38,10 @@ export function clientAgentTlsVerification(
 }
 
 /**
- * Returns the PEM text with which the RPC port trusts a mesh root. A root that needs explicit trust settings appears
- * twice. The block with the trust settings comes first, because OpenSSL ignores later duplicates of a certificate. The
- * ordinary block follows, because the RPC port parses the root's subject from it.
+ * Formats a mesh root certificate as PEM for the RPC port's trust store. If the root needs explicit OpenSSL trust
+ * settings, the result has two blocks:
+ * 1. The root with its trust settings. This block is first, because OpenSSL ignores later duplicates.
+ * 2. The plain certificate, from which the RPC port parses the root's subject.
  */
 function withTrustSettings(rootPem: string): string {
   const anchor = asTrustAnchor(rootPem)
@@ -48,9 +49,10 @@ function withTrustSettings(rootPem: string): string {
 }
 
 /**
- * Whether the CA with the subject `issuer` may sign certificates for this datacenter's client agents. When issuer
- * binding is enforced, an intermediate CA is rejected if its subject belongs to another datacenter. Certificates issued
- * before issuer binding was enabled stay valid, because an agent needs its current certificate to request a renewal.
+ * Whether the CA with the subject `issuer` may sign certificates for this datacenter's client agents. Issuer binding
+ * restricts each intermediate CA to its own datacenter: when it is enforced, an intermediate is rejected if its subject
+ * belongs to another datacenter. Certificates issued before issuer binding was enabled stay valid, because an agent
+ * needs its current certificate to request a renewal.
  */
 function isAcceptedIssuer(tx: ReadTx, datacenter: string, issuer: string): boolean {
   const trust = tx.federationTrust()

@@ -1,8 +1,9 @@
 /**
  * Opens a server's store and in-memory state, and determines the store's identity.
  *
- * A datacenter's stored state (its "data set") gets a random ID when it is first created. All servers of a datacenter
- * must share the same stored state, so a server checks with the other servers before it initializes an empty store.
+ * A store gets a random ID, saved in its `StoreIdentity` record, when it is first initialized. All servers of a
+ * datacenter must share the same stored state, so a server checks with the other servers before it initializes an empty
+ * store.
  */
 import { sleep, uuid } from '#base'
 import { StoreIdentity } from '#codec'
@@ -19,7 +20,7 @@ import type { StoreHandle } from '../store/options.ts'
 import type { ServerNetwork } from './network.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
-/** How long startup waits for every join address to have been tried once. */
+/** How long startup waits for the first round of LAN join attempts. */
 const FIRST_JOIN_TIMEOUT_MS = 5_000
 /**
  * How often a server, while waiting to bootstrap etcd, checks whether another server already uses a separate store.
@@ -62,8 +63,8 @@ export async function openStandaloneStore(
 }
 
 /**
- * Opens the datacenter's state, after verifying that no other server of the datacenter uses a different store. @throws
- * OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
+ * Opens the datacenter's state, after verifying that no other server of the datacenter uses a different store.
+ * @throws OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
  */
 export async function openDatacenterState(
   options: ServerCoreOptions,
@@ -121,8 +122,9 @@ async function openSharedStore(
 }
 
 /**
- * Returns the `StoreIdentity` record that identifies the store. Creates the record if it is missing, unless another server of
- * the datacenter already has data. @throws OTHER_DATA
+ * Returns the `StoreIdentity` record that identifies the store. Creates the record if it is missing, unless another
+ * server of the datacenter already has data.
+ * @throws OTHER_DATA
  */
 async function getOrCreateDataSet(
   state: State,
@@ -132,7 +134,8 @@ async function getOrCreateDataSet(
 ): Promise<StoreIdentity> {
   const known = state.read((tx) => tx.dataSet()).value
   if (known) return known
-  // A store written by an earlier Hanse version has data but no identity record.
+  // A missing identity record does not mean that the store is empty, because earlier Hanse versions wrote no such
+  // record. Check for catalog nodes instead.
   const isEmpty = state.read((tx) => tx.nodes.all()).value.length === 0
   if (isEmpty) {
     const kept = findAbandonedDataPath(config.store, dataDir)

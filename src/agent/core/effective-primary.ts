@@ -34,7 +34,11 @@ export class EffectivePrimaryDatacenter {
   #stored: PrimaryLocation | undefined
   #cancelWatch = () => {}
 
-  /** @param configured - returns the current configuration; a getter because a reload can change `primary_gateways` */
+  /**
+   * Creates the tracker for a data directory.
+   * @param configured - returns the current configuration. It is a function because a reload can change
+   *   `primary_gateways`
+   */
   constructor(dataDir: string, configured: () => Configured, log: Logger) {
     this.#path = join(dataDir, 'primary.json')
     this.#configured = configured
@@ -50,7 +54,10 @@ export class EffectivePrimaryDatacenter {
     return this.#stored?.Datacenter ?? this.#configuredName
   }
 
-  /** The known addresses of the primary's mesh gateways. `primary_gateways` applies only to the configured primary. */
+  /**
+   * The known addresses of the primary's mesh gateways. Includes `primary_gateways` only if the current primary is the
+   * datacenter in the configuration.
+   */
   get gateways(): readonly string[] {
     const configured = this.primaryDatacenter === this.#configuredName ? this.#configured().primaryGateways : []
     return [...configured, ...(this.#stored?.Gateways ?? [])]
@@ -58,7 +65,8 @@ export class EffectivePrimaryDatacenter {
 
   /**
    * Whether an operator has changed `primary_datacenter` since `primary.json` was written. Removing the setting is not
-   * treated as a change: the setting defaults to the local datacenter, which would become a second primary.
+   * treated as a change. The setting defaults to the local datacenter, so applying that default would make this
+   * datacenter a second primary.
    */
   get #isEdited(): boolean {
     return this.#setting !== '' && this.#cached !== undefined && this.#cached.Configured !== this.#setting

@@ -28,7 +28,8 @@ const TASK_RETRY_MS = 1_000
 /** How long stepping down waits for leader tasks to stop. */
 const STOP_TIMEOUT_MS = 2_000
 /**
- * Startup continues without a leader after this time. The server then serves existing data while the election goes on.
+ * How long startup waits for a leader. After this timeout, the server serves existing data while the election
+ * continues.
  */
 const START_TIMEOUT_MS = 10_000
 const START_POLL_MS = 50
@@ -91,9 +92,9 @@ export class Leadership {
   readonly #settled = Promise.withResolvers<void>()
   /** Cancels this server's current leadership term, or its wait to acquire the lease. */
   #term = new AbortController()
-  /** Set while this server is the leader. */
+  /** The abort signal of the current leadership term. Undefined unless this server is the leader. */
   #leaderSignal: AbortSignal | undefined
-  /** Set while the leader tasks run. Aborting `restart` stops them, and starts them again. */
+  /** Set while the leader tasks run. Abort the `restart` controller to restart the tasks. */
   #round: { readonly restart: AbortController; readonly signal: AbortSignal } | undefined
   #seen: { readonly leader: LeaderServer; readonly atMs: number } | undefined
   #holdOffUntilMs = 0

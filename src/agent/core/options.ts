@@ -42,6 +42,6 @@ export interface ServerCoreDependencies {
   readonly audit?: AuditLog | undefined
   /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal
-  /** Called when the other servers have removed this server from the store's membership. */
+  /** Called when the other servers have removed this server's member from the etcd cluster. */
   readonly onRemoved: () => void
 }

@@ -144,8 +144,8 @@ export async function startServerCore(
   federation.connect(endpoints)
   const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership })
 
-  // Start the components. The RPC drain is registered last, so the drain runs first at shutdown. Clients then move to
-  // other servers while all components still work.
+  // Start the components. Shutdown runs in reverse order, so register the RPC drain last. At shutdown, clients then
+  // move to other servers while all components still work.
   tokens.onSet((kind) => {
     if (kind !== 'replication') return
     federation.retryReplication()

@@ -1,6 +1,6 @@
 /**
- * The protocol by which a datacenter's first servers agree to bootstrap an etcd cluster, and by which later servers
- * find that cluster. No I/O.
+ * The etcd bootstrap protocol. A datacenter's first servers use it to agree on the initial etcd cluster, and later
+ * servers use it to find that cluster. No I/O.
  *
  * Each server gossips a proposal: a digest of all the servers that it sees. Once all of those servers gossip the same
  * proposal, the first `expect` of them, sorted by name, bootstrap etcd. A server that sees a bootstrap in progress
@@ -17,9 +17,9 @@
  * can still form separate clusters: as with Consul, `bootstrap_expect` should be more than half of the servers.
  *
  * etcd derives cluster and member IDs from the initial cluster token. The token starts with a digest of the member
- * list, from which a server can determine whether it is a member. The token ends with characters of the proposal, which
- * make it unique. Without that suffix, a member of a lost cluster could be elected, with its old log, in a new cluster
- * that has the same member names.
+ * list, from which a server can determine whether it is a member. The token ends with a suffix taken from the proposal,
+ * which makes the token unique. Without that suffix, a rebuilt cluster with the same member names would get the same
+ * IDs as its predecessor. A member of the old cluster could then return with its old log and be elected leader.
  */
 import { createHash } from 'node:crypto'
 import type { EtcdServerAdvertisement } from './candidates.ts'
@@ -27,8 +27,9 @@ import type { EtcdServerAdvertisement } from './candidates.ts'
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
 /**
- * Nonce prefix that advertises support for the unique suffix in etcd cluster tokens. Servers of earlier releases send
- * no prefix. If any server omits it, the cluster token is only the digest of the member list.
+ * A server prefixes its nonce with this character to advertise that it supports etcd cluster tokens with a unique
+ * suffix. Servers of earlier releases send no prefix. If any server omits it, the cluster token is only the digest of
+ * the member list.
  */
 const NONCE_PREFIX = '+'
 const TOKEN_SUFFIX_CHARACTERS = 8
@@ -49,7 +50,7 @@ export type EtcdBootstrapDecision =
   | { readonly kind: 'bootstrap'; readonly token: string; readonly members: readonly InitialEtcdMember[] }
   | { readonly kind: 'join'; readonly clientUrls: readonly string[] }
 
-/** A proposal that this server has made. */
+/** A proposal, made by this server, for the set of servers that bootstrap etcd. */
 interface Proposal {
   readonly view: string
   readonly names: ReadonlySet<string>
@@ -147,8 +148,8 @@ export class EtcdBootstrap {
   }
 
   /**
-   * Returns the members of an earlier proposal that have disappeared, but only if they make up a majority of that
-   * proposal's members.
+   * Looks for an earlier bootstrap proposal in which a majority of the members have since disappeared, and returns
+   * those missing members.
    */
   #gone(names: ReadonlySet<string>): readonly string[] {
     for (const { members } of this.#proposals) {

@@ -22,11 +22,11 @@ export interface EtcdServerAdvertisement {
   readonly phase: EtcdStartupPhase
   readonly clientUrl: string
   readonly peerUrl: string
-  /** A random value that changes whenever the candidate sees a different set of servers. */
+  /** A random value that changes whenever the server sees a different set of servers. */
   readonly nonce: string
   /**
-   * In the waiting phase, a digest of the servers that the candidate proposes to bootstrap with. In the bootstrapping
-   * phase, etcd's initial cluster token. Otherwise empty.
+   * In the waiting phase, a digest of the servers that the advertising server proposes to bootstrap with. In the
+   * bootstrapping phase, etcd's initial cluster token. Otherwise empty.
    */
   readonly proposal: string
 }

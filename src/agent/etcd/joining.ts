@@ -21,8 +21,8 @@ import type { EtcdPeerDiscovery } from './peers.ts'
 /** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
 /**
- * How long an etcd learner whose server is no longer alive may block this server's join. After that, the learner is
- * removed.
+ * How long a joining server waits before it removes a dead server's etcd learner. That learner blocks the join, because
+ * etcd admits only one learner at a time.
  */
 const ABANDONED_LEARNER_TIMEOUT_MS = 30_000
 /** Interval between log messages while this server waits to join. */
@@ -173,8 +173,8 @@ export interface StartedEtcdMember extends InitialEtcdMember {
 }
 
 /**
- * Resolves with true once the member responds and is a voter, or with false if it was removed. @throws ETCD_ENDS,
- * ETCD_NAME_TAKEN
+ * Resolves with true once the member responds and is a voter, or with false if it was removed.
+ * @throws ETCD_ENDS, ETCD_NAME_TAKEN
  */
 export async function becomeEtcdVoter(self: StartedEtcdMember, dependencies: EtcdJoinDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
@@ -219,9 +219,9 @@ async function promoteAndUpdate(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
-    // If this server's etcd member still responds at its old address, another server may have taken over the member's
-    // name. The old address may also simply still route to this server. To distinguish the two cases, check whether the
-    // local etcd has the same member ID.
+    // This server's address has changed. If the etcd member still responds at the old address, either another server is
+    // using the member's name, or the old address still routes to this server. To distinguish the two cases, check
+    // whether the local etcd has the same member ID.
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }

@@ -155,7 +155,7 @@ export class ManagedEtcd {
       this.#directory.putAside(clock.wallMs())
       return false
     }
-    // Advertise this server's etcd phase through gossip, so that new servers wait for this server, which has data,
+    // This server already has etcd data. Advertise its etcd phase through gossip, so that new servers wait for it
     // instead of bootstrapping a new cluster.
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')

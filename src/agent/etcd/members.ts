@@ -21,7 +21,7 @@ export class EtcdMembers {
   #endpoints: readonly string[]
   #stop = () => {}
 
-  /** @param own - client URL of the local member */
+  /** Creates the tracker. @param own - client URL of the local etcd member */
   constructor(own: string, dependencies: EtcdMembersDependencies) {
     this.#own = own
     this.#dependencies = dependencies

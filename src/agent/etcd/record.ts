@@ -67,8 +67,8 @@ export class EtcdDirectory {
   }
 
   /**
-   * Reads the record, or returns undefined if there has never been a member. @throws ETCD_FOREIGN without changing
-   * anything
+   * Reads the record, or returns undefined if there has never been a member.
+   * @throws ETCD_FOREIGN without changing anything
    */
   read(owner: EtcdMemberOwner): EtcdMemberRecord | undefined {
     if (!existsSync(this.#file)) {
@@ -105,7 +105,7 @@ export class EtcdDirectory {
     renameSync(`${this.#file}.new`, this.#file)
   }
 
-  /** Renames the record to `etcd.json.old`, because this server is no longer a member. */
+  /** Renames the member record to `etcd.json.old`. Call this when this server is no longer an etcd member. */
   forget(): void {
     if (existsSync(this.#file)) renameSync(this.#file, `${this.#file}.old`)
   }

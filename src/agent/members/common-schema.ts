@@ -17,8 +17,8 @@ import { STATE_SCHEMA_VERSION, type State } from '#state'
 const INTERVAL_MS = 30_000
 
 /**
- * Whether all servers support a schema version, including failed servers that may return. @param expected - the
- * expected number of servers
+ * Whether all servers support a schema version, including failed servers that may return.
+ * @param expected - the expected number of servers
  */
 export function allServersSupportSchema(
   members: readonly Member[],
@@ -39,8 +39,8 @@ export interface SchemaUpgradeDependencies {
 }
 
 /**
- * Checks the servers' supported schema versions periodically, until the schema is upgraded. @returns a function that
- * stops the task
+ * Checks the servers' supported schema versions periodically, until the schema is upgraded.
+ * @returns a function that stops the task
  */
 export function startSchemaUpgrade(
   { lan, state, clock, log }: SchemaUpgradeDependencies,

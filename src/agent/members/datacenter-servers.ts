@@ -1,6 +1,6 @@
 /**
- * Implements `ServerCluster`, the operator's view of the local datacenter's servers. Membership comes from the LAN pool,
- * the leader from the lease, voters from the store, and health from an RPC to each server.
+ * Implements `ServerCluster`, the operator's view of the local datacenter's servers. Membership comes from the LAN
+ * pool, the leader from the lease, voters from the store, and health from an RPC to each server.
  */
 
 import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, sleep } from '#base'

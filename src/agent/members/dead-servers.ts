@@ -2,9 +2,10 @@
  * Autopilot's dead server cleanup: a leader task that removes dead servers from the gossip pools, the catalog and the
  * store once they have been replaced. Otherwise they would remain for the reconnect timeout of three days.
  *
- * A server is considered dead once its gossip status has been `failed` for `ServerStabilizationTime`. Cleanup requires
- * enough servers that have been alive for the same time: at least `bootstrap_expect`, at least `MinQuorum`, and more
- * than there are dead servers. A server that is merely restarting therefore stays a member.
+ * A server is considered dead once its gossip status has been `failed` for `ServerStabilizationTime`. A server is
+ * stable once it has been alive for `ServerStabilizationTime`. Cleanup runs only if the number of stable servers is at
+ * least `bootstrap_expect`, at least `MinQuorum`, and greater than the number of dead servers. A server that is merely
+ * restarting therefore stays a member.
  *
  * A server can be missing from the pool and still be a store member, because gossip reaped it or has not seen it since
  * all servers restarted. Such a store member is removed by the same rule, but after a longer delay that gives the

@@ -104,7 +104,7 @@ export class MemberReconciler {
     this.#schedule(DEBOUNCE_MS)
   }
 
-  /** Reconciles all members until the returned function is called. */
+  /** Switches to leader mode, in which this server reconciles all members. Returns a function that ends leader mode. */
   lead(): () => void {
     if (!this.#leading) {
       this.#leading = true
@@ -249,9 +249,10 @@ export class MemberReconciler {
   }
 
   /**
-   * Updates a catalog node's ID to match the member that now has the node's name, as after an agent reinstall. This is
-   * safe because gossip has already accepted the new ID, and gossip never lets a member take a live member's name.
-   * Without the update, the catalog would reject the registration and every later status change, including failure.
+   * Updates a catalog node's ID when the gossip member of the same name has a new ID, for example after an agent is
+   * reinstalled. This is safe because gossip has already accepted the new ID, and gossip never lets a member take a
+   * live member's name. Without the update, the catalog would reject the registration and every later status change,
+   * including failure.
    */
   async #updateNodeId({ name, tags }: Member): Promise<void> {
     const { state, log } = this.#dependencies

@@ -17,7 +17,7 @@ export const CONSUL_SERVICE_NAME = 'consul'
 const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
 
 /**
- * The catalog fields of this server's node that are not distributed through gossip. Every agent registers these fields
+ * The fields of this server's catalog node that gossip does not distribute. Every agent registers these fields
  * for its own node.
  */
 export interface LocalNodeFields {

@@ -192,7 +192,10 @@ export class CatalogSync {
     return [...tasks, task(() => this.#register(serviceDiffers ? wanted : null, checks))]
   }
 
-  /** With `EnableTagOverride`, the catalog's tags win, unless the service was just registered on this agent. */
+  /**
+   * Returns the service with the tags from the catalog, if `EnableTagOverride` is set. The catalog's tags take
+   * precedence unless the service was just registered on this agent.
+   */
   #withCatalogTags(service: NodeService, held: NodeService): NodeService {
     if (!service.EnableTagOverride || isDeepStrictEqual(service.Tags, held.Tags)) return service
     this.#dependencies.onTags(service.ID, held.Tags ?? [])

@@ -30,7 +30,10 @@ export const MAX_CONCURRENT_PROBES = 512
 const MIN_INTERVAL_MS = 1_000
 /** The first probe runs within this time, so that a healthy service is reported quickly. */
 const FIRST_PROBE_MS = 100
-/** A warning is logged if a check waits for a probe slot for this long, or for the check's whole interval. */
+/**
+ * How long a check may wait for a probe slot before a warning is logged. If the check's interval is shorter, the
+ * interval is the limit.
+ */
 const LONG_WAIT_MS = 60_000
 /**
  * Backoff for a check that has not succeeded yet, as a fraction of the check's age. For example, a check that started 8
@@ -122,8 +125,8 @@ export class CheckRunner {
   }
 
   /**
-   * Resets a TTL check's timer after an update. @param remainingMs - after an agent restart, the part of the TTL that
-   * has not elapsed yet
+   * Resets a TTL check's timer after an update.
+   * @param remainingMs - after an agent restart, the part of the TTL that has not elapsed yet
    */
   touch(id: string, remainingMs?: number): void {
     const running = this.#running.get(id)

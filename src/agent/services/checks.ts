@@ -20,7 +20,7 @@ export type RegistrationOrigin = 'http' | 'configuration'
 
 /** A local check with its current state. */
 export interface LocalCheckEntry {
-  /** Undefined for a maintenance check. */
+  /** The check's definition. Undefined for a maintenance check. */
   readonly spec: CheckSpec | undefined
   /** If the check is exposed through a sidecar, the sidecar address that the check probes. */
   readonly detour?: ExposedCheckAddress | undefined
@@ -336,7 +336,7 @@ export class LocalChecks {
     return target && !this.#isRemoteNode(target.node) ? target.service : undefined
   }
 
-  /** Watches the checks of other nodes that aliases refer to. */
+  /** Watches the health checks of the remote nodes that this agent's alias checks mirror. */
   #watchNodes(): void {
     this.#cancelWatch()
     const elsewhere = this.entries().filter(

@@ -139,7 +139,8 @@ export function expandSidecarDefinition(
 }
 
 /**
- * Returns where the sidecar reaches its application: the Unix socket if there is one, otherwise the address and port.
+ * Returns the address at which the sidecar connects to its application: the Unix socket if there is one, otherwise the
+ * address and port.
  */
 function localService(proxy: ConnectProxyConfig, { SocketPath, Port }: AgentServiceDefinition) {
   if (proxy.LocalServiceSocketPath !== '') return {}

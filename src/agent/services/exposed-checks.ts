@@ -131,7 +131,7 @@ export class ExposedChecks {
   }
 }
 
-/** Only plaintext HTTP and gRPC checks can be exposed. */
+/** Whether a check can be routed through the sidecar. True only for HTTP and gRPC checks without TLS. */
 function isExposable({ kind, type }: CheckSpec): boolean {
   if (kind === 'http') return URL.canParse(type.HTTP) && new URL(type.HTTP).protocol === 'http:'
   return kind === 'grpc' && !type.GRPCUseTLS
@@ -151,7 +151,10 @@ export function routeCheckViaSidecar({ host, port }: ExposedCheckAddress, spec: 
   return { ...spec, type: { ...type, HTTP: url.href, Header } }
 }
 
-/** Returns the check's catalog fields that its sidecar needs. URL credentials and query strings are omitted. */
+/**
+ * Returns the fields to add to a check's catalog record, so that the sidecar can expose the check. URL credentials and
+ * query strings are omitted.
+ */
 export function exposedCheckFields({ port }: ExposedCheckAddress, { kind, type }: CheckSpec) {
   if (kind === 'grpc') return { ExposedPort: port, Definition: HealthCheckDefinition.of({ GRPC: type.GRPC }) }
   const { origin, pathname } = new URL(type.HTTP)

@@ -70,8 +70,8 @@ export class RegistrationFiles {
   }
 
   /**
-   * Loads every record of a kind with `parse`. An invalid file is renamed. A file with a disallowed script check is
-   * skipped, but is not renamed.
+   * Loads every record of a kind with `parse`. An invalid file is moved aside (renamed). A file with a disallowed
+   * script check is skipped, but stays in place.
    */
   load<T>(kind: RegistrationFileKind, parse: (json: unknown) => T): readonly T[] {
     const directory = join(this.#root, kind)

@@ -59,7 +59,10 @@ export function planRegistrations(
   }
 }
 
-/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `buildStandaloneCheckSpec()` */
+/**
+ * Validates and normalizes a check definition.
+ * @throws the errors of `validateCheckDefinition()` and `buildStandaloneCheckSpec()`
+ */
 export function planCheckRegistration(definition: AgentCheckDefinition, rules: DefinitionValidationOptions): CheckSpec {
   validateCheckDefinition(definition, rules)
   return buildStandaloneCheckSpec(definition)

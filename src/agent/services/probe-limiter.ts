@@ -1,9 +1,9 @@
 /**
  * A fair concurrency limiter for probes, so that one service's slow checks do not delay the checks of other services.
  *
- * A service gets another slot only while it holds fewer slots than remain free. A single busy service therefore gets
- * half of the slots, two busy services get a third each, and some slots always stay free for a service that has none.
- * No running probe is ever aborted. Waiting services get slots in round-robin order.
+ * A service gets another slot only if the number of slots that it holds is less than the number of free slots. A single
+ * busy service therefore gets half of the slots, two busy services get a third each, and some slots always stay free
+ * for a service that has none. No running probe is ever aborted. Waiting services get slots in round-robin order.
  */
 
 export class ProbeLimiter<T> {
@@ -35,8 +35,8 @@ export class ProbeLimiter<T> {
 
   /** Assigns a slot to a queued item. @returns undefined if no queued item is eligible */
   next(): T | undefined {
-    // This loop skips only services that hold at least one slot, so the number of slots bounds the number of
-    // iterations.
+    // This loop stays short even if many services are waiting. It skips a service only if that service holds a slot, so
+    // the number of slots bounds the iterations.
     for (const [service, waiting] of this.#waiting) {
       const held = this.#held.get(service) ?? 0
       if (held >= this.#limit - this.#taken) continue

@@ -46,7 +46,8 @@ export function storedCheckToJson(stored: StoredCheck): unknown {
 /**
  * Parses a persisted check or maintenance marker.
  *
- * @throws InvalidRegistrationFileError; the errors of `fromJson()`, `validateCheckDefinition()` and `buildStandaloneCheckSpec()`
+ * @throws InvalidRegistrationFileError; the errors of `fromJson()`, `validateCheckDefinition()` and
+ *   `buildStandaloneCheckSpec()`
  */
 export function storedCheckFromJson(json: unknown, rules: DefinitionValidationOptions): StoredCheck {
   const { definition, ofService, maintenance } = members(json)

@@ -1,5 +1,5 @@
 /**
- * The operations on this agent's services and checks that the HTTP API uses.
+ * Implements the HTTP API's operations on this agent's services and checks.
  *
  * The agent owns these records (registry.ts), and anti-entropy syncs them to the catalog (catalog-sync.ts). A call
  * resolves after its changes have been synced, or after five seconds. Failed syncs are retried in the background.
@@ -146,8 +146,8 @@ export class RegisteredServices {
   }
 
   /**
-   * Registers a check. @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without
-   * changing anything
+   * Registers a check.
+   * @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without changing anything
    */
   registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, authorize)))
@@ -176,7 +176,8 @@ export class RegisteredServices {
       try {
         this.#registry.persistState({ id, result, expiresWallMs })
       } catch (error) {
-        // A full disk must not make a healthy service critical. The TTL update still applies, but is lost on restart.
+        // Only log the failure, because a full disk must not make a healthy service critical. The TTL update still
+        // applies in memory, but is lost on restart.
         this.#dependencies.log.warn('failed to persist check state', { check: id, error: errorMessageOf(error) })
       }
     })

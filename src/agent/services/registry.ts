@@ -191,7 +191,8 @@ export class LocalRegistry {
       else if (spec && !spec.alone) this.#files.save('checks', spec.id, storedCheckToJson({ kind: 'check', spec }))
     }
     this.#applyPlans(plans, 'registered')
-    // Sync even if nothing changed locally: a registration replaces tags that were overridden in the catalog.
+    // Sync even if nothing changed locally, because re-registering a service must reset any tags that were changed in
+    // the catalog (`EnableTagOverride`).
     for (const { entry } of plans) this.#dependencies.onChange(entry.service.ID, 'service', true)
   }
 
@@ -343,8 +344,9 @@ export class LocalRegistry {
   }
 
   /**
-   * Applies planned registrations. @param how - 'as defined' (startup and reload) preserves tags that were overridden
-   * in the catalog; 'registered' (an API request) replaces them
+   * Applies planned registrations.
+   * @param how - 'as defined' (startup and reload) preserves tags that were overridden in the catalog; 'registered' (an
+   *   API request) replaces them
    */
   #applyPlans(plans: readonly ServiceRegistrationPlan[], how: 'registered' | 'as defined'): void {
     for (const { entry, checks } of plans) {
@@ -364,8 +366,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Returns the checks that the planned services currently have but that are missing from `plans`. Maintenance checks
-   * and the configuration's standalone checks are excluded.
+   * For the services in `plans`, returns the existing checks that the new definitions no longer list. Maintenance
+   * checks and the configuration's standalone checks are excluded.
    */
   #checksLeft(plans: readonly ServiceRegistrationPlan[]): readonly LocalCheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {
@@ -384,8 +386,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Removes a sidecar from its parent service's definition when the sidecar is deregistered or replaced directly.
-   * Otherwise a restart would restore the sidecar from that definition.
+   * Removes a sidecar from its parent service's definition. Called when the sidecar itself, not its parent, is
+   * deregistered or replaced. Otherwise a restart would restore the sidecar from that definition.
    */
   #detach(entry: LocalServiceEntry | undefined): void {
     const parent = entry?.parent === undefined ? undefined : this.services.get(entry.parent)

@@ -56,9 +56,10 @@ export class LocalServices {
   /**
    * Plans the registration of a definition: the service first, then its sidecar.
    *
-   * @param rules - the restrictions for the registration's origin
+   * @param rules - the validation options, which depend on whether the definition comes from the HTTP API or the
+   *   configuration
    * @param reserved - additional ports that must not be assigned to a sidecar
-   * @throws the errors of `validateServiceDefinition()`, `buildServiceCheckSpecs()` and `sidecarOf()`
+   * @throws the errors of `validateServiceDefinition()`, `buildServiceCheckSpecs()` and `expandSidecarDefinition()`
    */
   plan(
     given: AgentServiceDefinition,

@@ -1,6 +1,6 @@
 /**
- * Tracks whether this agent's sidecars are still polling for their proxy config, and adds the `Sidecar Rules` check to
- * a sidecar that has stopped polling.
+ * Tracks whether this agent's sidecars are still polling for their proxy config, and adds a health check named
+ * `Sidecar Rules` to a sidecar that has stopped polling.
  *
  * A sidecar whose token has lost its ACL permissions keeps using its last config for a while, and can no longer update
  * its health checks. The agent therefore has to detect that the sidecar's requests have stopped. Like a maintenance
@@ -48,7 +48,8 @@ export class SidecarLivenessMonitor {
   }
 
   /**
-   * Records an authorized proxy config request from a sidecar. @returns a function to call when the request completes
+   * Records an authorized proxy config request from a sidecar.
+   * @returns a function to call when the request completes
    */
   trackRequest(proxyId: string): () => void {
     const { board, clock } = this.#dependencies

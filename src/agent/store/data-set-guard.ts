@@ -1,7 +1,7 @@
 /**
- * Split-brain detection: all servers of a datacenter must share one store, which is identified by its `StoreIdentity` record.
- * Servers with different stores would have two CAs, two leaders, and keys known to only one side. The server with the
- * newer store therefore shuts down and reports why.
+ * Split-brain detection: all servers of a datacenter must share one store, which is identified by its `StoreIdentity`
+ * record. Servers with different stores would have two CAs, two leaders, and keys known to only one side. The server
+ * with the newer store therefore shuts down and reports why.
  *
  * Gossip is used only to find the servers to query. The decision is based on an RPC, which authenticates the other
  * server by its certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A
@@ -18,7 +18,10 @@ import { ETCD_GOSSIP_TAG } from '../etcd/candidates.ts'
 
 /** Poll interval for servers that have not yet confirmed that they use the same store as this server. */
 const POLL_INTERVAL_MS = 500
-/** Interval for re-checking all servers: a server may restart with other data too quickly for gossip to notice. */
+/**
+ * Interval for re-checking all servers: a server may restart with a different store so quickly that gossip does not
+ * notice the restart.
+ */
 const RECHECK_INTERVAL_MS = 60_000
 const CALL_TIMEOUT_MS = 2_000
 /** Delay between the two checks that must both find a conflict before startup is aborted. */

@@ -75,8 +75,8 @@ export async function openManagedEtcd(
 }
 
 /**
- * Waits for a storage engine to open, and closes the engine again if the server was stopped in the meantime. @throws
- * the signal's reason
+ * Waits for a storage engine to open, and closes the engine again if the server was stopped in the meantime.
+ * @throws the signal's reason
  */
 async function unlessAborted(signal: AbortSignal, opening: Promise<EtcdEngine>): Promise<EtcdEngine> {
   const stopped = waitForAbort(signal).then(() => undefined)

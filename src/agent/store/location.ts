@@ -3,9 +3,9 @@
  * store that holds that data, regardless of `bootstrap_expect`. Otherwise a changed setting would start the server with
  * an empty store and abandon the data.
  *
- * When a single server grows into a cluster, its data is migrated to etcd (`migrateToEtcd()`). There is no migration back,
- * because etcd also runs with one member. If the configuration explicitly selects another store, startup fails as long
- * as data would be abandoned.
+ * When a single server grows into a cluster, its data is migrated to etcd (`migrateToEtcd()`). No migration from etcd
+ * back to SQLite is needed, because etcd also works with a single member. Startup fails if the configuration explicitly
+ * selects a different store and that choice would abandon existing data.
  */
 import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,7 +35,8 @@ function hasOnlyConsulData(dataDir: string): boolean {
  * datacenter with the Consul server's identity, and secondaries would then replicate the empty state. A directory in
  * which Hanse has already run is accepted.
  *
- * @returns a warning if the outcome depends on the external etcd; see `rejectUnmigratedConsulData()`
+ * @returns a warning, instead of throwing, if an external etcd is configured. That etcd may already hold the data,
+ *   which `rejectUnmigratedConsulData()` checks later.
  * @throws DATA_OF_CONSUL
  */
 export function rejectConsulDataDirectory({
@@ -48,8 +49,8 @@ export function rejectConsulDataDirectory({
 }
 
 /**
- * Rejects an empty external store if the data directory contains a Consul server's data. @throws DATA_OF_CONSUL, STORE_
- * codes
+ * Rejects an empty external store if the data directory contains a Consul server's data.
+ * @throws DATA_OF_CONSUL, STORE_ codes
  */
 export async function rejectUnmigratedConsulData(engine: StoreEngine, dataDir: string): Promise<void> {
   if (!hasOnlyConsulData(dataDir)) return

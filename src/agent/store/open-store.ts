@@ -6,7 +6,9 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { embeddedStorePath } from './location.ts'
 import type { ManagedStoreDependencies, StoreDependencies, StoreHandle, StoreOptions } from './options.ts'
 
-/** Whether the store can be opened only together with the datacenter's other servers. */
+/**
+ * Whether the store is the managed etcd, which this server can open only together with the datacenter's other servers.
+ */
 export function usesManagedEtcd({ store }: RuntimeConfig): boolean {
   return store.kind === 'own-etcd'
 }

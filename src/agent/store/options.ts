@@ -29,7 +29,7 @@ export interface StoreDependencies {
 export interface ManagedStoreDependencies extends StoreDependencies {
   /** The gossip pool in which the servers discover each other. */
   readonly lan: GossipPool
-  /** Called when the other servers have removed this server from the store's membership. */
+  /** Called when the other servers have removed this server's member from the etcd cluster. */
   readonly onRemoved: () => void
 }
 
